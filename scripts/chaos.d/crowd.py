@@ -4,7 +4,7 @@ import contextlib
 import re
 import time
 
-from cluster import CLUSTER_PORT, Unfit
+from common import CLUSTER_PORT, Unfit
 from resp import Connection, Refused
 
 # Sessions of one subject, which are created at once; and subjects at a time.

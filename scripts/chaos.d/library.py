@@ -9,7 +9,7 @@ import subprocess
 import threading
 import time
 
-from cluster import CLUSTER_PORT
+from common import CLUSTER_PORT
 from resp import Connection, Refused
 from workloads import SECOND, Client
 

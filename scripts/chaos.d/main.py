@@ -15,7 +15,8 @@ import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).parent.parent))
 
-from cluster import SETTINGS, Cluster, Skipped, Unfit, say, settings  # noqa: E402
+from cluster import SETTINGS, Cluster, settings  # noqa: E402
+from common import Skipped, Unfit, say  # noqa: E402
 from falsify import falsified  # noqa: E402
 from library import Library, LibraryClient  # noqa: E402
 from workloads import Client, History, List, Lock, Register, Subject  # noqa: E402
@@ -104,7 +105,7 @@ class Run:
                 self.read_all(Client(len(clients), Register, objects, cluster, history))
             history.close()
             if not problem:
-                cluster.compare_states()
+                cluster.states.compare()
         verdict = self.judge(cluster)
         return ("FAILED", f"{problem}; {verdict[1]}") if problem else verdict
 
@@ -118,7 +119,7 @@ class Run:
         """All members run and agree on leaders, and a write succeeds."""
         for node in cluster.members:
             if not node.is_up:
-                cluster.start(node)
+                cluster.processes.start(node)
         cluster.wait_until_ready()
         before = min(map(len, history.writes))
         cluster.wait(lambda: min(map(len, history.writes)) > before, "writes do not succeed after healing")
@@ -142,7 +143,7 @@ class Run:
         if self.result["operations"] < floor:
             return "too little", f"{self.result['operations']} operations; {floor} are needed"
         kinds = {kind for kind, _ in cluster.faults}
-        idle = kinds - {kind for kind, has_bitten in cluster.faults if has_bitten}
+        idle = kinds - {kind for kind, had_effect in cluster.faults if had_effect}
         if idle or not kinds:
             return "no fault", f"without effect: {', '.join(sorted(idle)) or 'everything'}"
         return "passed", f"{verdict['objects']} objects"

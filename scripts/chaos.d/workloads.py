@@ -12,7 +12,7 @@ import re
 import threading
 import time
 
-from cluster import CLUSTER_PORT, STANDALONE_PORT
+from common import CLUSTER_PORT, STANDALONE_PORT
 from resp import Connection, Refused
 
 SECOND = 1_000_000_000

@@ -3,5 +3,5 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.flip_bit(cluster.any())
+        cluster.disks.flip_bit(cluster.any())
         cluster.sleep(1, 3)

@@ -3,4 +3,4 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.shift_clock(cluster.any(), cluster.chance.choice([-3600, 3600]), 10)
+        cluster.clocks.shift(cluster.any(), cluster.chance.choice([-3600, 3600]), 10)

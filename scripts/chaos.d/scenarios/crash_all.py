@@ -3,8 +3,8 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.crash(*cluster.members)
+        cluster.processes.crash(*cluster.members)
         for node in cluster.members:
-            cluster.start(node)
+            cluster.processes.start(node)
         cluster.wait_until_ready()
         cluster.sleep(1, 4)

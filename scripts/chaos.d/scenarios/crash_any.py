@@ -4,6 +4,6 @@
 def run(cluster):
     while cluster.goes_on():
         node = cluster.any()
-        cluster.crash(node)
-        cluster.start(node)
+        cluster.processes.crash(node)
+        cluster.processes.start(node)
         cluster.sleep(0.2, 3)

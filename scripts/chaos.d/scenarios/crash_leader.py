@@ -4,8 +4,8 @@
 def run(cluster):
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.crash(leader)
+        cluster.processes.crash(leader)
         cluster.sleep(0, 3)
-        cluster.start(leader)
+        cluster.processes.start(leader)
         cluster.wait_until_ready()
         cluster.sleep(0, 2)

@@ -4,9 +4,9 @@
 def run(cluster):
     while cluster.goes_on():
         nodes = cluster.any(cluster.majority())
-        cluster.crash(*nodes)
+        cluster.processes.crash(*nodes)
         cluster.sleep(0, 2)
         for node in nodes:
-            cluster.start(node)
+            cluster.processes.start(node)
         cluster.wait_until_ready()
         cluster.sleep(0, 3)

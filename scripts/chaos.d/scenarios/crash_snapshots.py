@@ -6,8 +6,8 @@ SETTINGS = "snapshot: {entries: 200, trailing: 20}"
 def run(cluster):
     while cluster.goes_on():
         node = cluster.any()
-        cluster.crash(node)
+        cluster.processes.crash(node)
         cluster.sleep(0, 3)
-        cluster.start(node)
+        cluster.processes.start(node)
         cluster.wait_until_ready()
         cluster.sleep(0, 2)

@@ -2,11 +2,11 @@
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
         leader = cluster.leader()
         for node in cluster.others(leader):
-            cluster.drop(node, leader)
+            cluster.network.drop(node, leader)
         cluster.sleep(2, 6)
-        cluster.heal_network("deaf leader")
+        cluster.network.heal("deaf leader")
         cluster.sleep(1, 3)

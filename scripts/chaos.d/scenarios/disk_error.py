@@ -3,4 +3,4 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.spoil_disks([cluster.leader()], "error", 3)
+        cluster.disks.spoil([cluster.leader()], "error", 3)

@@ -4,9 +4,9 @@
 def run(cluster):
     while cluster.goes_on():
         node = cluster.leader()
-        cluster.limit_disk(node)
+        cluster.disks.limit(node)
         for free in (12 << 20, 2 << 20, 0):
-            cluster.leave_room(node, free)
+            cluster.disks.leave_free(node, free)
             cluster.sleep(1, 3)
-        cluster.leave_room(node, 1 << 30)
+        cluster.disks.leave_free(node, 1 << 30)
         cluster.sleep(1, 3)

@@ -8,4 +8,4 @@ def run(cluster):
 
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.spoil_disks([leader], "hang", 10, meanwhile=wait_for_another, DISK_FAULT_MILLISECONDS=8000)
+        cluster.disks.spoil([leader], "hang", 10, meanwhile=wait_for_another, DISK_FAULT_MILLISECONDS=8000)

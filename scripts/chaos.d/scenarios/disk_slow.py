@@ -3,4 +3,4 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.spoil_disks([cluster.any()], "hang", 8, DISK_FAULT_MILLISECONDS=200, DISK_FAULT_FOREVER=1)
+        cluster.disks.spoil([cluster.any()], "hang", 8, DISK_FAULT_MILLISECONDS=200, DISK_FAULT_FOREVER=1)

@@ -3,5 +3,5 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.limit_files(cluster.leader(), 5)
+        cluster.limits.files(cluster.leader(), 5)
         cluster.sleep(1, 3)

@@ -2,11 +2,11 @@
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
         node = cluster.any()
         for _ in range(5):
-            cluster.unplug(node)
+            cluster.network.unplug(node)
             cluster.sleep(0.1, 0.8)
-            cluster.plug_in(node)
+            cluster.network.plug_in(node)
             cluster.sleep(0.1, 0.8)

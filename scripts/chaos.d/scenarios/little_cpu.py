@@ -4,5 +4,5 @@
 def run(cluster):
     node = cluster.leader()
     while cluster.goes_on():
-        cluster.limit_cpu(node, 0.2, 5)
+        cluster.limits.cpu(node, 0.2, 5)
         node = cluster.any()

@@ -3,6 +3,6 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.limit_memory(cluster.leader(), 10)
+        cluster.limits.memory(cluster.leader(), 10)
         cluster.wait_until_ready()
         cluster.sleep(1, 3)

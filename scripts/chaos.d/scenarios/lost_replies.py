@@ -2,10 +2,10 @@
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.drop(leader, cluster.chance.choice(cluster.others(leader)))
+        cluster.network.drop(leader, cluster.chance.choice(cluster.others(leader)))
         cluster.sleep(0.7, 2)
-        cluster.heal_network("lost replies")
+        cluster.network.heal("lost replies")
         cluster.sleep(0, 1)

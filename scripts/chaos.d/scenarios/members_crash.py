@@ -5,12 +5,12 @@ SPARE = 3
 
 def run(cluster):
     for new in cluster.spares:
-        for change in (cluster.adding, cluster.removing):
+        for change in (cluster.membership.adding, cluster.membership.removing):
             with change(new):
                 cluster.sleep(0, 1)
                 node = cluster.any()
-                cluster.crash(node)
+                cluster.processes.crash(node)
                 cluster.sleep(0, 2)
-                cluster.start(node)
+                cluster.processes.start(node)
         if not cluster.goes_on():
             break

@@ -6,9 +6,9 @@ SETTINGS = "timing: {election: 3s}"
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     leader = cluster.leader()
-    cluster.cut([leader], cluster.others(leader))
-    with cluster.adding(cluster.spares[0]):
+    cluster.network.cut([leader], cluster.others(leader))
+    with cluster.membership.adding(cluster.spares[0]):
         cluster.sleep(5)
-        cluster.heal_network("partition")
+        cluster.network.heal("partition")

@@ -4,12 +4,12 @@ SPARE = 2
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     for new in cluster.spares:
-        with cluster.replacing(cluster.any(), new):
+        with cluster.membership.replacing(cluster.any(), new):
             for _ in range(3):
                 node = cluster.any()
-                cluster.cut([node], cluster.others(node))
+                cluster.network.cut([node], cluster.others(node))
                 cluster.sleep(0.5, 3)
-                cluster.heal_network("partition")
+                cluster.network.heal("partition")
                 cluster.sleep(0.5, 1)

@@ -2,7 +2,7 @@
 
 
 def run(cluster):
-    cluster.need_network()
-    cluster.narrow_links("300kbit")
+    cluster.network.require()
+    cluster.traffic.narrow_links("300kbit")
     cluster.sleep(cluster.seconds)
-    cluster.widen_links()
+    cluster.traffic.widen_links()

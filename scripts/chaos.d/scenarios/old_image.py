@@ -3,5 +3,5 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.put_back(cluster.follower(), cluster.chance.uniform(1, 5))
+        cluster.disks.restore_old_copy(cluster.follower(), cluster.chance.uniform(1, 5))
         cluster.sleep(1, 3)

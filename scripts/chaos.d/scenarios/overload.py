@@ -5,4 +5,4 @@ SETTINGS = "timing: {commit: 2s}"
 
 
 def run(cluster):
-    cluster.flood(cluster.seconds)
+    cluster.load.flood(cluster.seconds)

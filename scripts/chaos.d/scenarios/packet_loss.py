@@ -2,8 +2,8 @@
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     for node in cluster.members:
-        cluster.drop(None, node, percent=20)
+        cluster.network.drop(None, node, percent=20)
     cluster.sleep(cluster.seconds)
-    cluster.heal_network("loss")
+    cluster.network.heal("loss")

@@ -2,7 +2,7 @@
 
 
 def run(cluster):
-    cluster.need_network()
-    cluster.reorder_packets()
+    cluster.network.require()
+    cluster.traffic.reorder_packets()
     cluster.sleep(cluster.seconds)
-    cluster.restore_order()
+    cluster.traffic.restore_order()

@@ -2,10 +2,10 @@
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
         minority = cluster.any(len(cluster.members) - cluster.majority())
-        cluster.cut(minority, cluster.others(*minority))
+        cluster.network.cut(minority, cluster.others(*minority))
         cluster.sleep(2, 6)
-        cluster.heal_network("partition")
+        cluster.network.heal("partition")
         cluster.sleep(1, 3)

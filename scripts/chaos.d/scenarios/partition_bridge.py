@@ -4,10 +4,10 @@ NODES = 5
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
         bridge, *rest = cluster.any(5)
-        cluster.cut(rest[:2], rest[2:])
+        cluster.network.cut(rest[:2], rest[2:])
         cluster.sleep(2, 6)
-        cluster.heal_network("bridge")
+        cluster.network.heal("bridge")
         cluster.sleep(1, 2)

@@ -2,9 +2,9 @@
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
-        cluster.drop(*cluster.any(2))
+        cluster.network.drop(*cluster.any(2))
         cluster.sleep(2, 6)
-        cluster.heal_network("one-way partition")
+        cluster.network.heal("one-way partition")
         cluster.sleep(1, 2)

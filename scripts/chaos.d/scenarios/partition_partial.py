@@ -2,10 +2,10 @@
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.cut([leader], [cluster.chance.choice(cluster.others(leader))])
+        cluster.network.cut([leader], [cluster.chance.choice(cluster.others(leader))])
         cluster.sleep(2, 6)
-        cluster.heal_network("partial partition")
+        cluster.network.heal("partial partition")
         cluster.sleep(1, 2)

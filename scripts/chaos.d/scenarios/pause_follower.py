@@ -3,5 +3,5 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.pause(cluster.follower(), cluster.chance.uniform(1, min(60, cluster.seconds / 2)))
+        cluster.processes.pause(cluster.follower(), cluster.chance.uniform(1, min(60, cluster.seconds / 2)))
         cluster.sleep(1, 3)

@@ -4,22 +4,22 @@ SETTINGS = "groups: 1"
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
         old = cluster.members[0]
         new, voter = cluster.chance.sample(cluster.others(old), 2)
 
         def begin_election():
-            cluster.cut([old], cluster.others(old))
+            cluster.network.cut([old], cluster.others(old))
             # What the old leader has sent is stored before the disk is spoiled.
             cluster.sleep(0.2)
 
         def exchange_leaders(seconds):
             cluster.wait(lambda: not voter.is_up, f"{voter.name} writes nothing")
-            cluster.heal_network("old leader cut off")
-            cluster.cut([new], cluster.others(new))
-            cluster.start(voter)
+            cluster.network.heal("old leader cut off")
+            cluster.network.cut([new], cluster.others(new))
+            cluster.processes.start(voter)
             cluster.sleep(seconds)
-            cluster.heal_network("new leader cut off")
+            cluster.network.heal("new leader cut off")
 
-        cluster.spoil_disks([voter], "cut", 4, begin_election, exchange_leaders)
+        cluster.disks.spoil([voter], "cut", 4, begin_election, exchange_leaders)

@@ -4,6 +4,6 @@
 def run(cluster):
     while cluster.goes_on():
         for node in cluster.members:
-            cluster.stop(node)
-            cluster.start(node)
+            cluster.processes.stop(node)
+            cluster.processes.start(node)
             cluster.wait_until_ready()

@@ -2,13 +2,13 @@
 
 
 def run(cluster):
-    cluster.need_network()
+    cluster.network.require()
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.cut([leader], cluster.others(leader))
+        cluster.network.cut([leader], cluster.others(leader))
         # Clients wait for their replies a little longer.
-        cluster.pause(leader, 3)
+        cluster.processes.pause(leader, 3)
         cluster.sleep(2)
-        cluster.heal_network("partition")
+        cluster.network.heal("partition")
         cluster.wait_until_ready()
         cluster.sleep(1)

@@ -1,0 +1,71 @@
+"""Starts, stops, kills and pauses the processes of nodes."""
+import os
+import pathlib
+import signal
+import subprocess
+import time
+
+from common import HAS_NETWORK, START_SECONDS, Part, Skipped
+
+
+def is_stopped(process):
+    return pathlib.Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split()[0] == "T"
+
+
+class Processes(Part):
+    def start(self, node, *flags, **environment):
+        """Starts a node; the rest of the arguments are flags and the environment of its process."""
+        cluster = self.cluster
+        command = ["setpriv", "--pdeathsig", "KILL", cluster.programs / "holdfastd", "--config", cluster.config]
+        command += ["--node", node.name, "--data", node.data, "--log-level", "notice", *flags]
+        if HAS_NETWORK:
+            command = ["nsenter", f"--net=/run/netns/{node.name}", *command]
+        node.may_end_with = set()
+        with open(node.log, "ab") as log:
+            node.process = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
+                env={**os.environ, **{name: str(value) for name, value in environment.items()}},
+            )
+
+    def crash(self, *nodes):
+        """Kills the nodes at the same time, with SIGKILL."""
+        for node in nodes:
+            node.may_end_with = {-signal.SIGKILL}
+            node.process.kill()
+        for node in nodes:
+            code = node.process.wait(START_SECONDS)
+            self.cluster.note(f"crash: {node.name}", code == -signal.SIGKILL)
+
+    def stop(self, node):
+        """Stops a node with SIGTERM. It must exit with code 0."""
+        node.process.terminate()
+        code = node.process.wait(START_SECONDS)
+        node.may_end_with = {0}
+        self.cluster.note(f"stop: {node.name}", code == 0)
+        self.cluster.check(node)
+
+    def pause(self, node, seconds):
+        """Pauses all threads of a node."""
+        node.is_paused = True
+        node.process.send_signal(signal.SIGSTOP)
+        time.sleep(seconds)
+        was_stopped = is_stopped(node.process)
+        node.process.send_signal(signal.SIGCONT)
+        node.is_paused = False
+        self.cluster.note(f"pause: {node.name}, {seconds:.1f} s", was_stopped)
+
+    def restart(self, node, **environment):
+        """Restarts a node with the library of Tests/DiskFaults and these variables. Waits until the first group is back
+        at its preferred leader, the first member."""
+        cluster = self.cluster
+        node.process.terminate()
+        node.process.wait(START_SECONDS)
+        self.start(node, LD_PRELOAD=self.fault_library(), **environment)
+        first = cluster.members[0]
+        cluster.wait(lambda: cluster.is_ready() and cluster.find_leader() is first, "the leader does not return")
+
+    def fault_library(self):
+        library = pathlib.Path(os.environ.get("HOLDFAST_DISK_FAULTS", ""))
+        if not library.is_file():
+            raise Skipped("there is no C compiler for the library DiskFaults")
+        return library
