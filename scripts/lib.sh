@@ -78,3 +78,19 @@ build_binaries() {
     (cd "$ROOT" && build_release --product holdfastd && build_release --product holdfast) >&2 \
         && mv "$BUILT.new" "$BUILT"
 }
+
+# released_programs: prints the directory with the holdfastd of the last release: HOLDFAST_RELEASED_BIN, or one in
+# .build-released, where it is built from git once. Fails if there is none.
+released_programs() {
+    local commit=dde46be
+    local tree=${HOLDFAST_RELEASED_BIN:-$ROOT/.build-released/$commit}
+    if [ ! -x "$tree/holdfastd" ]; then
+        [ -z "${HOLDFAST_RELEASED_BIN:-}" ] || { say "HOLDFAST_RELEASED_BIN=$tree has no holdfastd"; return 1; }
+        git -C "$ROOT" cat-file -e "$commit" 2>/dev/null || { say "the git history lacks commit $commit"; return 1; }
+        say "building $commit (the first build takes about ten minutes) ..."
+        mkdir -p "$tree" && git -C "$ROOT" archive "$commit" | tar x -C "$tree" \
+            && (cd "$tree" && BUILD_DIR=../build build -c release --product holdfastd) >&2 \
+            && cp "$tree/../build/release/holdfastd" "$tree/" || return 1
+    fi
+    realpath "$tree"
+}
