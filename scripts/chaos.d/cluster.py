@@ -18,7 +18,9 @@ from membership import Membership
 from network import Network
 from node import Node
 from processes import Processes
+from releases import Releases
 from resp import Connection
+from snapshots import Snapshots
 from states import States
 from traffic import Traffic
 
@@ -46,7 +48,7 @@ class Cluster:
         self.folder, self.programs = folder, programs
         self.chance = random.Random(seed)
         self.seconds = seconds
-        self.nodes = [Node(number, folder) for number in range(1, count + spare + 1)]
+        self.nodes = [Node(number, folder, programs) for number in range(1, count + spare + 1)]
         self.members, self.spares = self.nodes[:count], self.nodes[count:]
         self.config = folder / "cluster.yaml"
         self.settings = settings
@@ -62,7 +64,11 @@ class Cluster:
         self.clocks = Clocks(self)
         self.membership = Membership(self)
         self.load = Load(self)
+        self.snapshots = Snapshots(self)
+        self.releases = Releases(self)
         self.states = States(self)
+        # The process of the clients that use HoldfastClient, once the cluster runs.
+        self.library = None
 
     def write_config(self, nodes, name="cluster.yaml", cluster="7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0cc"):
         lines = [
@@ -173,6 +179,16 @@ class Cluster:
         """Waits until the cluster is ready and the node has repaired its log."""
         self.wait_until_ready()
         self.wait(lambda: node.info().get("groups_repairing") == "0", f"{node.name} does not repair its log")
+
+    def wait_until_caught_up(self, node):
+        """Waits until the cluster is ready and the node has applied all entries that were committed by then."""
+        def has_caught_up():
+            own = node.groups()
+            return own and all(int(a["applied"]) >= int(b["commit"]) for groups in known for a, b in zip(own, groups))
+
+        self.wait_until_ready()
+        known = [other.groups() for other in self.others(node)]
+        self.wait(has_caught_up, f"{node.name} does not catch up")
 
     def wait_until_ready(self):
         """Waits until all members know the same leader for each group."""

@@ -1,8 +1,9 @@
 """Makes disks fail, stall, lose power or fill up, with the library of Tests/DiskFaults, and damages files."""
+import contextlib
 import shutil
 import time
 
-from common import Part
+from common import Part, Unfit
 
 
 class Disks(Part):
@@ -33,6 +34,11 @@ class Disks(Part):
             cluster.processes.start(node)
         cluster.wait_until_ready()
 
+    def cut_power(self, nodes):
+        """Cuts the power of the nodes during a write, and starts them again."""
+        # While a slow disk stores a batch, the next one grows.
+        self.spoil(nodes, "cut", 2, DISK_FAULT_AT=3, DISK_FAULT_MILLISECONDS=200)
+
     def limit(self, node):
         """Restarts a node on a disk whose size `leave_free` sets."""
         node.space.write_text(f"{1 << 30}\n")
@@ -41,7 +47,11 @@ class Disks(Part):
     def leave_free(self, node, free):
         """Resizes the disk of a node so that `free` bytes are free."""
         cluster = self.cluster
-        used = sum(file.stat().st_size for file in node.data.rglob("*") if file.is_file())
+        used = 0
+        for file in node.data.rglob("*"):
+            # The node removes files meanwhile.
+            with contextlib.suppress(FileNotFoundError):
+                used += file.stat().st_size if file.is_file() else 0
         new = node.space.with_suffix(".new")
         new.write_text(f"{used + free}\n")
         new.rename(node.space)
@@ -51,6 +61,28 @@ class Disks(Part):
         problem = f"{node.name} does not report its disk as {wanted[0]}"
         cluster.wait(lambda: not node.is_up or node.info().get("disk") in wanted, problem)
         cluster.note(f"full disk: {node.name}, {free >> 20} MiB free")
+
+    def fill(self, nodes):
+        """Fills the disks of a majority. Then no member may acknowledge a write."""
+        cluster = self.cluster
+        for node in nodes:
+            self.leave_free(node, 0)
+        cluster.wait(lambda: all(not n.is_up or n.info().get("disk") == "full" for n in nodes), "a disk is not full")
+        for node in cluster.members:
+            try:
+                node.ask("SET", "full-disk", 1)
+            except OSError as error:
+                cluster.note(f"write without space: {node.name}, {error}")
+            else:
+                raise Unfit(f"{node.name} acknowledged a write while the disks of a majority were full")
+
+    def free(self, nodes):
+        """Frees the disks, and starts the nodes that a failed write has ended."""
+        for node in nodes:
+            self.leave_free(node, 1 << 30)
+            if not node.is_up:
+                self.cluster.processes.start(node)
+        self.cluster.wait_until_ready()
 
     def flip_bit(self, node):
         """Ends a node, flips a bit in the newest rows of its log or in a group's newest snapshot, and starts it."""

@@ -10,6 +10,7 @@ import threading
 import time
 
 from common import CLUSTER_PORT
+from processes import pause
 from resp import Connection, Refused
 from workloads import SECOND, Client
 
@@ -27,6 +28,10 @@ class Library:
     """The process that has the library."""
 
     def __init__(self, cluster):
+        self.cluster = cluster
+        self.answered = 0
+        # The end of the latest pause, which restarts the timeout of a call.
+        self.resumes_at = 0
         self.lock = threading.Lock()
         self.answers = collections.defaultdict(queue.SimpleQueue)
         command = ["setpriv", "--pdeathsig", "KILL", cluster.programs / "chaos-client"]
@@ -54,13 +59,25 @@ class Library:
         for line in self.process.stdout:
             answer = json.loads(line)
             self.answers[answer["client"]].put(answer)
+            self.answered += "reply" in answer
+
+    def pause(self, seconds):
+        """Pauses the process in the middle of its calls. Afterwards its calls must succeed again."""
+        self.resumes_at = time.monotonic() + seconds
+        self.cluster.note(f"client pause: {seconds:.1f} s", pause(self.process, seconds))
+        # One reply for each client may have arrived during the pause.
+        old = self.answered + len(self.answers)
+        self.cluster.wait(lambda: self.answered > old, "HoldfastClient gets no replies since its pause")
 
     def ask(self, client, words):
         self.send({"client": client, "words": [str(word) for word in words]})
-        try:
-            answer = self.answers[client].get(timeout=TIMEOUT)
-        except queue.Empty:
-            raise AssertionError(f"HoldfastClient did not end a call within {TIMEOUT} s: {words[:2]}") from None
+        answer = None
+        while answer is None:
+            try:
+                answer = self.answers[client].get(timeout=TIMEOUT)
+            except queue.Empty:
+                if time.monotonic() > self.resumes_at + TIMEOUT:
+                    raise AssertionError(f"HoldfastClient did not end a call within {TIMEOUT} s: {words[:2]}") from None
         if "unknown" in answer:
             raise ConnectionError(answer["unknown"])
         if "error" in answer:

@@ -1,7 +1,5 @@
 """Limits the processor time, memory and file descriptors of a node."""
 import os
-import pathlib
-import re
 import resource
 import signal
 import time
@@ -27,8 +25,7 @@ class Limits(Part):
 
     def memory(self, node, seconds):
         """Denies a node more memory than it has. Starts the node again if it exits."""
-        status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
-        used = int(re.search(r"VmData:\s*(\d+) kB", status)[1]) << 10
+        used = node.memory("VmData")
         _, hard = resource.prlimit(node.process.pid, resource.RLIMIT_DATA)
         node.may_end_with = OUT_OF_MEMORY
         resource.prlimit(node.process.pid, resource.RLIMIT_DATA, (used, hard))

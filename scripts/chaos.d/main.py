@@ -29,6 +29,8 @@ SHORT_SECONDS = 10
 CLIENTS = {Register: (4, 3), List: (3, 2), Lock: (2, 1), Subject: (4, 3)}
 # Completed operations in each second below which a run shows nothing.
 FLOOR = 10
+# Seconds by which the checkers let correct clocks of nodes and clients differ.
+CLOCK_SPREAD = 0.25
 # Exit codes of check-history.
 VERDICTS = {0: "passed", 1: "FAILED", 2: "undecided"}
 GOOD = ("passed", "skipped")
@@ -74,7 +76,10 @@ class Run:
         wanted = settings(text + "\n", getattr(self.story, "SETTINGS", ""))
         spare = getattr(self.story, "SPARE", 0)
         cluster = Cluster(self.folder, options.programs, count, options.seed, options.seconds, wanted, spare)
+        if hasattr(self.story, "prepare"):
+            self.story.prepare(cluster)
         with cluster, Library(cluster) as library:
+            cluster.library = library
             history = History(self.folder / "history.jsonl")
             objects = {kind: [kind() for _ in range(shared)] for kind, (_, shared) in CLIENTS.items()}
             objects["all"] = [each for some in list(objects.values()) for each in some]
@@ -149,7 +154,9 @@ class Run:
         return "passed", f"{verdict['objects']} objects"
 
     def check(self, path):
-        return subprocess.run([self.options.checker, path], capture_output=True, text=True, timeout=600)
+        spread = round(1000 * (CLOCK_SPREAD + getattr(self.story, "CLOCK_ERROR", 0)))
+        command = [self.options.checker, path, "--spread", str(spread)]
+        return subprocess.run(command, capture_output=True, text=True, timeout=600)
 
     def falsify(self):
         """Plants one wrong reply of each kind; each must be found."""

@@ -1,4 +1,5 @@
 """One node: its address, its files, and the status that it reports."""
+import pathlib
 import re
 
 from common import HAS_NETWORK, STANDALONE_PORT
@@ -6,10 +7,12 @@ from resp import Connection
 
 
 class Node:
-    def __init__(self, number, folder):
+    def __init__(self, number, folder, programs):
         self.number, self.name = number, f"n{number}"
         self.host = f"10.77.0.{number}" if HAS_NETWORK else f"127.77.0.{number}"
         self.data, self.log, self.space = (folder / f"{self.name}{end}" for end in ("", ".log", ".space"))
+        # The directory of the holdfastd that the next start uses.
+        self.programs = programs
         self.process = None
         self.is_paused = False
         # Exit codes that a fault explains, such as 74 after a disk error.
@@ -18,6 +21,11 @@ class Node:
     @property
     def is_up(self):
         return self.process is not None and self.process.poll() is None
+
+    def memory(self, field):
+        """Returns a size that the kernel reports for the process, such as `VmRSS`, in bytes."""
+        status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(re.search(rf"{field}:\s*(\d+) kB", status)[1]) << 10
 
     def ask(self, *words, timeout=1):
         connection = Connection(STANDALONE_PORT, self.host, timeout)

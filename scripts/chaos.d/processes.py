@@ -12,11 +12,20 @@ def is_stopped(process):
     return pathlib.Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split()[0] == "T"
 
 
+def pause(process, seconds):
+    """Pauses all threads of a process. Returns whether the kernel reported it as stopped."""
+    process.send_signal(signal.SIGSTOP)
+    time.sleep(seconds)
+    was_stopped = is_stopped(process)
+    process.send_signal(signal.SIGCONT)
+    return was_stopped
+
+
 class Processes(Part):
     def start(self, node, *flags, **environment):
         """Starts a node; the rest of the arguments are flags and the environment of its process."""
         cluster = self.cluster
-        command = ["setpriv", "--pdeathsig", "KILL", cluster.programs / "holdfastd", "--config", cluster.config]
+        command = ["setpriv", "--pdeathsig", "KILL", node.programs / "holdfastd", "--config", cluster.config]
         command += ["--node", node.name, "--data", node.data, "--log-level", "notice", *flags]
         if HAS_NETWORK:
             command = ["nsenter", f"--net=/run/netns/{node.name}", *command]
@@ -47,10 +56,7 @@ class Processes(Part):
     def pause(self, node, seconds):
         """Pauses all threads of a node."""
         node.is_paused = True
-        node.process.send_signal(signal.SIGSTOP)
-        time.sleep(seconds)
-        was_stopped = is_stopped(node.process)
-        node.process.send_signal(signal.SIGCONT)
+        was_stopped = pause(node.process, seconds)
         node.is_paused = False
         self.cluster.note(f"pause: {node.name}, {seconds:.1f} s", was_stopped)
 

@@ -1,7 +1,19 @@
-"""Slows down and reorders the packets that nodes send."""
+"""Throttles, delays and reorders the packets that nodes send."""
+import contextlib
 import re
+import sys
 
-from common import Part, Skipped, run
+from common import STANDALONE_PORT, Part, Skipped, run
+from relay import Relay
+
+# Prints the seconds that it takes to connect to a host and port: one round trip.
+PROBE = """
+import socket, sys, time
+with socket.socket() as probe:
+    began = time.monotonic()
+    probe.connect((sys.argv[1], int(sys.argv[2])))
+    print(time.monotonic() - began)
+"""
 
 
 class Traffic(Part):
@@ -18,6 +30,29 @@ class Traffic(Part):
             delayed += int(re.search(r"overlimits (\d+)", counts)[1])
             run("tc", "-n", node.name, "qdisc", "delete", "dev", "eth0", "root")
         self.cluster.note(f"narrow links: {delayed} packets delayed", delayed > 0)
+
+    @contextlib.contextmanager
+    def delaying(self, milliseconds):
+        """Delays each packet between members while the body runs. A measured round trip shows the effect."""
+        members = self.cluster.members
+        with contextlib.ExitStack() as undo:
+            try:
+                means = "netem"
+                for node in members:
+                    self.shape(node, "qdisc", "root", "netem", "delay", f"{milliseconds}ms")
+                    undo.callback(run, "tc", "-n", node.name, "qdisc", "delete", "dev", "eth0", "root")
+            except Skipped:
+                means = "relay"
+                undo.enter_context(contextlib.closing(Relay(milliseconds / 1000))).connect(members)
+            trip = self.round_trip(*self.cluster.any(2))
+            self.cluster.note(f"delay: {milliseconds} ms by {means}, round trip {trip} ms", trip >= 2 * milliseconds)
+            yield
+
+    @staticmethod
+    def round_trip(source, target):
+        """Measures a round trip between two nodes, in milliseconds."""
+        done = run("ip", "netns", "exec", source.name, sys.executable, "-c", PROBE, target.host, STANDALONE_PORT)
+        return round(1000 * float(done.stdout))
 
     def reorder_packets(self):
         """A fifth of the small packets that a node sends takes a slow lane, so that later ones overtake them."""

@@ -3,5 +3,4 @@
 
 def run(cluster):
     while cluster.goes_on():
-        # While a slow disk stores a batch, the next one grows.
-        cluster.disks.spoil(cluster.members, "cut", 2, DISK_FAULT_AT=3, DISK_FAULT_MILLISECONDS=200)
+        cluster.disks.cut_power(cluster.members)
