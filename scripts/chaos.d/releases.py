@@ -1,9 +1,9 @@
 """Moves nodes between the last release and the programs under test."""
+import json
 import os
 import pathlib
 
-from common import START_SECONDS, Part, Skipped, run
-from resp import Refused
+from common import Part, Skipped, run
 
 
 class Releases(Part):
@@ -49,11 +49,11 @@ class Releases(Part):
         cluster.wait(lambda: all(self.level(node) == latest for node in cluster.members), "a node has the old level")
         cluster.note(f"finalize: from level {before} to {latest}", latest > before)
 
-    @staticmethod
-    def level(node, field="level"):
-        try:
-            reply = node.ask("HOLDFAST", "UPGRADE", "STATUS", timeout=START_SECONDS)
-        except Refused:
-            # Programs of level 1 lack the command.
-            return 1
-        return reply[reply.index(field) + 1]
+    def level(self, node, field="level"):
+        """Returns a node's field of `holdfast upgrade status`."""
+        def ask():
+            done = run(cluster.programs / "holdfast", "upgrade", "status", "--json", "--config", cluster.config)
+            return next(each.get(field) for each in json.loads(done.stdout)["nodes"] if each["name"] == node.name)
+
+        cluster = self.cluster
+        return cluster.wait(ask, f"{node.name} does not report its level")
