@@ -8,6 +8,9 @@ import sys
 
 sys.path.insert(1, str(pathlib.Path(__file__).parent.parent))
 
+import failover  # noqa: E402
+import latency  # noqa: E402
+import memory  # noqa: E402
 import pipelines  # noqa: E402
 import snapshots  # noqa: E402
 import throughput  # noqa: E402
@@ -36,13 +39,17 @@ def parse():
         parser.add_argument(name, type=positive, default=value)
     parser.add_argument("--reads", choices=["quorum", "lease"])
     parser.add_argument("--redisraft", type=lambda text: pathlib.Path(text).absolute())
+    parser.add_argument("--plot", type=pathlib.Path)
     for name in ("--all", "--clear", "--etcd", "--json"):
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
-    for module in (snapshots, validates, pipelines, tls):
+    for module in (snapshots, validates, pipelines, tls, memory, failover, latency):
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     parser.set_defaults(module=throughput)
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.plot and options.module is not latency:
+        parser.error("--plot needs --latency")
+    return options
 
 
 def configuration(options):

@@ -147,13 +147,15 @@ class Cluster:
 
     @property
     def processes(self):
-        return [int(file.read_text()) for file in self.state.glob("*.pid")]
+        return [int(file.read_text()) for file in sorted(self.state.glob("*.pid"))]
 
     def run(self, *verb):
+        """Returns what scripts/cluster prints."""
         command = [str(ROOT / "scripts/cluster"), *map(str, verb)]
-        done = subprocess.run(command, env=self.environment, stdout=subprocess.DEVNULL, check=False)
+        done = subprocess.run(command, env=self.environment, stdout=subprocess.PIPE, text=True, check=False)
         if done.returncode != 0:
             raise Failed(f"'scripts/cluster {verb[0]}' failed")
+        return done.stdout.strip()
 
     def start(self):
         self.run("up", self.path)
@@ -192,6 +194,17 @@ class Cluster:
         return before
 
 
+class SingleNode(Cluster):
+    """One node with the settings of the three, on other ports."""
+
+    port = 6385
+
+    def __init__(self, options):
+        settings = options.configuration.split("\nnodes:")[0]
+        node = f"name: n1, id: 1, host: 127.0.0.1, cluster-port: 6384, standalone-port: {self.port}, peer-port: 6383"
+        super().__init__(options.binaries, options.work, "single", f"{settings}\nnodes:\n  - {{{node}}}\n")
+
+
 @contextlib.contextmanager
 def running(server):
     try:
@@ -210,6 +223,14 @@ def redis_benchmark(*options):
         raise Failed(f"redis-benchmark measured nothing: {(done.stdout + done.stderr).strip()[-300:]}")
     _, rate, _, _, median, _, late, longest = rows[-1]
     return {"rate": float(rate), "p50": float(median), "p99": float(late), "longest": float(longest)}
+
+
+def resident(process):
+    """Resident bytes of the process with this id."""
+    for line in pathlib.Path(f"/proc/{process}/status").read_text().splitlines():
+        if line.startswith("VmRSS:"):
+            return int(line.split()[1]) * 1024
+    return 0
 
 
 class Usage:

@@ -26,7 +26,7 @@ import sys
 import threading
 import time
 
-from servers import say
+from servers import resident, say
 
 CLIENTS = 16
 ATTRIBUTE = b"a" * 256
@@ -96,15 +96,7 @@ nodes:
         return client
 
     def resident(self):
-        return resident(self.process)
-
-
-def resident(process):
-    """Bytes of memory."""
-    for line in pathlib.Path(f"/proc/{process.pid}/status").read_text().splitlines():
-        if line.startswith("VmRSS:"):
-            return int(line.split()[1]) * 1024
-    return 0
+        return resident(self.process.pid)
 
 
 def connected(port):
@@ -138,7 +130,7 @@ def redis_bytes_a_session(count, work):
             for _ in numbers:
                 read_reply(reader)
                 read_reply(reader)
-        return round(resident(process) / count)
+        return round(resident(process.pid) / count)
     finally:
         process.kill()
         process.wait()

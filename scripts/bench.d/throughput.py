@@ -9,7 +9,9 @@ import statistics
 import subprocess
 import time
 
-from servers import Cluster, Failed, Usage, etcd, redis, redis_benchmark, redis_raft, replicated_redis, running, say
+from servers import (
+    Cluster, Failed, SingleNode, Usage, etcd, redis, redis_benchmark, redis_raft, replicated_redis, running, say,
+)
 
 SYNCED = ("--appendonly", "yes", "--appendfsync", "always")
 # The shortest measurement. With --cluster, redis-benchmark looks only every 250 ms whether it has finished, so a cluster
@@ -31,14 +33,18 @@ class Target:
     def __init__(self, name, text, server, *options):
         self.name, self.text, self.server = name, text, server
         self.options = options or ["-p", server.port]
+        # By test, clients and pipeline: the number of requests that took long enough.
+        self.requests = {}
 
 
 def load(target, test, clients, pipeline, requests):
     """Requests a second, latencies in milliseconds, and what the servers used for each request."""
     options = ["-d", 256, "-r", 100_000, "-t", test, *target.options, "-c", clients, "-P", pipeline]
+    requests = target.requests.get((test, clients, pipeline), requests)
     failures = 0
     while True:
-        before = Usage(target.server.processes)
+        processes = target.server.processes
+        before, each_before = Usage(processes), [Usage([process]) for process in processes]
         try:
             found = redis_benchmark(*options, "-n", requests)
         except Failed:
@@ -48,8 +54,12 @@ def load(target, test, clients, pipeline, requests):
                 raise
             time.sleep(1)
             continue
-        found |= Usage(target.server.processes).since(before, requests)
+        found |= Usage(processes).since(before, requests)
+        for number, (process, earlier) in enumerate(zip(processes, each_before), 1):
+            used = Usage([process]).since(earlier, requests)
+            found |= {f"node{number}-{figure}": value for figure, value in used.items()}
         if requests >= SECONDS * found["rate"]:
+            target.requests[test, clients, pipeline] = requests
             return found
         requests = round(1.2 * SECONDS * found["rate"])
 
@@ -69,6 +79,7 @@ def targets(options, stack):
     cluster = Cluster(options.binaries, work, "cluster", options.configuration)
     stack.callback(cluster.stop)
     cluster.start().wait_until_leaders_stay()
+    single = start("single", lambda: SingleNode(options)).start()
     own = [
         Target("cluster", "three nodes, cluster ports", cluster, "--cluster", "-p", cluster.port),
         Target("standalone", "three nodes, one standalone port", cluster, "-p", cluster.standalone_port),
@@ -82,6 +93,7 @@ def targets(options, stack):
             Target("redis", "redis-server, appendfsync always", synced),
             Target("replicated", "the same with two such replicas", replicated),
             *raft, *own,
+            Target("single", "one node alone", single),
         ],
         "get": [Target("redis", "redis-server in memory", memory), *raft, *own],
     }
