@@ -130,6 +130,8 @@ package struct RaftNode: Sendable {
         appliedReported = snapshot.position.index
         membershipReported = history.current
         resetElectionTimer()
+        // The disk gets a new start of the log only with the next batch, which may not have come.
+        compactLog()
     }
 
     /// If a snapshot of a later term was stored before that term was, the node has not voted in it.

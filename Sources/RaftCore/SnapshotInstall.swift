@@ -141,12 +141,17 @@ extension RaftNode {
         precondition(mark.position.index <= commit, "a snapshot only covers applied entries")
         snapshot = mark
         history.compact(through: mark.position.index)
-        let target = min(compactionTarget(of: mark.position.index), log.durable)
+        compactLog()
+        renewTransfers()
+    }
+
+    /// Removes the entries that the snapshot covers, except the trailing ones.
+    mutating func compactLog() {
+        let target = min(compactionTarget(of: snapshot.position.index), log.durable)
         if target > log.base.index {
             log.compact(through: target)
             durability.base = log.base
         }
-        renewTransfers()
     }
 
     /// Whether a snapshot at `index`, which is not after the commit index, would remove entries

@@ -35,6 +35,10 @@ package enum Limits {
     /// A snapshot is only created when the log has reached this fraction of its size. So snapshots
     /// write at most eight times as much as the log.
     package static let snapshotCostRatio = 8
+    /// Once in so many ticks, a minute by default, so many bytes of log suffice for a snapshot. The
+    /// log is also in memory: only a busy group should keep as much as `Tuning.snapshotBytes`.
+    static let regularSnapshotTicks = 1_200
+    static let regularSnapshotBytes = 1024 * 1024
     /// Ticks before an abandoned snapshot, usually due to a full disk, is retried only because a
     /// follower needs one.
     package static let snapshotRetryTicks = 100

@@ -51,7 +51,9 @@ struct SnapshotPolicy: Sendable {
         // Checking the followers walks the trailing entries of the log: once a tick is enough.
         guard tick != postponedIn else { return false }
         let entries = applied.distance(from: last)
-        guard entries >= entriesMax || (bytes >= bytesMax && entries > 0) else { return false }
+        let isRegular = tick > 0 && tick.isMultiple(of: Limits.regularSnapshotTicks)
+        let enough = isRegular ? min(bytesMax, Limits.regularSnapshotBytes) : bytesMax
+        guard entries >= entriesMax || (bytes >= enough && entries > 0) else { return false }
         return logBytes(at: applied) >= stateBytes / Limits.snapshotCostRatio
     }
 

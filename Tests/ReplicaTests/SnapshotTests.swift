@@ -134,6 +134,22 @@ struct SnapshotTests {
     }
 
     @Test
+    func aShortLogIsReplacedOnceAMinuteIfThatIsWorthIt() {
+        var policy = SnapshotPolicy(tuning: Tuning(parkingTicks: 1, pendingTicks: 1), from: .zero)
+        let (minute, enough) = (Limits.regularSnapshotTicks, Limits.regularSnapshotBytes)
+        func dueTicks(stateBytes: Int) -> [Int] {
+            (0...2 * minute).filter {
+                policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: stateBytes, in: $0)
+            }
+        }
+        policy.applied(bytes: enough - 1)
+        #expect(dueTicks(stateBytes: 0).isEmpty)
+        policy.applied(bytes: 1)
+        #expect(dueTicks(stateBytes: 8 * enough) == [minute, 2 * minute])
+        #expect(dueTicks(stateBytes: 9 * enough).isEmpty)
+    }
+
+    @Test
     func aSnapshotOfAnEntryIsRequestedUntilItExists() {
         var policy = SnapshotPolicy(tuning: Tuning(parkingTicks: 1, pendingTicks: 1), from: .zero)
         let entry = LogIndex(5)

@@ -43,6 +43,15 @@ struct CompactionTests {
         #expect(cluster[1].log.base.index == LogIndex(21))
     }
 
+    @Test("a node that restarts before the next batch compacts its log again")
+    func afterRestart() {
+        var cluster = Self.cluster { $0.trailingEntries = 5 }
+        cluster.snapshot(1)
+        #expect(cluster.members[0].disk.base == .origin)
+        let restarted = cluster.members[0].disk.restart(cluster[1].configuration, at: .zero)
+        #expect(restarted.log.count == 5)
+    }
+
     @Test("the trailing entries stay in the log", arguments: [0, 1, 5, 20, 21, 500])
     func trailing(entries: Int) {
         var cluster = Self.cluster { $0.trailingEntries = entries }
