@@ -106,6 +106,16 @@ extension RaftNode {
         electionTimeout = configuration.electionTicks + random.below(spread)
     }
 
+    /// Notes that the connection to the leader broke, as it does when the leader's process dies.
+    /// The other voters notice that too, so they need no random timeouts to avoid a tie: they
+    /// campaign one tick apart, as soon as none of them withholds its vote any more.
+    package mutating func suspectLeader() {
+        guard role == .follower, let leader else { return }
+        let rivals = membership.voters.filter { $0 != leader }
+        guard let rank = rivals.firstIndex(of: id) else { return }
+        electionTimeout = configuration.electionTicks + 1 + rank
+    }
+
     // MARK: Roles
 
     /// Becomes a follower, from any role. Within a term the vote does not change.

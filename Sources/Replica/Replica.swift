@@ -182,7 +182,9 @@ package struct Replica: Sendable {
 
     /// Notes that the connection to a node broke. If that node leads, it may have died.
     package mutating func lostContact(with node: NodeID) {
-        if raft.leader == node { suspect = node }
+        guard raft.leader == node else { return }
+        suspect = node
+        raft.suspectLeader()
     }
 
     /// Processes a message that arrived at `now` of the node's clock.

@@ -27,6 +27,21 @@ struct SuspectTests {
         #expect(group.broken == nil)
     }
 
+    @Test(arguments: 1...10 as ClosedRange<UInt64>)
+    func aDeadLeaderIsReplacedOneTickAfterTheShortestTimeout(seed: UInt64) {
+        var group = Group(seed: seed)
+        let old = group.elect()
+        let others = group.followers(of: old)
+        #expect(group.write(store("a"), at: old) != nil)
+        group.crash(old)
+        for id in others { group.turn(id) { replica, _ in replica.lostContact(with: old) } }
+        group.tickAll(count: group[others[0]].raft.configuration.electionTicks)
+        #expect(others.map { group[$0].isLeader } == [false, false])
+        group.tickAll()
+        #expect(others.map { group[$0].isLeader } == [true, false])
+        #expect(group.broken == nil)
+    }
+
     @Test
     func aSuspectThatSendsAMessageIsTheLeaderAgain() {
         var group = Group()
