@@ -66,8 +66,6 @@ package struct ByteWriter: Sendable {
 
     @inline(__always)
     private mutating func writeFixedWidth<T: FixedWidthInteger>(_ value: T) {
-        for index in 0..<MemoryLayout<T>.size {
-            bytes.append(UInt8(truncatingIfNeeded: value >> T(index * 8)))
-        }
+        withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0) }
     }
 }

@@ -12,11 +12,11 @@ package import Bytes
 package import HoldfastWire
 package import SessionMachine
 
-/// A valid request.
+/// A valid request. The rare cases are indirect, so that the usual one is small.
 package enum Operation: Sendable {
-    case local(LocalCommand)
+    indirect case local(LocalCommand)
     case keyed(KeyedOperation)
-    case multiGroup(MultiGroupOperation)
+    indirect case multiGroup(MultiGroupOperation)
 
     static func keyed(slot: UInt16, action: Action) -> Operation {
         .keyed(KeyedOperation(slot: slot, action: action))
@@ -41,8 +41,8 @@ package struct KeyedOperation: Sendable {
     }
 }
 
-/// The request to a group.
-package enum Action: Sendable {
+/// The request to a group. Indirect, because it is large and passed through several queues.
+package indirect enum Action: Sendable {
     case write(Command, WriteReply)
     case read(ReadAction)
     case validate(ValidateAction)

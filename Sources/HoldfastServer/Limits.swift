@@ -42,9 +42,13 @@ enum Limits {
     static let unsentReplyBytesMax = 1024 * 1024
     /// The capacity that a connection keeps for its next replies.
     static let replyBytesKept = 1024
+    /// The first capacity for a single reply: enough for a usual session.
+    static let replyBytesExpected = 512
     /// Bytes passed to a peer's socket and not written yet: above this the peer is too slow, and
     /// messages are dropped until it has caught up. Two full windows of appends.
     static let peerOutstandingBytesMax = 16 * 1024 * 1024
+    /// The capacity that a link keeps for its next messages.
+    static let peerBytesKept = 64 * 1024
     /// Forwarded requests that wait for replies on one connection: enough to keep a peer busy, and
     /// few enough for the next client's request to be answered soon.
     static let forwardedMax = 64

@@ -167,22 +167,31 @@ package struct Effects: Sendable {
     package init() {}
 
     package mutating func removeAll() {
-        send.removeAll(keepingCapacity: true)
+        send.clear()
         persist = nil
-        accepted.removeAll(keepingCapacity: true)
-        refused.removeAll(keepingCapacity: true)
+        accepted.clear()
+        refused.clear()
         applyThrough = nil
-        readable.removeAll(keepingCapacity: true)
-        unreadable.removeAll(keepingCapacity: true)
+        readable.clear()
+        unreadable.clear()
         leadership = nil
-        changes.removeAll(keepingCapacity: true)
+        changes.clear()
         membership = nil
-        fetch.removeAll(keepingCapacity: true)
-        chunks.removeAll(keepingCapacity: true)
+        fetch.clear()
+        chunks.clear()
         isSnapshotWanted = false
         restore = nil
-        fingerprints.removeAll(keepingCapacity: true)
+        fingerprints.clear()
         loss = nil
         violation = nil
+    }
+}
+
+extension Array {
+    /// Removes all elements and keeps the storage. Most lists of a turn are empty, and `removeAll`
+    /// calls the runtime even then.
+    @inlinable
+    package mutating func clear() {
+        if !isEmpty { removeAll(keepingCapacity: true) }
     }
 }

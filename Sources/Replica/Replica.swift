@@ -279,6 +279,7 @@ package struct Replica: Sendable {
             finishRound(at: now, &effects)
         }
         cutSnapshotIfDue(&effects)
+        effects.redirect = parking.count == 0 ? leaderElsewhere : nil
         effects.isUnfinished =
             applied < committed || proposals.hasGathered || barriers.hasGathered
     }

@@ -85,6 +85,8 @@ package struct ReplicaEffects: Sendable {
     package var loss: Loss?
     /// Whether there is more work than one turn can do: end another turn soon, even without inputs.
     package var isUnfinished = false
+    /// The node to which all requests are redirected until the next input.
+    package var redirect: NodeID?
     /// The reason to stop the node at once. Then there are no other effects.
     package var stop: StopReason?
 
@@ -95,17 +97,18 @@ package struct ReplicaEffects: Sendable {
     }
 
     package mutating func removeAll() {
-        send.removeAll(keepingCapacity: true)
+        send.clear()
         persist = nil
-        answers.removeAll(keepingCapacity: true)
+        answers.clear()
         leadership = nil
-        changes.removeAll(keepingCapacity: true)
+        changes.clear()
         membership = nil
         cut = nil
-        fetch.removeAll(keepingCapacity: true)
-        chunks.removeAll(keepingCapacity: true)
+        fetch.clear()
+        chunks.clear()
         dispute = nil
         loss = nil
+        redirect = nil
         isUnfinished = false
         stop = nil
     }

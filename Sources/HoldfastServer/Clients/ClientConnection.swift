@@ -159,7 +159,7 @@ final class ClientConnection {
     private func step() -> Bool {
         guard !isHeld else { return false }
         // A client that does not read its replies gets no new ones.
-        if channel.isWritable,
+        if pipeline.hasWaiting, channel.isWritable,
             let next = pipeline.startNext(unsentBytes: writer.buffer.readableBytes)
         {
             start(next.request, next.sequence)
@@ -336,7 +336,8 @@ final class ClientConnection {
             }
             finishFront()
         } else {
-            var writer = ReplyWriter(buffer: ByteBuffer(), version: writer.version)
+            let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
+            var writer = ReplyWriter(buffer: buffer, version: writer.version)
             body(&writer)
             if Self.isLate(validUntil) { return .late }
             measure(request, writer.buffer, from: 0)

@@ -41,7 +41,6 @@ final class PeerLink {
     private var buffer = ByteBuffer()
     /// Sent before `buffer`: heartbeats and their responses.
     private var urgent = ByteBuffer()
-    private var outstandingBytes = 0
     /// Whether it was logged that the peer cannot be reached: it is logged once.
     private var isReportedOffline = false
     /// Connections in a row that the peer has closed soon after the hello.
@@ -120,9 +119,7 @@ final class PeerLink {
 
     func send(_ message: Message, group: GroupID) {
         lastUsed = reactor.ticks
-        guard case .open = state, outstandingBytes < Limits.peerOutstandingBytesMax else {
-            return
-        }
+        guard case .open(let channel) = state, channel.isWritable else { return }
         switch encoder.encode(message, group: group, into: &buffer) {
         case .written, .keptBack: break
         case .inexpressible:
@@ -148,18 +145,24 @@ final class PeerLink {
     func flush() {
         guard case .open(let channel) = state else { return }
         encoder.finishTurn(into: &urgent)
-        let count = urgent.readableBytes + buffer.readableBytes
-        guard count > 0 else { return }
-        outstandingBytes += count
-        let link = NIOLoopBound(self, eventLoop: reactor.loop)
-        var last = urgent
-        if buffer.readableBytes > 0 {
-            if urgent.readableBytes > 0 { channel.write(urgent, promise: nil) }
-            last = buffer
-            buffer = channel.allocator.buffer(capacity: 16 * 1024)
+        guard urgent.readableBytes > 0 || buffer.readableBytes > 0 else { return }
+        // With TLS each write becomes a record, which costs more than copying some kilobytes.
+        if urgent.readableBytes > 0, buffer.readableBytes <= Limits.peerBytesKept / 4 {
+            urgent.writeBuffer(&buffer)
         }
-        if urgent.readableBytes > 0 { urgent = channel.allocator.buffer(capacity: 1_024) }
-        channel.writeAndFlush(last).whenComplete { _ in link.value.outstandingBytes -= count }
+        if urgent.readableBytes > 0 { channel.write(urgent, promise: nil) }
+        if buffer.readableBytes > 0 { channel.write(buffer, promise: nil) }
+        channel.flush()
+        Self.empty(&urgent)
+        Self.empty(&buffer)
+    }
+
+    /// Keeps small storage for the next turn, unless the socket still uses it.
+    private static func empty(_ bytes: inout ByteBuffer) {
+        guard bytes.writerIndex > 0 else { return }
+        let isSmall = bytes.storageCapacity <= Limits.peerBytesKept
+        if isSmall, bytes.modifyIfUniquelyOwned({ $0.clear() }) != nil { return }
+        bytes = ByteBuffer()
     }
 
     // MARK: The connection
@@ -236,6 +239,9 @@ final class PeerLink {
             channel.close(promise: nil)
             return
         }
+        let limit = Limits.peerOutstandingBytesMax
+        // It fails only if the channel is closed already.
+        _ = channel.setOption(.writeBufferWaterMark, value: .init(low: limit, high: limit))
         state = .open(channel)
         openedAt = reactor.ticks
         if isReportedOffline { log(.notice, "peer reached", [:]) }

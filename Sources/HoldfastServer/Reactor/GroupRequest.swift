@@ -69,9 +69,8 @@ struct RequestTable {
         let place = Int(token.rawValue & 0xffff_ffff)
         guard place < places.count,
             places[place].generation == UInt32(token.rawValue >> 32),
-            let request = places[place].request
+            let request = places[place].request.take()
         else { return nil }
-        places[place].request = nil
         places[place].generation &+= 1
         free.append(place)
         count -= 1

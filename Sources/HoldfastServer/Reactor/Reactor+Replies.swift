@@ -103,7 +103,7 @@ extension Reactor {
             return connection.complete(target, validUntil: validUntil, body)
         }
         var writer = ReplyWriter(
-            buffer: ByteBufferAllocator().buffer(capacity: 128),
+            buffer: ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected),
             version: target.version
         )
         body(&writer)

@@ -98,6 +98,7 @@ extension Reactor {
             answers.append(DueAnswer(group: group, token: token, answer: answer))
         }
         if let membership = group.effects.membership { membershipChanged(membership, group) }
+        group.leaderElsewhere = group.effects.redirect
         checkRemoval(from: group)
         if let leadership = group.effects.leadership { report(leadership, group) }
         if let index = group.effects.dispute { report(disputeAt: index, group) }
@@ -139,9 +140,9 @@ extension Reactor {
         for forwarder in forwarders.values { forwarder.flush() }
         // If the socket takes a reply at once, the connection may have another one.
         while !unflushed.isEmpty {
-            let connections = unflushed
-            unflushed.removeAll(keepingCapacity: true)
-            for connection in connections { connection.flush() }
+            let count = unflushed.count
+            for number in 0..<count { unflushed[number].flush() }
+            unflushed.removeFirst(count)
         }
         for number in outgoing.indices where !outgoing[number].isEmpty {
             let box = outgoing[number]

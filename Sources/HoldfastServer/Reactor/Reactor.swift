@@ -33,6 +33,8 @@ final class LocalGroup {
     var effects = ReplicaEffects()
     /// Whether it took an input since its last turn ended.
     var isDirty = false
+    /// The node to which its replica redirected requests when its last turn ended.
+    var leaderElsewhere: NodeID?
     /// The targets of the replies to changes of members.
     var changes: [ChangeToken: ReplyTarget] = [:]
     var lastChange: UInt64 = 0
@@ -159,9 +161,8 @@ final class Reactor: @unchecked Sendable {
             publish(group)
         }
         let tick = TimeAmount.milliseconds(Int64(node.configuration.timing.tick))
-        tickTask = loop.scheduleRepeatedTask(initialDelay: tick, delay: tick) { [weak self] _ in
-            self?.tick()
-        }
+        // A weak reference would slow down each retain of the reactor. `stop` cancels the task.
+        tickTask = loop.scheduleRepeatedTask(initialDelay: tick, delay: tick) { _ in self.tick() }
     }
 
     /// Stops the reactor, which cannot start again.
@@ -258,7 +259,10 @@ final class Reactor: @unchecked Sendable {
 
     /// Notes that the link to a peer broke, which happens at once when the peer's process dies.
     func lostContact(with peer: NodeID) {
-        for case let group? in groups { group.replica.lostContact(with: peer) }
+        for case let group? in groups {
+            group.replica.lostContact(with: peer)
+            group.leaderElsewhere = nil
+        }
     }
 
     /// Passes write completions to the groups. May be called on any thread.
@@ -295,6 +299,13 @@ final class Reactor: @unchecked Sendable {
             }
             render(request.target) { $0.error(Self.removed) }
             return
+        }
+        // A redirect needs no turn of the group, unless an earlier request may wait for its own. A
+        // request with parts submits all of them before it expects a result.
+        if let leader = local.leaderElsewhere, !local.isDirty, answers.isEmpty,
+            request.target.part == nil, !request.action.isBackup
+        {
+            return deliver(.redirect(leader), from: request.target)
         }
         let token = requests.insert(request)
         local.replica.submit(

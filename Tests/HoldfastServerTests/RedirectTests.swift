@@ -1,0 +1,56 @@
+// A follower redirects a request without a turn of its group, but only while that is what the
+// group would answer, and no earlier request waits.
+
+import HoldfastWire
+import NIOCore
+import NIOEmbedded
+import RaftCore
+import Replica
+import Testing
+
+@testable import HoldfastServer
+
+@Suite("Redirects of a follower")
+struct RedirectTests {
+    private let bench: Bench
+
+    init() throws {
+        bench = try Bench(peers: [5, 6])
+        for case let group? in bench.reactor.groups { group.leaderElsewhere = NodeID(2) }
+    }
+
+    @Test("a request is redirected at once")
+    func atOnce() throws {
+        bench.receive("SET a 1\r\n")
+        #expect(try bench.written() == "-MOVED 15495 127.0.0.1:21\r\n")
+        #expect(bench.reactor.dirtyGroups.isEmpty)
+    }
+
+    @Test("a request goes to the group if that has taken an input since its last turn")
+    func afterInput() throws {
+        for case let group? in bench.reactor.groups { bench.reactor.markDirty(group) }
+        try expectWaiting()
+    }
+
+    @Test("a request does not overtake a redirect that is not delivered yet")
+    func behindAnswer() throws {
+        let group = bench.reactor.own(GroupID(1))
+        let token = RequestToken(rawValue: 99)
+        bench.reactor.answers.append(
+            DueAnswer(group: group, token: token, answer: .redirect(NodeID(2)))
+        )
+        try expectWaiting()
+    }
+
+    @Test("a request is not redirected to a node whose connection broke")
+    func afterLostContact() throws {
+        bench.reactor.lostContact(with: NodeID(2))
+        try expectWaiting()
+    }
+
+    private func expectWaiting() throws {
+        bench.receive("SET a 1\r\n")
+        #expect(try bench.written() == "")
+        #expect(bench.reactor.requests.count == 1)
+    }
+}
