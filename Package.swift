@@ -60,6 +60,7 @@ let package = Package(
         .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
         .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
         .target(name: "CChecksum"),
+        .target(name: "CAllocator"),
         .target(name: "Bytes", dependencies: ["CChecksum"], swiftSettings: settings),
         .target(name: "RaftCore", swiftSettings: settings),
         .target(name: "Checkers", swiftSettings: settings),
@@ -244,7 +245,7 @@ let package = Package(
         .executableTarget(
             name: "holdfastd",
             dependencies: [
-                "ClusterConfig", "HoldfastServer", "LogStore",
+                "CAllocator", "ClusterConfig", "HoldfastServer", "LogStore",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

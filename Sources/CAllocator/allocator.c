@@ -1,0 +1,7 @@
+// See include/allocator.h.
+
+#include "allocator.h"
+
+// Without the background thread, memory that a thread has freed returns to the system only while that thread keeps
+// allocating: a node would keep all that its startup has read.
+__attribute__((used)) const char *malloc_conf = "background_thread:true,max_background_threads:1";
