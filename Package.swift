@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// What every target is built with. Warnings are errors: the tree has none.
+/// The settings of every target. Warnings are errors.
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
@@ -17,7 +17,7 @@ let package = Package(
         .library(name: "HoldfastHummingbird", targets: ["HoldfastHummingbird"]),
         // For the tests of applications.
         .library(name: "HoldfastTesting", targets: ["HoldfastTesting"]),
-        // For tests alone: a disk that goes wrong.
+        // Test-only: injects disk faults.
         .library(name: "DiskFaults", type: .dynamic, targets: ["DiskFaults"]),
     ],
     traits: [
@@ -48,7 +48,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.6"),
         .package(url: "https://github.com/groue/GRDB.swift.git", from: "7.10.0"),
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1"),
-        // Version 5.0.1 accepts a configuration in which a key stands twice. Only the server uses it.
+        // Version 5.0.1 accepts duplicate keys in a configuration. Only the server uses Yams.
         .package(url: "https://github.com/jpsim/Yams.git", from: "6.2.2"),
         .package(
             url: "https://github.com/swift-server/swift-service-lifecycle.git",
@@ -56,7 +56,7 @@ let package = Package(
         ),
     ],
     targets: [
-        // Row 0: pure, importing nothing of ours.
+        // Row 0: pure modules that import no other Holdfast module.
         .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
         .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
         .target(name: "CChecksum"),
@@ -288,7 +288,7 @@ let package = Package(
         // Preloaded into nodes under test.
         .target(name: "DiskFaults", path: "Tests/DiskFaults"),
 
-        // What several test targets use; no product depends on it.
+        // Helpers shared by test targets; no product depends on them.
         .target(
             name: "TestKit",
             dependencies: ["RaftCore"],
@@ -443,8 +443,8 @@ let pure: Set = [
     "SessionMachineTests", "ReplicaTests", "PeerWireTests", "CheckersTests", "SimulationTests",
 ]
 
-/// With HOLDFAST_PURE=1 the package is these modules alone, which build in a fraction of the time:
-/// `scripts/mutate` builds them once for each planted bug.
+/// With HOLDFAST_PURE=1 the package contains only these modules, which build much faster:
+/// `scripts/mutate` builds them once for each mutation.
 if Context.environment["HOLDFAST_PURE"] == "1" {
     package.products = []
     package.traits = []
@@ -455,9 +455,9 @@ if Context.environment["HOLDFAST_PURE"] == "1" {
     }
 }
 
-/// With HOLDFAST_TEST=1 they are optimized in debug builds too, with all assertions: their tests
-/// compute for minutes. `scripts/test` sets it. The tests themselves would take longer to optimize
-/// than they gain by it.
+/// With HOLDFAST_TEST=1 (set by `scripts/test`) these modules are optimized in debug builds too,
+/// with assertions on, because their tests are CPU-bound. Optimizing the test targets would cost
+/// more time than it saves.
 if Context.environment["HOLDFAST_TEST"] == "1" {
     for target in package.targets
     where pure.contains(target.name) && !target.isTest && target.swiftSettings != nil {

@@ -6,21 +6,21 @@ cluster-id: 7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a003
 # Shard groups. Fixed once data exists.
 groups: 12
 
-# Event loops per node. One each, since all nodes of this sample share one machine; leave it out on
-# machines of their own for one per core.
+# Event loops per node. This sample uses one, because its nodes share a host. On dedicated hosts,
+# omit the setting to get one per core.
 reactors: 1
 
-# How a leader knows that what it reads is current: it asks a quorum, or relies on its promise (lease).
-# docs/CONFIGURATION.md says what a lease depends on.
+# How a leader ensures that reads are current: it confirms them with a quorum, or relies on a lease.
+# See docs/CONFIGURATION.md for the assumptions behind leases.
 reads: quorum
 
-# What the nodes' disks hold is sealed with the keys of a file beside this one. scripts/cluster makes
-# it where there is none; 'holdfast keys new FILE' does it by hand.
+# Data on disk is encrypted with the keys in a file next to this one. scripts/cluster creates the
+# file if it is missing; to create it yourself, run 'holdfast keys new FILE'.
 at-rest:
   keys-file: keys
 
-# Connections between nodes are encrypted, with certificates that follow from the same keys. Clients on
-# loopback may connect with TLS or without; elsewhere only with it.
+# Connections between nodes are encrypted, with certificates derived from the same keys. TLS is
+# optional for clients on loopback and required for all others.
 transport:
   peers: tls
 

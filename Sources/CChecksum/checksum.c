@@ -1,4 +1,4 @@
-// What the instruction is on each kind of processor; where there is none, `Bytes` has tables.
+// Selects the CRC-32C instruction for each architecture. Without one, `Bytes` uses lookup tables.
 
 #include "checksum.h"
 

@@ -29,7 +29,7 @@ int log_store_write_back(int file, int64_t offset, int64_t count) {
     const unsigned flags =
         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     int result = sync_file_range(file, offset, count, flags);
-    // A sandbox may not know the call, and refuse it.
+    // A sandbox may not implement or allow this call.
     return result != 0 && (errno == ENOSYS || errno == EPERM) ? 0 : result;
 }
 

@@ -30,7 +30,7 @@ package protocol SequentialModel {
 }
 
 package enum Limits {
-    /// States to try for one object before the search gives up: some seconds.
+    /// States to try for one object before the search gives up: a few seconds.
     package static let searchStepsMax = 400_000
     /// Sessions of one subject that may or may not have expired, tried in all combinations.
     package static let uncertainSessionsMax = 12

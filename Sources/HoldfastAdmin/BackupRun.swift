@@ -1,7 +1,7 @@
 // Takes a backup of a running cluster. For each group, it asks the leader for a snapshot with
-// everything acknowledged so far, and copies its file in pieces. Writes are not blocked; those made
-// during the backup may or may not be in it. If the leader changes, or replaces the snapshot before
-// it is copied, the group is restarted.
+// everything acknowledged so far, and copies the file in pieces. Writes are not blocked; concurrent
+// writes may or may not be included. If the leader changes, or replaces the snapshot during the
+// copy, the copy of that group starts again.
 //
 // In: a cluster. Out: a complete and durable file, or none.
 
@@ -25,7 +25,7 @@ package enum BackupError: Error {
 package struct BackupRun {
     package typealias Progress = (_ what: String, _ done: Int, _ total: Int) -> Void
 
-    /// How often the leader is looked up and its snapshot read.
+    /// The maximum number of attempts to find a group's leader and copy its snapshot.
     private static let attempts = 10
     private static let pause = Duration.milliseconds(500)
     /// Time to create and store a snapshot, at a minimum of 64 MiB/s: one of 16 GiB takes four
@@ -124,7 +124,7 @@ package struct BackupRun {
 
     private func pause() async {
         do {
-            // No node reports that a group gets a leader or free space, so the next attempt waits.
+            // Poll: there is no notification when a group gets a leader or free space.
             try await Task.sleep(for: Self.pause)
         } catch {
             // The task that cancelled this will not make another attempt.

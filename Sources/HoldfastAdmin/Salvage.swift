@@ -43,7 +43,7 @@ package struct Salvage {
             var parts: [(mark: SnapshotMark, machine: SessionMachine)] = []
             for group in contents.groups {
                 progress("groups read", Int(group.group.rawValue), contents.groups.count)
-                // A task that waits for an interruption may have no other thread.
+                // Yield, because the task that handles interrupts may need this thread.
                 await Task.yield()
                 // The snapshot of each group was loaded above.
                 var machine = machines.removeValue(forKey: group.group)!

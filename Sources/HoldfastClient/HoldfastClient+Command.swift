@@ -11,7 +11,7 @@ extension HoldfastClient {
     ///   - arguments: The command's name and its arguments.
     ///   - slot: The hash slot of its key; `nil` for a command that any node can answer.
     ///   - effect: What a second execution could do.
-    ///   - deadline: Time limit for the whole call; `nil` for the configuration's.
+    ///   - deadline: Time limit for the whole call; `nil` for the configured default.
     package func command(
         _ arguments: [[UInt8]],
         slot: UInt16?,

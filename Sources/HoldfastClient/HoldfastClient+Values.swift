@@ -20,7 +20,7 @@ extension HoldfastClient {
     ///
     /// - Parameters:
     ///   - key: Up to 4,096 bytes of UTF-8.
-    ///   - deadline: For the whole call, above zero; `nil` for the configuration's.
+    ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
     /// - Returns: The value; `nil` if there is none.
     /// - Throws: ``HoldfastError``.
     public func get(
@@ -42,7 +42,7 @@ extension HoldfastClient {
     ///   - life: How long the value is kept, at least a millisecond, rounded up to milliseconds;
     ///     `nil` for no expiry.
     ///   - repetition: When the write is retried.
-    ///   - deadline: For the whole call, above zero; `nil` for the configuration's.
+    ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
     /// - Throws: ``HoldfastError``.
     public func set(
         _ key: String,
@@ -65,7 +65,7 @@ extension HoldfastClient {
     ///   - value: The bytes; the server limits their number.
     ///   - life: How long the value is kept, at least a millisecond, rounded up to milliseconds;
     ///     `nil` for no expiry.
-    ///   - deadline: For the whole call, above zero; `nil` for the configuration's.
+    ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
     /// - Returns: Whether the value was written; `false` if the key had one.
     /// - Throws: ``HoldfastError``.
     public func setIfAbsent(
@@ -87,7 +87,7 @@ extension HoldfastClient {
     /// - Parameters:
     ///   - key: Up to 4,096 bytes of UTF-8.
     ///   - repetition: When the removal is retried.
-    ///   - deadline: For the whole call, above zero; `nil` for the configuration's.
+    ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
     /// - Returns: Whether the attempt that got the reply removed a value.
     /// - Throws: ``HoldfastError``.
     @discardableResult

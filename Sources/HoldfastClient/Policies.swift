@@ -13,7 +13,7 @@ public struct Policies: Sendable {
     ///
     /// - Parameters:
     ///   - policy: The policy.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Throws: ``HoldfastError``, a conflict if another client has set the policy meanwhile.
     ///   Repeat the call then, and if its outcome is unknown: some shard groups may have the policy
     ///   and others not, which ``list(deadline:)`` shows.
@@ -40,7 +40,7 @@ public struct Policies: Sendable {
     ///   - name: The policy's name; `default` for sessions without a policy.
     ///   - reason: Why, for lists and logs; at most 256 bytes.
     ///   - actor: Who ends them; at most 256 bytes.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Throws: ``HoldfastError``. Repeat the call if its outcome is unknown; that also ends
     ///   sessions created since.
     public func endSessions(
@@ -59,7 +59,7 @@ public struct Policies: Sendable {
 
     /// Lists the policies that were set.
     ///
-    /// - Parameter deadline: For the whole call.
+    /// - Parameter deadline: Time limit for the whole call.
     /// - Returns: The policies by name, each with the number of shard groups that have it.
     /// - Throws: ``HoldfastError``.
     public func list(deadline: Duration? = nil) async throws(HoldfastError) -> [ListedPolicy] {

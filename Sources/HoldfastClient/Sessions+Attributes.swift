@@ -12,7 +12,7 @@ extension Sessions {
     ///   - subject: The session's owner, 1 to 1,024 bytes of UTF-8.
     ///   - attributes: A value whose JSON is an object. Each property becomes a field.
     ///   - options: Properties of the session. Fields that `attributes` does not have are added.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its token, which is returned only here.
     /// - Throws: ``HoldfastError``, as ``create(for:_:deadline:)``.
     public func create(
@@ -39,7 +39,7 @@ extension Sessions {
     ///     without attributes, or if an earlier release of the application created it.
     ///   - token: The session's token.
     ///   - origin: Where the token was presented from, for policies that bind sessions.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     ///   - change: Changes the value. Runs on the caller's actor, perhaps several times.
     /// - Returns: The value as it was stored; `nil` if the session is not valid.
     /// - Throws: ``HoldfastError``: with ``HoldfastError/Refusal/conflict`` if other requests
@@ -64,7 +64,7 @@ extension Sessions {
     ///   - type: The type of the value. Fields that are not JSON are ignored.
     ///   - token: The session's token.
     ///   - origin: Where the token was presented from, for policies that bind sessions.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     ///   - change: Changes the value. Runs on the caller's actor, perhaps several times.
     /// - Returns: The value as it was stored; `nil` if the session is not valid.
     /// - Throws: ``HoldfastError``: with ``HoldfastError/Refusal/conflict`` if other requests

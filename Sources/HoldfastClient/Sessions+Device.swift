@@ -8,7 +8,7 @@ extension Sessions {
     ///
     /// - Parameters:
     ///   - token: The session's token.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: A text that is valid for one signature within half a minute; `nil` if the session
     ///   is not valid.
     /// - Throws: ``HoldfastError``, a refusal if the session was created without a key.
@@ -30,7 +30,7 @@ extension Sessions {
     ///   - challenge: The text of ``challenge(for:deadline:)``.
     ///   - publicKey: The device's P-256 key: 65 bytes (SEC 1, uncompressed; WebCrypto's `raw`).
     ///   - signature: ECDSA with SHA-256 over the text's UTF-8: r and s, 32 bytes each.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the signature proves that the device has the session's key.
     /// - Throws: ``HoldfastError``, a refusal if the signature is malformed.
     public func prove(

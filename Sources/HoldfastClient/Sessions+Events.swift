@@ -36,7 +36,7 @@ extension Sessions {
     ///   - cursor: Where the previous page ended.
     ///   - limit: Maximum number of events of each shard group, 1 to 1,000; `nil` for the server's
     ///     default.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The events after the cursor; there may be none.
     /// - Throws: ``HoldfastError``.
     public func eventPage(

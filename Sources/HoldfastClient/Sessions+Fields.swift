@@ -10,7 +10,7 @@ extension Sessions {
     /// - Parameters:
     ///   - token: The session's token.
     ///   - names: The fields to read; `nil` for all.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The fields that exist; `nil` if the session is not valid. All are included: see
     ///   ``SessionFields/dictionary`` for names that Swift treats as equal.
     /// - Throws: ``HoldfastError``.
@@ -27,7 +27,7 @@ extension Sessions {
     /// - Parameters:
     ///   - token: The session's token.
     ///   - names: The fields to read; `nil` for all.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The fields that exist; `nil` if the session is not valid.
     /// - Throws: ``HoldfastError``.
     public func exactFields(
@@ -52,7 +52,7 @@ extension Sessions {
     ///   - token: The session's token.
     ///   - version: The version that the session must have; `nil` for any. If it has another one,
     ///     the call is refused with ``HoldfastError/Refusal/conflict``.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session's new version; `nil` if the session is not valid and nothing was
     ///   stored.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, a further call with the same version
@@ -75,7 +75,7 @@ extension Sessions {
     ///   - token: The session's token.
     ///   - version: The version that the session must have; `nil` for any. If it has another one,
     ///     the call is refused with ``HoldfastError/Refusal/conflict``.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session's new version; `nil` if the session is not valid and nothing was
     ///   stored.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, a further call with the same version
@@ -102,7 +102,7 @@ extension Sessions {
     /// - Parameters:
     ///   - names: The fields to remove; at least one.
     ///   - token: The session's token.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: How many fields existed; `nil` if the session is not valid.
     /// - Throws: ``HoldfastError``.
     @discardableResult
@@ -124,7 +124,7 @@ extension Sessions {
     /// - Parameters:
     ///   - name: The field's name.
     ///   - token: The session's token.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The value; `nil` if the field does not exist or the session is not valid.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, the value may be gone.
     public func take(

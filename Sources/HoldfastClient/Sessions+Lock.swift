@@ -84,7 +84,7 @@ extension Sessions {
     ///
     /// - Parameters:
     ///   - lock: The lock.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the attempt that got the reply released the lock. `false` if its lease
     ///   had ended, or an earlier attempt of the same call released it.
     /// - Throws: ``HoldfastError``.

@@ -19,7 +19,7 @@ extension Sessions {
     ///   - origin: The origin that the session is bound to from now on; `nil` to keep it. Set it
     ///     only if the holder has just authenticated: otherwise a thief could bind the session to
     ///     his own origin.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its new token, which you must send to its holder; or how the
     ///   session ended.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, rotate the old token again within

@@ -18,7 +18,7 @@ public struct Sessions: Sendable {
     /// - Parameters:
     ///   - subject: The session's owner, 1 to 1,024 bytes of UTF-8.
     ///   - options: Properties of the session.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its token, which is returned only here.
     /// - Throws: ``HoldfastError``; its refusals include `limit` and `full`. If its outcome is
     ///   unknown, there may be a session whose token is lost.
@@ -55,7 +55,7 @@ public struct Sessions: Sendable {
     ///   - origin: The origin of the request. A policy may bind sessions to it.
     ///   - touch: Whether this is a use of the session, which restarts its idle timeout.
     ///   - fields: The fields of the session to return.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: `valid` only if the cluster confirmed it after this call began.
     /// - Throws: ``HoldfastError``.
     public func validate(
@@ -89,7 +89,7 @@ public struct Sessions: Sendable {
     ///   - idle: The new idle timeout, rounded up to seconds; zero for none, `nil` to keep it.
     ///   - lifetime: The new absolute timeout, counted from now, above zero, rounded up to seconds;
     ///     `nil` to keep it.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The renewed session, or how it ended.
     /// - Throws: ``HoldfastError``.
     public func renew(
@@ -110,7 +110,7 @@ public struct Sessions: Sendable {
     ///   - token: The session's token.
     ///   - reason: Why, for lists and logs; at most 256 bytes.
     ///   - actor: Who ends it; at most 256 bytes.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the attempt that got the reply ended the session. `false` if it had ended
     ///   before, perhaps by an earlier attempt of this call. In either case the session has ended.
     /// - Throws: ``HoldfastError``.
@@ -130,7 +130,7 @@ public struct Sessions: Sendable {
     ///   - handle: The session's handle.
     ///   - reason: Why, for lists and logs; at most 256 bytes.
     ///   - actor: Who ends it; at most 256 bytes.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the attempt that got the reply ended the session. `false` if it had ended
     ///   before, perhaps by an earlier attempt of this call. In either case the session has ended.
     /// - Throws: ``HoldfastError``.
@@ -151,7 +151,7 @@ public struct Sessions: Sendable {
     ///   - kept: The session that remains.
     ///   - reason: Why, for lists and logs; at most 256 bytes.
     ///   - actor: Who ends them; at most 256 bytes.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: How many sessions were ended by the attempt that got the reply, without those
     ///   that an earlier attempt of this call ended.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, and in rare cases after a lost
@@ -178,7 +178,7 @@ public struct Sessions: Sendable {
     ///
     /// - Parameters:
     ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - deadline: For the whole call.
+    ///   - deadline: Time limit for the whole call.
     /// - Returns: The sessions, in the server's order.
     /// - Throws: ``HoldfastError``.
     public func sessions(

@@ -29,7 +29,7 @@ package struct Ports {
     private(set) var http: [NIOBSDSocket.Handle] = []
 
     /// Binds the ports of `node`. If the host name does not lead to this machine yet, as in a
-    /// container that has just started, the lookup is repeated for some minutes.
+    /// container that has just started, the lookup is repeated for a few minutes.
     package static func bind(
         _ node: NodeConfiguration,
         _ logger: Logger,

@@ -1,6 +1,7 @@
-// Tracks which rows of the journal are still needed. The code is pure: it is notified of every row,
-// and knows which rows contain the live entries, the hard state and the base of each group, and how
-// many bytes are live. Rows before the oldest needed row of all groups can be removed.
+// Tracks which journal rows are still needed, without doing I/O. A row consists of parts, each for
+// one group. The map records which rows hold each group's live entries, hard state and base (the
+// position just before its first entry), and how many bytes are live. Rows before the oldest row
+// that any group needs can be removed.
 //
 // The size of a row is divided among its parts in proportion to their payload. The map needs little
 // memory: four bytes for each row, and 32 bytes for each run of live entries in one row.
@@ -32,7 +33,7 @@ struct JournalMap {
         var terms: [TermRun] = []
         /// The latest row with a part of the group, which contains the hard state.
         var latestRow: UInt64?
-        /// The row that contains the base; `nil` for the origin.
+        /// The row that contains the base; `nil` if the log starts at index 1.
         var baseRow: UInt64?
         var bytes = 0
 
@@ -58,7 +59,7 @@ struct JournalMap {
         self.firstRow = firstRow
     }
 
-    /// The sequence of the next row.
+    /// The sequence number of the next row.
     var nextRow: UInt64 { firstRow + UInt64(rowBytes.count) }
     /// Bytes that are no longer needed.
     var obsoleteBytes: Int { max(0, totalBytes - liveBytes) }
@@ -67,7 +68,7 @@ struct JournalMap {
 
     // MARK: Rows
 
-    /// Notes that the next row was added, with these parts.
+    /// Records an appended row and its parts.
     mutating func take(_ parts: some Collection<RowPart>, bytes: Int) {
         let row = nextRow
         let weight = bytes + Limits.rowOverheadBytes
@@ -128,7 +129,7 @@ struct JournalMap {
     func liveBytes(of group: GroupID) -> Int { groups[Int(group.rawValue)].bytes }
     func oldestRow(of group: GroupID) -> UInt64? { groups[Int(group.rawValue)].oldestRow }
 
-    /// Whether the stored log contains this entry, or starts after it.
+    /// Whether `position` is an entry of the stored log, or its base.
     func contains(_ position: LogPosition, in group: GroupID) -> Bool {
         let group = groups[Int(group.rawValue)]
         if position.index == group.base.index { return position == group.base }
@@ -150,8 +151,7 @@ struct JournalMap {
         return spans[low]
     }
 
-    /// The groups that need rows of the journal, with the first such row, in the order of these
-    /// rows.
+    /// Returns each group that needs a row, with its oldest needed row, oldest first.
     func groupsByOldestRow() -> [(group: GroupID, row: UInt64)] {
         var found: [(group: GroupID, row: UInt64)] = []
         for (number, group) in groups.enumerated() {
@@ -184,7 +184,7 @@ struct JournalMap {
         if let span = groups[number].spans.first, span.first <= index {
             cut(number, at: 0, to: index.next...span.last)
         }
-        // The run in which the log now starts stays, from the new start on.
+        // Keep the term run that contains the new first entry, and start it at that entry.
         let runs = groups[number].terms
         let over = runs.dropFirst().prefix { $0.first <= index.next }.count
         groups[number].terms.removeFirst(over)

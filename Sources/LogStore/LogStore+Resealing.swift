@@ -1,8 +1,9 @@
-// Changes the key while the node runs: rows are sealed again in place, a few between two stores. So
-// the delay of commits does not depend on the size of the log, and the database does not grow.
+// Rotates the encryption key while the node runs. Rows are resealed (re-encrypted) in place, a few
+// at a time between log writes, so commit latency does not depend on the size of the log, and the
+// database does not grow.
 //
-// A crash leaves rows with either key, each of them complete, and the next startup continues. A key
-// counts as in use until no row has it.
+// After a crash, each row is intact under either the old or the new key, and resealing resumes at
+// startup. A key is in use until no row is sealed with it.
 
 import RaftCore
 import Sealing
@@ -10,7 +11,7 @@ import Sealing
 /// The progress of sealing the journal with a key.
 struct Resealing {
     let key: RowSeal.Key
-    /// All rows before this one have the key.
+    /// All rows before this one are sealed with `key`.
     var next: UInt64
 }
 
@@ -37,9 +38,9 @@ extension LogStore {
             budget.spend(map.bytes(ofRow: next))
             next += 1
         }
-        // Append a new row in the same transaction. If the disk later loses the end of the journal,
-        // rows with a removed key may return. Then the journal is shorter than before, so this is
-        // recognized as damage and not as a missing key.
+        // Append a new row in the same transaction. If the disk later loses that transaction, rows
+        // sealed with a removed key may reappear. The journal is then also shorter, so the node
+        // reports damage instead of a missing key.
         let state = RowPart(group: GroupID(0), hardState: hardStates[0], rebase: nil, entries: [])
         try append([state], replacing: rows, "sealing rows again")
         keyUse.note(key, inAllBefore: next)
@@ -67,6 +68,6 @@ struct WorkBudget {
         isUsed = true
     }
 
-    /// Each step does some work, however slow the host is.
+    /// Whether the step must end. The time limit applies only after some work, to ensure progress.
     var isSpent: Bool { bytes <= 0 || isUsed && clock() >= end }
 }

@@ -1,14 +1,14 @@
 // The leader's side of membership changes: dissertation chapter 4.
 //
-//     addLearner          one entry; learners decide nothing
+//     addLearner          one entry; learners do not vote
 //     promote, remove     a joint entry; when it is committed, the leader appends the entry
 //                         that ends the joint phase (section 4.3)
 //
 // One change at a time: a change starts only after the previous one is committed, whatever its
-// term, and after this leader has committed an entry of its own term (the correction of July 2015
-// to single-server changes, applied to all changes here). A leader that is not a voter, any more or
-// yet, steps down once the membership and an entry of its own term are committed, and tells the
-// most up-to-date reachable voter to take over (section 4.2.2).
+// term, and after this leader has committed an entry of its own term (the July 2015 fix for
+// single-server changes, applied to all changes here). A leader that is no longer a voter, or not
+// yet one, steps down once the membership and an entry of its own term are committed. It transfers
+// leadership to the most up-to-date reachable voter (section 4.2.2).
 
 extension RaftNode {
     mutating func changeMembership(
@@ -155,8 +155,8 @@ extension RaftNode {
     private mutating func leaveGroup(_ effects: inout Effects) {
         broadcastHeartbeat(&effects)
         let voters = leading.progress.filter { membership.isVoter($0.id) }
-        // If several voters are equally fit, the one that was already told to campaign: a second
-        // candidate would split the votes.
+        // On a tie, prefer the voter that was already sent TimeoutNow: a second candidate would
+        // split the vote.
         let called = leading.transfer.flatMap { $0.isTimeoutNowSent ? $0.target : nil }
         func fitness(_ voter: Progress) -> (Int, LogIndex, Int) {
             (voter.isRecentlyActive ? 1 : 0, voter.match, voter.id == called ? 1 : 0)

@@ -25,8 +25,9 @@ extension Replica {
         guard apply(payload, at: entry.position.index, waiters.writes, &effects) else {
             return stop(.undecodableEntry(group, entry.position))
         }
-        // Everything that must be logged is logged, so only the state decides now. No lease is
-        // needed: an entry that was proposed after the request arrived is committed.
+        // The changes that these validations required are now applied, so they are answered from
+        // the state machine. No lease is needed: an entry proposed after they arrived has
+        // committed.
         for (proof, token) in waiters.validates {
             let validation = machine.validate(
                 proof,
@@ -49,7 +50,7 @@ extension Replica {
     ) -> Bool {
         do {
             var entry = try EntryPayload(decoding: payload)
-            // The entry itself is already counted. It may contain the commands of many clients.
+            // Each command costs one unit of the budget; the caller has charged for the first.
             budget -= max(0, entry.count - 1)
             machine.beginEntry(
                 at: entry.time,
@@ -78,7 +79,7 @@ extension Replica {
 
     // MARK: Comparing replicas
 
-    /// Stops the replica if a majority of the voters had another state.
+    /// Stops the replica if its state digest differs from that of a majority of the voters.
     private mutating func compare(with attestation: Attestation) {
         if checkpoints.isRefuted(by: attestation, among: raft.membership(at: applied)) {
             stop(.diverged(group, LogIndex(attestation.index)))
@@ -95,7 +96,7 @@ extension Replica {
         attestIfDecided()
     }
 
-    /// Proposes the collected digests if they are sufficient.
+    /// Proposes the collected digests as an attestation once enough voters have reported.
     mutating func attestIfDecided() {
         guard raft.isLeader else { return }
         if let attestation = tally.takeDecided(among: raft.membership, in: ticks) {

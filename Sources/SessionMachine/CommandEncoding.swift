@@ -1,5 +1,5 @@
-// Encodes commands: a tag, then the fields in order. Numbers are varints, byte strings follow their
-// length, handles and digests are fixed words. `CommandDecoding.swift` is the mirror image.
+// Encodes commands: a tag, then the fields in order. Numbers are varints, byte strings are
+// length-prefixed, handles and digests have a fixed width. `CommandDecoding.swift` decodes them.
 
 package import Bytes
 
@@ -218,7 +218,7 @@ extension RotateSession {
     }
 }
 
-/// The byte that precedes a misuse: the mismatch, or this value for a session that had ended.
+/// The byte for the kind of a misuse: the mismatch's raw value, or `afterEnd` for an ended session.
 enum MisuseTag {
     static let afterEnd: UInt8 = 0
 }

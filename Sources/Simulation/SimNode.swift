@@ -59,7 +59,7 @@ final class Process {
     var isTurnScheduled = false
     /// Whether it is within a turn, waiting for a stall to end.
     var isStalled = false
-    /// The step before which it stalled last: it does not stall there again.
+    /// The index of the step at which the process last stalled, so that it stalls there only once.
     var stalledAt = -1
     /// The last index whose state was checked.
     var applied = LogIndex.zero
@@ -73,7 +73,7 @@ final class Process {
 
     var known: KnownPeers
     var versions: PeerVersions
-    /// For each peer: the process whose hello was accepted, and the encoder for messages to it.
+    /// The connection state of each peer: its accepted epoch and the encoder for messages to it.
     var links: [Link] = []
 
     var requests: [RequestToken: ClientRequest] = [:]
@@ -82,11 +82,11 @@ final class Process {
     var writing: PersistBatch?
     var cutting: SnapshotFile?
     var incoming: IncomingFile?
-    /// The number of received snapshots, to detect jobs for older ones.
+    /// Incremented for each incoming snapshot, to detect stale jobs.
     var incomingSerial: UInt64 = 0
 
     struct Link {
-        /// The peer's process; 0 if none has sent a hello.
+        /// The epoch of the peer's process; 0 until it sends a hello.
         var peerEpoch: UInt64 = 0
         /// The peer's previous process: messages that it sent before it crashed can arrive after
         /// the hello of the next one.
@@ -162,7 +162,7 @@ struct DiskTrouble {
 final class SimNode {
     let id: NodeID
     var life = Life.down
-    /// The number of its processes; events for earlier ones are dropped.
+    /// Identifies the node's current process. Events for earlier epochs are dropped.
     var epoch: UInt64 = 0
     var process: Process?
     var disk: SimDisk
@@ -184,13 +184,13 @@ final class SimNode {
     var membership: Membership
     /// The last index whose commit was checked.
     var checkedCommit = LogIndex.zero
-    /// The number of its startups, which gives each process other election timeouts.
+    /// The startup count, used to give each process different election timeouts.
     var starts: UInt64 = 0
-    /// The known disks of its peers: those whose hellos it has stored durably.
+    /// The disk incarnation of each peer whose hello this node has stored durably.
     var met: [NodeID: Incarnation] = [:]
     /// Whether its state machine differs from what its log produces.
     var isCorrupt = false
-    /// Whether that was so at any time in this process.
+    /// Whether `isCorrupt` was ever true in the current process.
     var wasCorrupt = false
     /// Whether a leader ever knew it as a member.
     var wasMember = false
@@ -215,7 +215,7 @@ final class SimNode {
         schedulingRandom = Stream(seed: seed, .scheduling, id.rawValue)
     }
 
-    /// Whether it runs on an empty disk under an id that had another one: all nodes must refuse it.
+    /// Whether the node reuses its id with a new, empty disk. All peers must refuse it.
     var isImpostor = false
 
     /// Whether all of its durable data is gone.

@@ -1,6 +1,6 @@
-// Random faults. Each class has its own interval, and each fault ends automatically. Disks are lost
-// only as long as a majority of every current membership keeps its own: beyond that, no consensus
-// algorithm gives any guarantee.
+// Injects random faults. Each kind has its own interval, and each fault ends automatically. A disk
+// is lost only if a majority of every current membership still has intact disks: beyond that, no
+// consensus algorithm gives any guarantee.
 
 import PeerWire
 import RaftCore
@@ -82,7 +82,7 @@ extension Simulator {
         }
     }
 
-    /// Strikes one of the running nodes; the leader more often than by chance.
+    /// Applies a fault to a random running node, with a bias toward the leader.
     private func strikeNode(_ action: (SimNode) -> Void) {
         let running = nodes.filter { $0.life == .up }
         guard !running.isEmpty else { return }
@@ -99,8 +99,8 @@ extension Simulator {
         cut(shape.links(among: cutOrder(), &faults.random), for: length)
     }
 
-    /// Returns all nodes in a random order. The leader is first, which is the special role, more
-    /// often than by chance.
+    /// Returns all nodes in random order, with a bias toward the leader coming first. Partition
+    /// shapes single out the first node.
     private func cutOrder() -> [Int] {
         var order = Array(1...nodes.count)
         faults.random.shuffle(&order)
@@ -171,7 +171,7 @@ extension Simulator {
         node.isDamaged = true
         switch faults.random.below(5) {
         case 4:
-            // This is impossible while a process has the files open.
+            // Crash first: an outdated disk copy cannot be restored while the files are open.
             crash(node, restartAfter: delay)
             node.isDamaged = node.disk.putBack()
             guard node.isDamaged else { return }
@@ -195,9 +195,9 @@ extension Simulator {
         node.trouble.hungUntil = max(node.trouble.hungUntil, end)
     }
 
-    /// Replaces the disk by an empty one. Sometimes the node is started with it under its old id,
-    /// and every node that has met it refuses it. This excludes a node that bootstrapped its group
-    /// alone: it needs no other node, so it would start another group.
+    /// Replaces the disk with an empty one. Sometimes restarts the node under its old id; peers
+    /// that knew its old disk refuse it. A node that bootstrapped its group alone is never
+    /// restarted: it needs no peer, so it would start a second group.
     private func wipe(_ node: SimNode) {
         guard !node.isImpostor, mayLose(node) else { return }
         counts[.wipedDisks] += 1

@@ -1,8 +1,8 @@
-// A machine whose clock is wrong, for a process that a test starts with this library preloaded:
+// Injects clock faults into a process that a test starts with this library preloaded:
 //
-//     CLOCK_FAULT_SECONDS   how far the time of day is ahead; behind, where it is negative.
-//     CLOCK_FAULT_LASTS     seconds from the start of the process until somebody sets it right;
-//                           without it nobody does.
+//     CLOCK_FAULT_SECONDS   the offset added to the time of day; may be negative.
+//     CLOCK_FAULT_LASTS     seconds from process start until the offset is removed (default:
+//                           never).
 //     CLOCK_FAULT_ARMED     a file. While it exists, clocks run fast, counted from its last change.
 //     CLOCK_FAULT_SPEED     the speed of the time of day, at least 1. Removing the file corrects it.
 //     CLOCK_FAULT_BOOT_SPEED  the same for CLOCK_BOOTTIME, which measures leases. That clock must

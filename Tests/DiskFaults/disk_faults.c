@@ -1,5 +1,5 @@
-// See include/disk_faults.h. One lock for everything: a call under test is never concurrent with another, so
-// that what a power cut finds is one state of the directory.
+// See include/disk_faults.h. A global lock serializes the watched calls, so that a power cut sees a
+// consistent state of the directory.
 
 #define _GNU_SOURCE
 #include "disk_faults.h"
@@ -21,7 +21,7 @@
 
 enum kind { NONE, ERROR, LATE, LOST, FORGOTTEN, HANG, CUT, UNREADABLE };
 
-// What a disk writes whole or not at all; what Linux reads before it writes less.
+// A disk writes a sector atomically. Linux reads a page before it overwrites part of it.
 enum { SECTOR = 512, PAGE = 4096 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -32,7 +32,7 @@ static enum kind kind;
 static long at, calls, milliseconds;
 static int error_number = EIO, forever, is_armed;
 static uint64_t seed;
-// The file that cannot be read, whatever becomes of its name.
+// The unreadable file, tracked by inode to follow renames.
 static ino_t unreadable;
 static int is_mended;
 
@@ -51,7 +51,7 @@ static int (*real_mkdir)(const char *, mode_t);
 static int (*real_fallocate)(int, off_t, off_t);
 static int (*real_statvfs)(const char *, struct statvfs *);
 
-// Whether what was not synced must be remembered.
+// Whether unsynced changes must be recorded.
 static int remembers(void) { return kind == CUT || kind == LOST || kind == FORGOTTEN; }
 
 static void take_over(void);
@@ -111,7 +111,7 @@ static int is_inside(const char *path) {
     return length && !strncmp(path, directory, length) && (path[length] == '/' || !path[length]);
 }
 
-// A path from the root; 0 where it is not watched.
+// Stores the absolute path in `full`. Returns 0 if it is not watched.
 static int whole(const char *path, char full[PATH_MAX]) {
     if (!directory) return 0;
     if (path[0] == '/') {
@@ -124,7 +124,7 @@ static int whole(const char *path, char full[PATH_MAX]) {
     return is_inside(full);
 }
 
-// The path of a descriptor; 0 where it is not watched.
+// Stores the descriptor's path in `path`. Returns 0 if it is not watched.
 static int path_of(int descriptor, char path[PATH_MAX]) {
     path[0] = 0;
     if (!directory) return 0;
@@ -138,7 +138,7 @@ static int path_of(int descriptor, char path[PATH_MAX]) {
 
 // MARK: A full disk
 
-// Bytes of all files below.
+// Returns the total size of the files under `path`.
 static long long size_below(const char *path) {
     DIR *entries = opendir(path);
     if (!entries) return 0;
@@ -149,7 +149,7 @@ static long long size_below(const char *path) {
         char name[PATH_MAX];
         struct stat status;
         snprintf(name, sizeof name, "%s/%s", path, entry->d_name);
-        // What is gone by now has no size.
+        // Skip files that were deleted meanwhile.
         if (lstat(name, &status) != 0) continue;
         size += S_ISDIR(status.st_mode) ? size_below(name) : (long long)status.st_size;
     }
@@ -167,7 +167,7 @@ static long long room_left(void) {
     return left > 0 ? left : 0;
 }
 
-// Whether a file may be as long as that.
+// Whether there is space for the file to grow to `size`.
 static int has_room(int file, off_t size) {
     struct stat status;
     if (!room_path || fstat(file, &status) != 0 || size <= status.st_size) return 1;
@@ -176,7 +176,7 @@ static int has_room(int file, off_t size) {
 
 // MARK: A sector that cannot be read
 
-// Whether some of these bytes are among the `length` ones around it.
+// Whether the range overlaps the aligned block of `length` bytes that contains the bad byte.
 static int is_near(int file, off_t length, off_t offset, size_t count) {
     struct stat status;
     off_t first = at - at % length;
@@ -186,7 +186,7 @@ static int is_near(int file, off_t length, off_t offset, size_t count) {
 
 static int is_lost(int file, off_t offset, size_t count) { return is_near(file, SECTOR, offset, count); }
 
-// Whether a write fails for it. One of the whole page does not: the disk takes another sector for it then.
+// Whether the bad sector fails this write. A full-page write succeeds: the disk remaps the sector.
 static int needs_lost(int file, off_t offset, size_t count) {
     if (!is_near(file, PAGE, offset, count)) return 0;
     off_t page = at - at % PAGE;
@@ -200,21 +200,21 @@ enum change { WRITE, TRUNCATE, CREATE, RENAME, UNLINK, MKDIR };
 
 struct record {
     enum change change;
-    // The file, whatever becomes of its name.
+    // A descriptor of the file, which survives renames.
     int file;
     ino_t inode;
-    // Its path, or where the name was; and for a rename, where it is now.
+    // The path at the time of the change and, for a rename, the new path.
     char *path, *to;
     off_t offset, old_size;
     size_t old_count, count;
     unsigned char *old, *bytes;
-    // A link to what the name stood for.
+    // A hard link to the file that the name referred to.
     char *saved;
     int is_gone;
     struct record *previous;
 };
 
-// Whether it is about what is in a file, and not about a name.
+// Whether the record changes file contents rather than a directory entry.
 static int is_data(const struct record *record) {
     return record->change == WRITE || record->change == TRUNCATE;
 }
@@ -248,8 +248,7 @@ static ino_t inode_of(int descriptor) {
     return fstat(descriptor, &status) == 0 ? status.st_ino : 0;
 }
 
-// A descriptor of the same file, for reading and writing. It stays open, so that no other file gets the
-// inode.
+// Returns a read-write descriptor of the same file. It stays open so that the inode is not reused.
 static int handle_of(int descriptor) {
     static struct { ino_t inode; int file; } handles[512];
     static int count;
@@ -280,18 +279,18 @@ static void keep_bytes(struct record *record, int descriptor, off_t offset, size
     if (real_pread(record->file, record->old, record->old_count, offset) < 0) abort();
 }
 
-// MARK: What can be read and is not on the disk
+// MARK: Data that is cached but not on disk
 
-// The disk was to write it and did not, and the system takes it for written: a later sync does nothing about
-// it. Only a write does.
+// A sector whose writeback failed but which the kernel considers clean. Later syncs skip it until
+// it is rewritten.
 struct sector {
     char path[PATH_MAX];
     ino_t inode;
     off_t offset;
-    // What the disk has.
+    // The contents on disk.
     unsigned char disk[SECTOR];
     int file;
-    // It was written again: the next sync that succeeds brings it to the disk.
+    // Whether the sector was rewritten, so that the next successful sync makes it durable.
     int is_written;
     struct sector *next;
 };
@@ -300,7 +299,7 @@ static struct sector *forgotten;
 
 static void name_forgotten(char name[PATH_MAX]) { snprintf(name, PATH_MAX, "%s.forgotten", directory); }
 
-// For the next process, which may be the one whose power is cut.
+// Saves the forgotten sectors for the next process, which may get the power cut.
 static void keep_forgotten(void) {
     char name[PATH_MAX];
     name_forgotten(name);
@@ -336,7 +335,7 @@ static void take_over(void) {
     close(list);
 }
 
-// What stands there now, where nothing is known yet.
+// Returns the tracked sector, creating it from the file's current contents if needed.
 static struct sector *sector_of(const struct record *record, off_t offset) {
     struct sector *sector = forgotten;
     while (sector && (sector->inode != record->inode || sector->offset != offset)) sector = sector->next;
@@ -352,8 +351,8 @@ static struct sector *sector_of(const struct record *record, off_t offset) {
     return sector;
 }
 
-// A sync of the file has failed: what it should have made durable can be read as before. Going back from the
-// latest write leaves what the disk has. (A file that was made shorter stays so.)
+// Handles a failed sync whose data stays readable. Computes the contents on disk by reverting the
+// writes, newest first. Truncations are not reverted.
 static void forget(ino_t inode) {
     for (struct record *record = records; record; record = record->previous) {
         if (!is_data(record) || record->inode != inode || record->is_gone) continue;
@@ -368,8 +367,8 @@ static void forget(ino_t inode) {
     keep_forgotten();
 }
 
-// To be told before the file is written there. What was forgotten of it becomes a write of its own, which is
-// not synced yet, and which undone leaves what the disk has.
+// Must be called before a write to this range. Records each forgotten sector in it as an unsynced
+// write whose undo restores the contents on disk.
 static void write_again(int descriptor, off_t offset, off_t count) {
     ino_t inode = forgotten ? inode_of(descriptor) : 0;
     for (struct sector *sector = forgotten; sector; sector = sector->next) {
@@ -385,7 +384,7 @@ static void write_again(int descriptor, off_t offset, off_t count) {
     }
 }
 
-// The file was synced.
+// Stops tracking the rewritten sectors of a file that was synced.
 static void settle_written(ino_t inode) {
     int is_changed = 0;
     for (struct sector **place = &forgotten; *place;) {
@@ -401,7 +400,7 @@ static void settle_written(ino_t inode) {
     if (is_changed) keep_forgotten();
 }
 
-// After a power cut there is nothing but the disk. A file that has grown since stays as long as it is.
+// Restores forgotten sectors to their contents on disk after a power cut. File sizes do not change.
 static void put_back(void) {
     for (struct sector *sector = forgotten; sector; sector = sector->next) {
         struct stat status;
@@ -421,7 +420,7 @@ static int is_in(const char *path, const char *parent) {
     return !strncmp(path, parent, length) && path[length] == '/' && !strchr(path + length + 1, '/');
 }
 
-// The file, or the names of the directory, are on the disk now.
+// Marks the file's contents, or the directory's entries, as durable.
 static void settle(ino_t inode, const char *path) {
     for (struct record *record = records; record; record = record->previous) {
         if (is_data(record) ? record->inode == inode
@@ -452,7 +451,7 @@ static void undo(struct record *record) {
         break;
     case CREATE: real_unlink(record->path); break;
     case MKDIR:
-        // With all that is in it.
+        // Move the directory away with its contents.
         snprintf(aside, sizeof aside, "%s.lost-%lu", directory, ++saves);
         real_rename(record->path, aside);
         break;
@@ -466,7 +465,7 @@ static void undo(struct record *record) {
     }
 }
 
-// A write that reached the disk by chance: some of its sectors.
+// Reapplies an unsynced write that survives the power cut, whole or only some sectors.
 static void redo(struct record *record, int is_whole) {
     if (record->change == TRUNCATE) {
         real_ftruncate(record->file, record->offset);
@@ -483,7 +482,7 @@ static void redo(struct record *record, int is_whole) {
     }
 }
 
-// A sync of the file has failed, and what it should have made durable never will be.
+// Discards the file's unsynced changes after a failed sync.
 static void lose(ino_t inode) {
     for (struct record *record = records; record; record = record->previous) {
         if (!is_data(record) || record->inode != inode || record->is_gone) continue;
@@ -492,8 +491,8 @@ static void lose(ino_t inode) {
     }
 }
 
-// Names come back in the order of the changes, from the last; a name that is on the disk keeps those that
-// were changed before it. Of the writes, the seed decides: none reach the disk, or all, or some.
+// Simulates a power cut. Directory changes are undone newest first: if one survives, so do all
+// earlier ones. The seed decides whether none, some or all of the writes survive.
 static void cut_power(void) {
     size_t count = 0;
     for (struct record *record = records; record; record = record->previous) count += !record->is_gone;
@@ -514,7 +513,7 @@ static void cut_power(void) {
         if (mood == 3 && draw() % 2) redo(record, 0);
     }
     put_back();
-    // Some of the latest names are lost.
+    // Undo some of the latest directory changes.
     uint64_t lost = draw() % (count + 1);
     for (size_t index = count; index-- > 0 && lost-- > 0;) {
         if (!is_data(order[index])) undo(order[index]);
@@ -522,7 +521,7 @@ static void cut_power(void) {
     _exit(99);
 }
 
-// MARK: Striking
+// MARK: Injecting faults
 
 static void report(const char *call, const char *path) {
     if (!report_path) return;
@@ -534,7 +533,7 @@ static void report(const char *call, const char *path) {
     close(file);
 }
 
-// Counts a call, under the lock; whether it is struck. A power cut does not return.
+// Counts a call and returns whether it gets the fault. Needs the lock. Exits on a power cut.
 static int strikes(const char *call, const char *path) {
     if (!is_armed) is_armed = access(armed_path, F_OK) == 0;
     if (!is_armed || kind == UNREADABLE) return 0;
@@ -657,7 +656,7 @@ static int watched_truncate(int file, off_t size) {
             size_t lost = size < status.st_size ? (size_t)(status.st_size - size) : 0;
             keep_bytes(record, file, size, lost);
         }
-        // What is written there later is written elsewhere.
+        // Truncation frees the bad sector; later writes use a different one.
         if (kind == UNREADABLE && size <= at - at % PAGE && inode_of(file) == unreadable) is_mended = 1;
         result = real_ftruncate(file, size);
     });
@@ -667,7 +666,7 @@ static int watched_truncate(int file, off_t size) {
 int ftruncate(int file, off_t size) { return watched_truncate(file, size); }
 int ftruncate64(int file, off64_t size) { return watched_truncate(file, size); }
 
-// Answers the error number. What a power cut leaves of such a file is anybody's guess: it is not undone.
+// Returns the error number. A power cut does not undo the allocation: the real result is undefined.
 static int watched_fallocate(int file, off_t offset, off_t count) {
     pthread_once(&once, start);
     char path[PATH_MAX];
@@ -702,7 +701,7 @@ int statvfs64(const char *path, struct statvfs64 *status) {
     return watched_statvfs(path, (struct statvfs *)status);
 }
 
-// A disk that could not write what it was given has lost it, whether that can be seen or not.
+// After a failed sync, drops the unsynced data, visibly (LOST) or only on disk (FORGOTTEN).
 static void lose_where_failed(int result, int file) {
     if (result == 0) return;
     pthread_mutex_lock(&lock);
@@ -733,7 +732,7 @@ int fdatasync(int file) {
     return watched_sync(file, "fdatasync", real_fdatasync);
 }
 
-// It makes nothing durable.
+// This call makes nothing durable.
 int sync_file_range(int file, off_t offset, off_t count, unsigned flags) {
     pthread_once(&once, start);
     char path[PATH_MAX];
@@ -803,7 +802,7 @@ ssize_t pread64(int file, void *bytes, size_t count, off64_t offset) {
 }
 ssize_t pread(int file, void *bytes, size_t count, off_t offset) { return pread64(file, bytes, count, offset); }
 
-// MARK: Calls that nobody makes so far; whoever does must teach this file how to undo them.
+// MARK: Unsupported calls; implement their undo here before using them
 
 #define FORBIDDEN(TYPE, NAME, PARAMETERS, ARGUMENTS, FILE)                                     \
     TYPE NAME PARAMETERS {                                                                     \

@@ -1,4 +1,4 @@
-// CRC-32C by the processor's own instruction, for `Bytes`.
+// Computes CRC-32C in hardware, for `Bytes`.
 
 #pragma once
 
@@ -6,8 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/// Whether this processor has the instruction. The other function must not be called where it has not.
+/// Whether the CPU has a CRC-32C instruction. If not, `checksum_crc32c` must not be called.
 bool checksum_has_crc32c(void);
 
-/// Goes on from `crc`, which is not inverted, over `count` bytes.
+/// Updates `crc` with `count` bytes. Inverts neither the input nor the result.
 uint32_t checksum_crc32c(uint32_t crc, const uint8_t *bytes, size_t count);

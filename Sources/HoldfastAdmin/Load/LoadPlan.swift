@@ -28,7 +28,7 @@ package struct LoadResult: Sendable {
     package var redirected = 0
     /// Connections that were closed during the test.
     package var lost = 0
-    /// Requests without a reply some seconds after the end of the test.
+    /// Requests without a reply a few seconds after the end of the test.
     package var unanswered = 0
     /// Time until each client was connected and had its first reply.
     package var connecting = Duration.zero

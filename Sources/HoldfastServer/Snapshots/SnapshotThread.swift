@@ -1,6 +1,6 @@
-// Runs the blocking work that no commit may wait for: creating snapshots of this node's groups,
-// reading them for followers, receiving those of leaders, sealing them with new keys, and storing
-// new peers.
+// Runs blocking work that must not delay commits: creating ("cutting") snapshots, reading them for
+// followers, receiving them from leaders, re-encrypting ("resealing") them with new keys, and
+// persisting new peers.
 //
 //     cuts           one at a time, in sections, with other jobs between them
 //     new seals      one file at a time, in sections too, while no snapshot is created
@@ -20,7 +20,7 @@ import RaftCore
 import Replica
 import SessionMachine
 
-/// Confinement: what is not constant or locked is used on the pool's single thread only.
+/// Confinement: mutable state outside the lock is accessed only on the pool's single thread.
 final class SnapshotThread: @unchecked Sendable {
     /// A snapshot that is being written.
     private struct Cutting {
@@ -60,7 +60,7 @@ final class SnapshotThread: @unchecked Sendable {
     /// Whether some snapshots may have to be sealed with another key now, or the known keys may be
     /// outdated.
     private var mayNeedResealing = true
-    /// The files that could not be sealed again: since the last sweep, and those that were logged.
+    /// Files whose resealing failed since the last sweep, and files whose failure was logged.
     private var failedSeals: Set<String> = []
     private var reportedSeals: Set<String> = []
 
@@ -73,7 +73,7 @@ final class SnapshotThread: @unchecked Sendable {
         pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
         pool.submit { _ in
-            // Linux applies it to the calling thread. If it fails, the node runs without it.
+            // On Linux this lowers only the calling thread's priority. A failure is harmless.
             _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, Limits.snapshotNice)
         }
         noteKeys()
@@ -140,7 +140,7 @@ final class SnapshotThread: @unchecked Sendable {
         of group: GroupID,
         _ done: @escaping @Sendable (_ isIntact: Bool) -> Void
     ) {
-        // Not on this thread, from which followers need pieces.
+        // Use another thread, so that reads for followers are not delayed.
         NIOThreadPool.singleton.submit { [files, logger] _ in
             do throws(LogStoreError) {
                 let reader = try files.reader(of: group, at: position)
@@ -270,10 +270,10 @@ final class SnapshotThread: @unchecked Sendable {
     /// The remaining space is reserved for the log.
     static let diskFull = "the disk is full; free some space"
 
-    /// Gives up a snapshot after an error. The unfinished file is removed and the log keeps its
-    /// entries, so nothing is lost. If the disk has failed, the next commit detects it. Only if a
-    /// file name may not be durable, the node ends: a later snapshot could seem durable without
-    /// being so.
+    /// Abandons a snapshot after an error. The partial file is removed and the log keeps its
+    /// entries, so nothing is lost. If the disk has failed, the next commit detects it. The node
+    /// exits only if a directory entry may not be durable: a later snapshot could then wrongly
+    /// appear durable.
     private func abandonOrEnd(_ job: CutJob, _ error: LogStoreError) {
         if case .namesNotDurable = error { fatal(FatalReason(error)) }
         abandon(job, "\(error)")
@@ -308,7 +308,7 @@ final class SnapshotThread: @unchecked Sendable {
             do throws(LogStoreError) {
                 try self.files.raiseFormat(to: level)
             } catch {
-                // If the disk is full, the next snapshot notes it.
+                // If the disk is full, the next snapshot records the level.
                 guard case .noSpace = error else { fatal(FatalReason(error)) }
             }
         }
@@ -316,7 +316,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     // MARK: Keys
 
-    /// Starts to seal the files again that use other keys than the new active one.
+    /// Starts resealing the files that do not use the active key.
     func reseal() {
         perform {
             self.mayNeedResealing = true
@@ -325,7 +325,7 @@ final class SnapshotThread: @unchecked Sendable {
         }
     }
 
-    /// Starts with the next file, if there is one. A file that fails stays as it is.
+    /// Starts resealing the next file, if any. A failure leaves the file unchanged.
     private func resealNext() {
         // A copy must fit beside the file.
         if space.room == .ample {
@@ -361,7 +361,7 @@ final class SnapshotThread: @unchecked Sendable {
         resealNext()
     }
 
-    /// Logs each file once.
+    /// Records a failure, and logs it once per file.
     private func resealFailed(_ failure: SnapshotFiles.Failure) {
         failedSeals.insert(failure.file)
         guard reportedSeals.insert(failure.file).inserted else { return }

@@ -119,7 +119,7 @@ final class QuestionHandler: ChannelDuplexHandler {
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let question = unwrapOutboundIn(data)
         self.question = question
-        // After a login the next refusal is the result, unless the node has forgotten the user.
+        // Reset the login state for each request, in case the node requires a new login.
         step = .sent
         context.write(wrapOutboundOut(encode(question.arguments, context)), promise: promise)
     }

@@ -73,8 +73,7 @@ extension Encryption {
         return done.futureResult
     }
 
-    /// Returns the name that the certificate must contain; `nil` for the address that was connected
-    /// to.
+    /// Returns the name that the certificate must contain, or `nil` to verify the IP address.
     private func name(of node: NodeConfiguration) -> String? {
         switch expected {
         case .node(let cluster):

@@ -1,34 +1,33 @@
-// A disk that goes wrong, for a process that a test starts. The library is preloaded (LD_PRELOAD) and stands
-// between the process and the C library; it counts the calls that change a directory and lets one of them
-// fail, hang, or be the last before the power is cut. Set by the environment:
+// Injects disk faults into a process under test. The library is preloaded (LD_PRELOAD) and
+// intercepts C library calls. It counts the calls that modify a directory or its files, and injects
+// a failure, a hang or a power cut at one of them. Environment variables configure it:
 //
-//     DISK_FAULT_DIRECTORY  what is watched: an absolute path. Without it nothing is.
-//     DISK_FAULT_ARMED      a file; calls count from the moment it exists. Without it, from the start.
-//     DISK_FAULT_CALL       calls of that name only count.
-//     DISK_FAULT_FILE       calls for that path only count.
-//     DISK_FAULT_AT         the number of the call that it happens at, from 1.
+//     DISK_FAULT_DIRECTORY  the absolute path to watch. If unset, nothing is watched.
+//     DISK_FAULT_ARMED      a file; counting starts once it exists (default: at startup).
+//     DISK_FAULT_CALL       counts only calls with this name.
+//     DISK_FAULT_FILE       counts only calls for this path.
+//     DISK_FAULT_AT         the number of the call that gets the fault, from 1.
 //     DISK_FAULT_KIND       error      the call does nothing and fails
-//                           late       the call is done, and then fails: what reached the disk is unknown
-//                           lost       as error; and where the call is a sync, what it should have made durable is
-//                                      gone, as on a disk that could not write it
-//                           forgotten  as error; and where the call is a sync, what it should have made durable can
-//                                      be read as before, but is not on the disk, and only comes there when it is
-//                                      written again and synced: Linux takes what it could not write for written.
-//                                      The next process takes that over (DIRECTORY.forgotten)
-//                           hang       the call is done after DISK_FAULT_MILLISECONDS
-//                           cut        the power is cut before the call: what was not synced is lost, whole or in
-//                                      parts that DISK_FAULT_SEED decides, and the process ends (exit code 99). Each
-//                                      call until then takes DISK_FAULT_MILLISECONDS
-//                           unreadable nothing happens to any of these calls; but reads of DISK_FAULT_FILE fail that
-//                                      touch the sector with the byte DISK_FAULT_AT, from 0, also when the file gets
-//                                      another name; and writes of a part of its page, until the page
-//                                      is written whole or cut off
-//     DISK_FAULT_ERRNO      what the calls that fail set errno to; EIO where it is not set.
-//     DISK_FAULT_FOREVER    not empty: every call from then on, too.
-//     DISK_FAULT_ROOM       a file with a number: how many bytes the files of the directory may have together. The
-//                           disk is full when they have as many. Read anew at each call.
-//     DISK_FAULT_REPORT     a file to which a line is added for each call that was struck: number, call, path.
+//                           late       the call runs, then fails: the state on disk is unknown
+//                           lost       like error; a failed sync also discards the unsynced data
+//                           forgotten  like error; after a failed sync the unsynced data stays
+//                                      readable, but reaches the disk only if rewritten and synced,
+//                                      because Linux marks failed pages clean. The next process
+//                                      inherits this state (DIRECTORY.forgotten)
+//                           hang       the call is delayed by DISK_FAULT_MILLISECONDS
+//                           cut        the power is cut before the call: DISK_FAULT_SEED decides
+//                                      which unsynced changes are lost, and the process exits with
+//                                      code 99. Each earlier call takes DISK_FAULT_MILLISECONDS
+//                           unreadable calls are not counted. The sector of DISK_FAULT_FILE at byte
+//                                      offset DISK_FAULT_AT goes bad, even if the file is renamed:
+//                                      reads of it and partial writes of its page fail until the
+//                                      page is fully overwritten or truncated away
+//     DISK_FAULT_ERRNO      the errno of failed calls (default: EIO).
+//     DISK_FAULT_FOREVER    if not empty, every later call gets the fault too.
+//     DISK_FAULT_ROOM       a file that contains the directory's capacity in bytes. The disk is
+//                           full when the files reach that total. Reread at each call.
+//     DISK_FAULT_REPORT     a file that gets one line per injected fault: number, call, path.
 //
-// What counts: open that makes a file or empties one, write, pwrite, ftruncate, fallocate, fsync, fdatasync,
-// sync_file_range, rename, unlink, mkdir. What a power cut may undo: writes until the file is synced; names until
-// their directory is.
+// Counted calls: open that creates or truncates a file, write, pwrite, ftruncate, fallocate, fsync,
+// fdatasync, sync_file_range, rename, unlink, mkdir. A power cut may undo writes until the file is
+// synced, and changes to directory entries until the directory is synced.
