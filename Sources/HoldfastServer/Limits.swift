@@ -143,7 +143,7 @@ enum Limits {
     static let gatewayMilliseconds: UInt64 = 140
     static let gatewayTime = Duration.milliseconds(gatewayMilliseconds)
     /// Requests of reverse proxies that run at a time.
-    static let gatewayQuestionsMax = 128
+    static let gatewayRequestsMax = 128
     /// An event loop without a tick for this long counts as stuck.
     static let stuckMilliseconds: UInt64 = 10_000
 

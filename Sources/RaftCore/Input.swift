@@ -23,7 +23,7 @@ package enum Input: Sendable {
     /// A chunk of this node's snapshot that `Effects.fetch` requested.
     case fetched(SnapshotFetch, FetchedChunk)
     /// The driver has stored the chunks of the snapshot at this position up to this offset.
-    case chunkKept(LogPosition, through: UInt64)
+    case chunkStored(LogPosition, through: UInt64)
     /// The chunks of `mark` from `Effects.chunks` form a valid snapshot, which is durable. The
     /// driver loads it into the state machine when `Effects.restore` says so, not before.
     case snapshotReceived(SnapshotMark)

@@ -187,8 +187,8 @@ package struct RaftNode: Sendable {
             fetched(fetch, chunk, &effects)
         case .snapshotReceived(let mark):
             snapshotReceived(mark, &effects)
-        case .chunkKept(let position, let end):
-            chunkKept(position, through: end, &effects)
+        case .chunkStored(let position, let end):
+            chunkStored(position, through: end, &effects)
         case .snapshotDamaged(let position):
             snapshotDamaged(position)
         case .fingerprint(let fingerprint):

@@ -68,8 +68,11 @@ extension RaftNode {
 
     /// Notes that the driver has stored the snapshot at `position` up to the offset `end`, and
     /// requests the next chunk.
-    mutating func chunkKept(_ position: LogPosition, through end: UInt64, _ effects: inout Effects)
-    {
+    mutating func chunkStored(
+        _ position: LogPosition,
+        through end: UInt64,
+        _ effects: inout Effects
+    ) {
         // This may be about a transfer that was restarted meanwhile.
         guard var receiving = incoming, receiving.source.position == position,
             receiving.source.term == term, end > receiving.kept, end <= receiving.next

@@ -59,8 +59,8 @@ extension Replica {
 
     /// Notes that the chunks from `effects.chunks` of the snapshot at `position` are stored up to
     /// the offset `end`.
-    package mutating func chunkKept(_ position: LogPosition, through end: UInt64) {
-        raft.step(.chunkKept(position, through: end), into: &raftEffects)
+    package mutating func chunkStored(_ position: LogPosition, through end: UInt64) {
+        raft.step(.chunkStored(position, through: end), into: &raftEffects)
     }
 
     /// Notes that the snapshot at `mark` is complete and durable, with the state `machine`. It is

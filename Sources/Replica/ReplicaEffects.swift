@@ -72,7 +72,7 @@ package struct ReplicaEffects: Sendable {
     package var cut: SnapshotCut?
     /// Chunks to read from this node's snapshot. Call `fetched` with each.
     package var fetch: [SnapshotFetch] = []
-    /// Chunks of a leader's snapshot to store in this order. Call `chunkKept` after each. After the
+    /// Chunks of a leader's snapshot to store in this order. Call `chunkStored` after each. After the
     /// last, call `snapshotReceived` with the decoded state as soon as the snapshot is durable, or
     /// `snapshotDamaged`.
     package var chunks: [ReceivedChunk] = []

@@ -19,7 +19,7 @@ enum NodeInput {
     case snapshotStored(SnapshotMark)
     case snapshotAbandoned
     case snapshotReceived(SnapshotMark, SessionMachine)
-    case chunkKept(LogPosition, through: UInt64)
+    case chunkStored(LogPosition, through: UInt64)
     case snapshotDamaged(LogPosition)
     case fetched(SnapshotFetch, FetchedChunk)
     case lostContact(NodeID)

@@ -172,7 +172,7 @@ extension Simulator {
         let end = chunk.offset + UInt64(chunk.bytes.count)
         let wait = node.diskRandom.between(10 * Time.microsecond...Time.millisecond)
         queue.schedule(
-            .input(node.number, epoch: node.epoch, .chunkKept(chunk.mark.position, through: end)),
+            .input(node.number, epoch: node.epoch, .chunkStored(chunk.mark.position, through: end)),
             at: max(now + wait, node.trouble.retry)
         )
         guard chunk.isLast else { return }

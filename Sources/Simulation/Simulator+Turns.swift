@@ -142,8 +142,8 @@ extension Simulator {
         case .snapshotAbandoned: process.replica.snapshotAbandoned()
         case .snapshotReceived(let mark, let machine):
             process.replica.snapshotReceived(mark, machine)
-        case .chunkKept(let position, let end):
-            process.replica.chunkKept(position, through: end)
+        case .chunkStored(let position, let end):
+            process.replica.chunkStored(position, through: end)
         case .snapshotDamaged(let position): process.replica.snapshotDamaged(position)
         case .fetched(let fetch, let chunk): process.replica.fetched(fetch, chunk)
         case .lostContact(let peer): process.replica.lostContact(with: peer)

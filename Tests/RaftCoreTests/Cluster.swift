@@ -123,7 +123,7 @@ struct Cluster {
         carryOut(effects, at: index)
         check(index, before: before)
         for chunk in effects.chunks where !hung.contains(id) {
-            step(id, .chunkKept(chunk.mark.position, through: Self.end(of: chunk)))
+            step(id, .chunkStored(chunk.mark.position, through: Self.end(of: chunk)))
         }
     }
 
@@ -253,7 +253,7 @@ struct Cluster {
         case .read(let fetch):
             step(id, .fetched(fetch, chunk(of: fetch)))
         case .keep(let position, let end):
-            step(id, .chunkKept(position, through: end))
+            step(id, .chunkStored(position, through: end))
         case .receive(let mark)
         where damaged.contains(mark.position) || findsAllDamaged.contains(id):
             step(id, .snapshotDamaged(mark.position))

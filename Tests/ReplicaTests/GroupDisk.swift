@@ -64,7 +64,7 @@ extension Group {
             keep(cut.mark, cut.machine.encodedSnapshot(), at: index)
             turn(id) { replica, _ in replica.snapshotStored(cut.mark) }
         case .keep(let position, let end):
-            turn(id) { replica, _ in replica.chunkKept(position, through: end) }
+            turn(id) { replica, _ in replica.chunkStored(position, through: end) }
         case .receive(let mark, let bytes):
             receive(mark, bytes, at: id)
         }

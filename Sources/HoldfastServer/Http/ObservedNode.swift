@@ -13,7 +13,7 @@ final class ObservedNode: Sendable {
     /// Why this node could not serve clients now; `nil` if it could.
     let obstacle: Recent<String?>
     /// The connection to the node's own standalone port.
-    let own: NodeAsker
+    let own: NodeClient
 
     init(_ context: NodeContext) {
         self.context = context
@@ -28,10 +28,10 @@ final class ObservedNode: Sendable {
             )
         }
         obstacle = Recent { await context.findObstacle() }
-        own = NodeAsker(
+        own = NodeClient(
             context.here(.standalone),
             using: context.encryption,
-            questionsMax: Limits.gatewayQuestionsMax
+            requestsMax: Limits.gatewayRequestsMax
         )
     }
 }

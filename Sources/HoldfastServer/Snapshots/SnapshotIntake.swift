@@ -40,7 +40,7 @@ struct SnapshotIntake {
 
     mutating func removeAll() { receiving = [:] }
 
-    /// Stores a piece, and reports `chunkKept`. Returns whether it was the last one.
+    /// Stores a piece, and reports `chunkStored`. Returns whether it was the last one.
     mutating func keep(
         _ chunk: ReceivedChunk,
         of group: GroupID,
@@ -65,7 +65,7 @@ struct SnapshotIntake {
             return false
         }
         let end = chunk.offset + UInt64(chunk.bytes.count)
-        reactor.notify(group) { $0.chunkKept(chunk.mark.position, through: end) }
+        reactor.notify(group) { $0.chunkStored(chunk.mark.position, through: end) }
         return chunk.isLast
     }
 

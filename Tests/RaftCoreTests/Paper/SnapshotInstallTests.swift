@@ -60,11 +60,11 @@ struct SnapshotInstallTests {
         #expect(effects.chunks.map(\.offset) == [0, 10])
         #expect(effects.send.compactMap { $0.snapshotResponse?.wanted } == [0])
         effects = Effects()
-        node.step(.chunkKept(position(2, 9), through: 10), into: &effects)
+        node.step(.chunkStored(position(2, 9), through: 10), into: &effects)
         // Of another snapshot, again, and of bytes that the driver never received.
-        node.step(.chunkKept(position(2, 8), through: 20), into: &effects)
-        node.step(.chunkKept(position(2, 9), through: 10), into: &effects)
-        node.step(.chunkKept(position(2, 9), through: 30), into: &effects)
+        node.step(.chunkStored(position(2, 8), through: 20), into: &effects)
+        node.step(.chunkStored(position(2, 9), through: 10), into: &effects)
+        node.step(.chunkStored(position(2, 9), through: 30), into: &effects)
         #expect(effects.send.compactMap { $0.snapshotResponse?.wanted } == [10])
         cluster.members[1].node = node
     }

@@ -8,7 +8,7 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-package final class NodeAsker: Sendable {
+package final class NodeClient: Sendable {
     private struct State {
         var idle: [any Channel] = []
         /// Requests in progress.
@@ -17,14 +17,14 @@ package final class NodeAsker: Sendable {
 
     private let node: NodeConfiguration
     private let encryption: Encryption
-    private let questionsMax: Int
+    private let requestsMax: Int
     private let state = Mutex(State())
 
     /// Creates an asker for the cluster port of `node`.
-    package init(_ node: NodeConfiguration, using encryption: Encryption, questionsMax: Int) {
+    package init(_ node: NodeConfiguration, using encryption: Encryption, requestsMax: Int) {
         self.node = node
         self.encryption = encryption
-        self.questionsMax = questionsMax
+        self.requestsMax = requestsMax
     }
 
     /// Sends a command and returns the reply; throws if there is none within `limit`.
@@ -33,7 +33,7 @@ package final class NodeAsker: Sendable {
         within limit: Duration
     ) async throws(ProbeError) -> RESPValue {
         let kept: (channel: (any Channel)?, isAllowed: Bool) = state.withLock { state in
-            guard state.requests < questionsMax else { return (nil, false) }
+            guard state.requests < requestsMax else { return (nil, false) }
             state.requests += 1
             while let channel = state.idle.popLast() {
                 if channel.isActive { return (channel, true) }
