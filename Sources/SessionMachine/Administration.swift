@@ -1,19 +1,18 @@
-// Audit events of cluster administration: changes to users, policies, members and the cluster
-// level, and requests that nodes refused. Only the first group stores them, so each exists once.
+// Records audit events for cluster administration: changes to users, policies, members and the
+// cluster level, and refused requests. Only the first group stores these events, to avoid
+// duplicates. Two commands create them:
 //
-//     asked    a change with its user; becomes an event only if it changes something
-//     report   what the state does not show: changes of members and keys, refused requests
+//     asked    a change and the user who requested it; creates an event only if it has an effect
+//     report   events from outside the state machine: member and key changes, refused requests
 
 import Bytes
 
-/// The user and address behind an administrative change, as the node knows them from the
-/// connection.
+/// The user and client address that requested an administrative change, taken from the connection.
 package struct Asker: Equatable, Sendable {
     /// Empty if the cluster has no users.
     package var user: ArraySlice<UInt8>
     package var address: ArraySlice<UInt8>
-    /// The settings of a policy as written in the request, cut to the length that an event can
-    /// hold.
+    /// The policy settings as written in the request, truncated to fit in an event.
     package var words: ArraySlice<UInt8>
 
     package init(
@@ -46,25 +45,25 @@ extension SessionMachine {
     mutating func apply(_ change: Command, by asker: Asker) -> Outcome {
         let before = (users: users, policies: policies, level: level)
         let outcome = apply(change)
-        func note(_ kind: SessionEvent.Kind, _ name: ArraySlice<UInt8>, _ reason: String = "") {
+        func emit(_ kind: SessionEvent.Kind, _ name: ArraySlice<UInt8>, _ reason: String = "") {
             report([SessionEvent(kind, of: name, reason: Array(reason.utf8)[...], by: asker)])
         }
         switch change {
         case .user(.add(let user)):
-            if outcome == .ok { note(.userAdded, user.name, user.role.word) }
+            if outcome == .ok { emit(.userAdded, user.name, user.role.word) }
         case .user(.remove(let name)):
-            if outcome == .ok { note(.userRemoved, name) }
+            if outcome == .ok { emit(.userRemoved, name) }
         case .user(.change(let change)):
             guard let old = before.users.user(named: change.name),
                 let new = users.user(named: change.name)
             else { break }
-            if new.role != old.role { note(.roleChanged, new.name, new.role.word) }
-            if new.verifier != old.verifier { note(.passwordChanged, new.name) }
+            if new.role != old.role { emit(.roleChanged, new.name, new.role.word) }
+            if new.verifier != old.verifier { emit(.passwordChanged, new.name) }
             guard new.isEnabled != old.isEnabled else { break }
-            note(new.isEnabled ? .userEnabled : .userDisabled, new.name)
+            emit(new.isEnabled ? .userEnabled : .userDisabled, new.name)
         case .setPolicy, .endPolicy: reportPolicy(change, since: before.policies, asker)
         case .raiseLevel:
-            if level != before.level { note(.levelRaised, Array("\(level)".utf8)[...]) }
+            if level != before.level { emit(.levelRaised, Array("\(level)".utf8)[...]) }
         default: break
         }
         return outcome
@@ -111,7 +110,7 @@ extension Asker {
 }
 
 extension ByteReader {
-    /// Reads events reported by nodes. Time and number are assigned when the entry is applied.
+    /// Reads events reported by nodes. Their times and ids are assigned when the entry is applied.
     mutating func readReport() throws(DecodeError) -> [SessionEvent] {
         let count = try readCount(limit: Limits.eventsPerReport)
         guard count <= remaining else { throw .truncated }
@@ -127,7 +126,7 @@ extension ByteReader {
     /// Reads a change and its `Asker`.
     mutating func readAsked() throws(DecodeError) -> Command {
         let asker = try Asker(from: &self)
-        // Checked before decoding: otherwise such commands could be nested without limit.
+        // Check the tag before decoding, or `asked` commands could be nested without limit.
         var ahead = self
         let tag = try ahead.readUInt8()
         guard tag != CommandTag.asked.rawValue else { throw .unknownTag(tag) }

@@ -1,6 +1,6 @@
-// The state digests that replicas of a group reported to the leader after one entry. The leader
-// appends the list to the log, so every replica receives it, even one that reaches that entry late,
-// and compares its own digest. The state machine only passes the list on.
+// An attestation lists the state digests that a group's replicas reported to the leader after
+// applying the same entry. The leader appends the list to the log, so that every replica, even a
+// lagging one, can compare its own digest with the others. The state machine ignores the list.
 
 import Bytes
 
@@ -8,7 +8,7 @@ import Bytes
 package struct Attestation: Equatable, Sendable {
     /// The log index of that entry.
     package var index: UInt64
-    /// Ascending by node, without repeats; at most `votesMax`.
+    /// Sorted by node id, without duplicates; at most `votesMax`.
     package var votes: [Vote]
 
     package static let votesMax = Limits.votesPerAttestation
@@ -25,7 +25,7 @@ package struct Attestation: Equatable, Sendable {
         }
     }
 
-    /// Creates an attestation. `votes` must ascend by node.
+    /// Creates an attestation. `votes` must be sorted by node id.
     package init(index: UInt64, votes: [Vote]) {
         precondition(votes.count <= Limits.votesPerAttestation)
         precondition(zip(votes, votes.dropFirst()).allSatisfy { $0.node < $1.node })
@@ -35,7 +35,7 @@ package struct Attestation: Equatable, Sendable {
 }
 
 extension Attestation {
-    /// The smallest vote: a varint of one byte and the digest.
+    /// Minimum size of an encoded vote: a one-byte varint and the digest.
     private static let voteBytesMin = 9
 
     func encode(into writer: inout ByteWriter) {

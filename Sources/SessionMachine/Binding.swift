@@ -1,7 +1,6 @@
-// What a session is bound to: the network, the user agent and the device key of its login. A stolen
-// id is mostly presented from elsewhere, but so is an honest one now and then: phones change
-// networks and browsers are updated. The policy decides what must match and what happens on a
-// mismatch.
+// Binds a session to the network, user agent and device key used at login. A mismatch suggests a
+// stolen id, but can also be legitimate: phones change networks and browsers are updated. The
+// policy decides which properties must match and what happens on a mismatch.
 
 import Bytes
 
@@ -19,7 +18,8 @@ package struct Binding: Equatable, Sendable {
 
     package enum AgentRule: UInt8, Sendable {
         case off = 0
-        /// Equal except for numbers: an update changes only those.
+        /// The user agents must match except for version numbers, which change with browser
+        /// updates.
         case family = 1
         case exact = 2
     }
@@ -37,9 +37,8 @@ package struct Binding: Equatable, Sendable {
 
     var bindsAddress: Bool { ipv4Bits > 0 || ipv6Bits > 0 }
 
-    /// Returns what differs between the session and the presented properties. A property that the
-    /// policy checks and the request omits counts as a mismatch, so that a caller who forgets it
-    /// notices.
+    /// Returns the properties in which the client differs from the session. A required property
+    /// that the request omits counts as a mismatch, so that the omission cannot go unnoticed.
     func mismatch(
         of session: SessionView,
         _ client: ClientInfo,
@@ -70,13 +69,13 @@ package struct Binding: Equatable, Sendable {
         return own.agrees(with: other, in: own.isIPv4 ? 96 + Int(ipv4Bits) : Int(ipv6Bits))
     }
 
-    /// Compares without digits, dots and underscores: version numbers consist of these.
+    /// Compares two user agents, ignoring version numbers (digits, dots and underscores).
     private static func isSameFamily(_ own: ArraySlice<UInt8>, _ other: ArraySlice<UInt8>) -> Bool {
         var left = own.startIndex
         var right = other.startIndex
         while true {
-            while left < own.endIndex, isOfNumber(own[left]) { left += 1 }
-            while right < other.endIndex, isOfNumber(other[right]) { right += 1 }
+            while left < own.endIndex, isVersionByte(own[left]) { left += 1 }
+            while right < other.endIndex, isVersionByte(other[right]) { right += 1 }
             guard left < own.endIndex, right < other.endIndex else { break }
             guard own[left] == other[right] else { return false }
             left += 1
@@ -85,7 +84,7 @@ package struct Binding: Equatable, Sendable {
         return left == own.endIndex && right == other.endIndex && other.isEmpty == own.isEmpty
     }
 
-    private static func isOfNumber(_ byte: UInt8) -> Bool {
+    private static func isVersionByte(_ byte: UInt8) -> Bool {
         0x30...0x39 ~= byte || byte == UInt8(ascii: ".") || byte == UInt8(ascii: "_")
     }
 }
@@ -113,7 +112,7 @@ package struct Mismatch: OptionSet, Hashable, Sendable {
 
     static let all: Mismatch = [.address, .agent, .key]
 
-    /// For replies and events.
+    /// The space-separated property names used in replies and events.
     package var words: String {
         let names: [(Mismatch, String)] = [(.address, "ip"), (.agent, "agent"), (.key, "key")]
         return names.filter { contains($0.0) }.map(\.1).joined(separator: " ")

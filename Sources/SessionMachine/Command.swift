@@ -1,4 +1,4 @@
-// The commands of the log: only they change the state of a shard group.
+// The commands stored in the Raft log. They are the only way to change a shard group's state.
 //
 // Byte strings are slices of the entry they were decoded from; nothing is copied until a record is
 // stored. Tags are part of the log format and are never renumbered. Session commands use 1...31,
@@ -6,11 +6,11 @@
 
 package import Bytes
 
-/// One write.
+/// A replicated write.
 package enum Command: Equatable, Sendable {
-    /// Boxed because it is large: otherwise every command would be moved around at its size.
+    /// Boxed, so that its large payload does not increase the size of every `Command`.
     indirect case create(CreateSession)
-    /// Logs a use of each session; one command combines many validates.
+    /// Records a use of each session. One command batches many validations.
     case touch([SessionHandle])
     case renew(RenewSession)
     case revoke(RevokeSession)
@@ -54,7 +54,7 @@ package enum Command: Equatable, Sendable {
 }
 
 extension Command {
-    /// Whether the command adds state. All others end or extend what exists.
+    /// Whether the command adds state. The other commands end or extend existing state.
     package var addsState: Bool {
         switch self {
         case .create, .set, .setFields, .rotate: true
@@ -71,9 +71,9 @@ package struct CreateSession: Equatable, Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest
     package var subject: ArraySlice<UInt8>
-    /// The idle timeout; zero for none, `nil` for the policy's.
+    /// The idle timeout; zero for none, `nil` for the policy's default.
     package var idle: Milliseconds?
-    /// The absolute timeout from now, more than zero; `nil` for the policy's.
+    /// The absolute timeout from now, greater than zero; `nil` for the policy's default.
     package var lifetime: Milliseconds?
     package var fields: [SessionField] = []
     package var ip: ArraySlice<UInt8> = []
@@ -157,7 +157,7 @@ package struct RevocationNote: Equatable, Sendable {
         self.actor = actor
     }
 
-    /// A copy with its own storage, for notes that are kept longer than the entry.
+    /// A copy with its own storage, for notes that outlive the log entry.
     var copied: RevocationNote {
         RevocationNote(reason: Array(reason)[...], actor: Array(actor)[...])
     }
@@ -166,8 +166,8 @@ package struct RevocationNote: Equatable, Sendable {
 /// A logout.
 package struct RevokeSession: Equatable, Sendable {
     package var handle: SessionHandle
-    /// Digest of the presented secret; a wrong digest ends no session. `nil` if the caller is
-    /// trusted with the handle alone.
+    /// Digest of the presented secret; a wrong digest ends no session. `nil` if a trusted caller
+    /// revokes by handle alone.
     package var digest: SecretDigest?
     package var note: RevocationNote
 

@@ -60,7 +60,7 @@ extension Command {
         }
     }
 
-    /// Reads a command about a device key.
+    /// Reads a `challenge` or `prove` command.
     private static func device(
         _ tag: CommandTag,
         _ reader: inout ByteReader
@@ -209,7 +209,7 @@ extension SetValue {
 }
 
 extension MachineTime {
-    /// Checks untrusted milliseconds since 1970.
+    /// Creates a time from untrusted milliseconds since 1970. Throws if the value is out of range.
     init(checking milliseconds: UInt64) throws(DecodeError) {
         guard milliseconds <= MachineTime.latest.millisecondsSince1970 else {
             throw .invalid("time out of range")

@@ -306,7 +306,7 @@ extension ByteWriter {
         writeOptional(duration) { $0.writeVarint($1.count) }
     }
 
-    /// Writes whether there is a value, then the value.
+    /// Writes a presence flag, followed by the value if there is one.
     @inline(__always)
     mutating func writeOptional<Value>(
         _ value: Value?,

@@ -13,14 +13,14 @@ package struct Counters: Equatable, Sendable {
     package internal(set) var valuesExpired: UInt64 = 0
     package internal(set) var rotated: UInt64 = 0
 
-    /// In the order of the snapshot's header.
+    /// All counters, in the order of the snapshot header.
     var words: [UInt64] {
         [commands, created, touched, revoked, evicted, sessionsExpired, valuesExpired, rotated]
     }
 
     package init() {}
 
-    /// `words` has eight elements.
+    /// Restores the counters from `words`, which must have `wordCount` elements.
     init(words: [UInt64]) {
         precondition(words.count == Counters.wordCount)
         commands = words[0]
@@ -47,6 +47,6 @@ package struct Gauges: Equatable, Sendable {
     package var subjects: Int
     /// Bytes of keys, values and sessions with their record headers.
     package var payloadBytes: Int
-    /// An estimate of all memory that the state takes.
+    /// Estimated total memory usage of the state.
     package var memoryBytes: Int
 }

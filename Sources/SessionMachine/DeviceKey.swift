@@ -1,14 +1,14 @@
-// Device keys. The key pair never leaves the device of the session's holder; the session stores the
-// hash of the public key, and the holder signs a challenge now and then. A copied id is worth
-// little without the key.
+// Binds sessions to device keys. The private key never leaves the holder's device. The session
+// stores the hash of the public key, and the device periodically signs a challenge, so a stolen id
+// is of little use without the key.
 //
 //     CHALLENGE -> a number, valid for a minute -> signed by the device -> PROVE
 //
-// The RESP layer checks the signature; the state machine only compares hashes, numbers and times. A
-// challenge serves for one proof; a retry of that proof gets the same answer. Another client that
-// asks for a challenge, another tab or a thief, must not invalidate the holder's. So an open
-// challenge is returned again during the first half of its life, and afterwards stays valid until
-// its end, next to the new one.
+// The RESP layer verifies the signature; the state machine only compares hashes, challenges and
+// times. A challenge is valid for one proof, and a retry of that proof gets the same reply. A
+// request from another client (a second tab, or an attacker) must not invalidate the holder's
+// challenge. An open challenge is therefore reused during the first half of its lifetime. After
+// that a new challenge is issued, and the previous one stays valid until it expires.
 
 package import Bytes
 
@@ -23,7 +23,7 @@ package struct Challenge: Equatable, Sendable {
     }
 }
 
-/// Asks for a challenge. `challenge` is a new one, used if none is open.
+/// Requests a challenge. `challenge` is a fresh value, used unless an open challenge can be reused.
 package struct ChallengeSession: Equatable, Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest
@@ -36,7 +36,7 @@ package struct ChallengeSession: Equatable, Sendable {
     }
 }
 
-/// Reports a valid signature of a challenge, made with the key that has this hash.
+/// Records a verified signature of a challenge. `key` is the hash of the signer's public key.
 package struct ProveSession: Equatable, Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest
@@ -60,7 +60,7 @@ package struct ProveSession: Equatable, Sendable {
 struct DeviceKey: Equatable, Sendable {
     /// SHA-256 of the public key.
     var hash: SecretDigest
-    /// When the holder last proved possession of the key; initially the login.
+    /// When the holder last proved possession of the key; initially the login time.
     var provenAt: MachineTime
     var latest = Proof.none
     /// The challenge before `latest`.
@@ -75,7 +75,8 @@ struct DeviceKey: Equatable, Sendable {
 }
 
 extension DeviceKey {
-    /// Returns whether `challenge` was signed now, in time, or before.
+    /// Marks `challenge` as proven if it is open and unexpired. Returns `true` on success, or if it
+    /// was already proven.
     fileprivate mutating func prove(
         _ proof: WritableKeyPath<DeviceKey, Proof>,
         _ challenge: Challenge,
@@ -92,9 +93,9 @@ extension DeviceKey {
     }
 }
 
-/// What a session remembers about its binding.
+/// The binding state stored with a session.
 struct BindingRecord: Equatable, Sendable {
-    /// When a mismatch was last added to the events; zero for never.
+    /// The time of the last mismatch event; zero if there was none.
     var reportedAt = MachineTime.zero
     var key: DeviceKey?
 }
@@ -156,7 +157,7 @@ private enum ProofMark: UInt8 {
 }
 
 extension SessionLayout {
-    /// The bytes of `session` with another binding record.
+    /// Encodes `session` with its binding record replaced.
     static func payload(of session: SessionView, with binding: BindingRecord) -> [UInt8] {
         let bytes = session.payload
         var writer = ByteWriter(capacity: bytes.count + 80)

@@ -1,5 +1,5 @@
-// The payload of a Raft entry: the format version, the leader's time stamp, and the commands of one
-// turn of the leader's reactor.
+// The payload of a Raft entry: the format version, the leader's time stamp, and the commands
+// batched in one iteration of the leader's reactor loop.
 //
 //     version u8 = 2 | time varint (ms) | count varint | command ... command
 //
@@ -19,7 +19,7 @@ package struct EntryPayload: Sendable {
 
     static let formatVersion: UInt8 = 2
 
-    /// Decodes the entry's head. The commands stay encoded until `next()`.
+    /// Decodes the entry's header. The commands stay encoded until `next()`.
     package init(decoding bytes: ArraySlice<UInt8>) throws(DecodeError) {
         var reader = ByteReader(bytes)
         let version = try reader.readUInt8()
@@ -52,7 +52,7 @@ package struct EntryPayload: Sendable {
         return writer.bytes
     }
 
-    /// Encodes an entry from commands that are already encoded, one after the other.
+    /// Encodes an entry from the concatenated bytes of `count` encoded commands.
     package static func encode(
         time: MachineTime,
         count: Int,

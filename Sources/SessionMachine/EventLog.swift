@@ -2,8 +2,8 @@
 // limit the oldest chunk is dropped. A reader that needs dropped events gets an error: events are
 // never skipped silently.
 //
-// A chunk is kept as bytes, since a group may have forty thousand events and few are ever read
-// twice. Copies of the state machine share all chunks except the last.
+// Chunks stay encoded, because a group may hold forty thousand events and few are read more than
+// once. Copies of the state machine share all chunks except the last.
 
 import Bytes
 
@@ -11,24 +11,24 @@ struct EventLog: Sendable {
     struct Chunk: Equatable, Sendable {
         var first: EventID
         var last: EventID
-        /// The encoded events, each relative to the one before, the first relative to index 0.
+        /// The encoded events. Their log indexes are delta-encoded, starting from 0.
         var bytes: [UInt8]
-        /// What the events add to the state's digest.
+        /// The contribution of these events to the state digest.
         var digest: UInt64 = 0
     }
 
     private(set) var chunks: [Chunk] = []
     private(set) var byteCount = 0
     private(set) var digest: UInt64 = 0
-    /// The newest event ever; `zero` before the first.
+    /// The id of the most recent event; `zero` if there has been none.
     private(set) var last = EventID.zero
     /// The newest event that was dropped.
     private(set) var dropped = EventID.zero
     /// The id of the next event.
     private var next = EventID(index: 0, ordinal: 1)
 
-    /// Prepares for the events of the entry at `index`. (An index that is not new comes only from a
-    /// caller outside the log; its events continue the numbering.)
+    /// Starts numbering events for the entry at `index`. If `index` has not advanced, which happens
+    /// only for callers that bypass the log, numbering continues from the last event.
     mutating func begin(entry index: UInt64) {
         next = index > last.index ? EventID(index: index, ordinal: 0) : last.next
     }
@@ -62,9 +62,9 @@ struct EventLog: Sendable {
         dropped = chunk.last
     }
 
-    /// Returns at most `limit` events after `id`, or from the oldest one kept; events of the
-    /// cluster only if `withCluster`. Returns `nil` if some of these events were dropped, or if
-    /// `id` belongs to another history.
+    /// Returns up to `limit` events after `id`, or from the oldest retained event if `id` is `nil`.
+    /// Includes cluster events only if `withCluster` is set. Returns `nil` if requested events were
+    /// dropped, or if `id` is ahead of this log.
     func events(after id: EventID?, limit: Int, withCluster: Bool) -> [SessionEvent]? {
         let id = id ?? dropped
         guard dropped <= id, id <= last else { return nil }
@@ -120,7 +120,7 @@ extension EventLog.Chunk {
 extension EventLog {
     /// Creates a log; its chunks are restored afterwards.
     init(last: EventID, dropped: EventID) throws(DecodeError) {
-        // Both numbers only count up: no valid snapshot reaches half of their range.
+        // No valid snapshot reaches half the range. The check prevents a later overflow.
         guard last.index <= UInt64.max / 2, last.ordinal <= UInt32.max / 2, dropped <= last else {
             throw .invalid("event id out of range")
         }
@@ -143,5 +143,5 @@ extension EventLog {
     }
 
     /// Whether all chunks have been restored.
-    var isWhole: Bool { (chunks.last?.last ?? dropped) == last }
+    var isFullyRestored: Bool { (chunks.last?.last ?? dropped) == last }
 }

@@ -19,7 +19,7 @@ package struct RequestID: Hashable, Sendable {
 package struct SetFields: Equatable, Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest
-    /// The only version of the session that may be changed; `nil` for any.
+    /// Applies the change only if the session has this version; `nil` to apply it unconditionally.
     package var ifVersion: UInt64?
     package var request: RequestID?
     /// If a name occurs twice, the later value is used.

@@ -2,9 +2,10 @@
 //
 // There are n buckets. A key is in bucket `hash mod 2^L` or, if that bucket does not exist yet, in
 // `hash mod 2^(L-1)`. If the load exceeds its upper bound, ONE bucket is split (bucket n is split
-// from bucket n - 2^(L-1)); if it falls below its lower bound, the last bucket is merged back. So
-// growth never pauses: an insertion splits at most one bucket of some 16 entries. An entry holds a
-// record id and 32 bits of hash; the caller compares the keys, which are in the records.
+// from bucket n - 2^(L-1)); if it falls below its lower bound, the last bucket is merged back.
+// Growth therefore causes no rehashing pause: an insertion splits at most one bucket of about 16
+// entries. An entry holds a record id and 32 bits of hash; the caller compares the keys, which are
+// in the records.
 //
 // SCAN: the *position* of an entry is its hash with the bits reversed. A bucket with b significant
 // bits holds exactly the positions of one aligned interval of length 2^(32-b); splitting halves an
@@ -25,8 +26,8 @@ struct HashIndex: Sendable {
 
     /// A bucket is split above this mean load; 16 entries of 8 bytes are two cache lines.
     private static let loadToSplit = 16
-    /// Well below half of `loadToSplit`, so that a changing count does not split and merge in
-    /// turns.
+    /// Well below half of `loadToSplit`, so that a fluctuating count does not cause alternating
+    /// splits and merges.
     private static let loadToMerge = 4
 
     init() { buckets.append([]) }

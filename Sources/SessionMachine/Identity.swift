@@ -1,5 +1,5 @@
-// The names of records: the bytes of a Redis key, or the 128 bits of a session handle. A client
-// proves its right to a session by the secret, of which this module gets only the SHA-256.
+// Types that identify records. A value is identified by its Redis key, a session by its 128-bit
+// handle. A client authenticates with the session's secret; this module sees only its SHA-256.
 
 /// The key of a plain value: any bytes, at most `Limits.keyBytes`.
 package struct Key: Hashable, Sendable {

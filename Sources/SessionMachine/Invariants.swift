@@ -1,8 +1,8 @@
-// The invariants of the state machine between any two commands. Only tests check them, after every
-// step: a check reads the whole state.
+// Checks the invariants that must hold between commands. A check reads the whole state, so only
+// tests run it, after every step.
 
 extension SessionMachine {
-    /// Returns a sentence for each violation; empty if all invariants hold.
+    /// Returns a description of each violation; empty if all invariants hold.
     package func checkInvariants() -> [String] {
         var broken: [String] = []
         checkLayouts(&broken)
@@ -16,7 +16,7 @@ extension SessionMachine {
         return broken
     }
 
-    /// Computes the sum of all contributions again, to compare it with the running sum.
+    /// Recomputes the digest sum of all records, for comparison with the running sum.
     package func recomputedDigestSum() -> UInt64 {
         var sum: UInt64 = 0
         for id in usedRecords {
@@ -29,8 +29,8 @@ extension SessionMachine {
     /// Whether every record still has the bytes that were written.
     package var isAsWritten: Bool { recomputedDigestSum() == records.digestSum }
 
-    /// Flips a bit of a value without updating the digest, like failing memory. Returns `false` if
-    /// there is no value.
+    /// Flips a bit of a value without updating the digest, to simulate memory corruption. Returns
+    /// `false` if there is no value.
     package mutating func flipBit() -> Bool {
         let value = usedRecords.last {
             records.kind($0) == .value && !ValueLayout.value(of: records.payload($0)).isEmpty
@@ -57,7 +57,7 @@ extension SessionMachine {
             case .tombstone:
                 let isIntact = SessionLayout.isWellFormedTombstone(payload)
                 if !isIntact { broken.append("tombstone \(id) malformed") }
-            case nil: broken.append("record \(id) is of no kind")
+            case nil: broken.append("record \(id) has an unknown kind")
             }
         }
     }
@@ -97,7 +97,7 @@ extension SessionMachine {
                 let deadline = SessionView(payload: payload).deadline
                 if records.deadline(id) != deadline { broken.append("session \(id): deadline") }
             case .tombstone:
-                if records.deadline(id) == nil { broken.append("tombstone \(id) is for ever") }
+                if records.deadline(id) == nil { broken.append("tombstone \(id) never expires") }
             }
         }
         checkSequences(&broken)
@@ -128,7 +128,7 @@ extension SessionMachine {
                 let handle = SessionLayout.handle(of: payload)
                 found = session(handle, hash: hash(handle))
             }
-            if found != id { broken.append("record \(id) is not what its name finds") }
+            if found != id { broken.append("record \(id) is not found by its key") }
         }
         if kinds[0] != values.count { broken.append("the value index has other entries") }
         if kinds[1] + kinds[2] != sessions.count {
@@ -140,12 +140,12 @@ extension SessionMachine {
         }
     }
 
-    /// Checks that the lists hold exactly the sessions, by subject and in order of creation.
+    /// Checks that the subject lists hold all sessions and nothing else, in order of creation.
     private func checkSubjects(_ broken: inout [String]) {
         var listed = 0
         for list in subjects.allLists {
             listed += list.count
-            // A tombstone has no subject, and a free number has no bytes.
+            // A tombstone has no subject, and a free record has no payload.
             let session = RecordKind.session.rawValue
             guard list.allSatisfy({ records.payload($0).first == session }) else {
                 broken.append("a subject list holds an ended session")
@@ -157,7 +157,7 @@ extension SessionMachine {
                 continue
             }
             if !views.allSatisfy({ $0.subject == first.subject }) {
-                broken.append("a subject list holds another's session")
+                broken.append("a subject list mixes subjects")
             }
             let sequences = views.map(\.sequence)
             if zip(sequences, sequences.dropFirst()).contains(where: { $0 >= $1 }) {
@@ -169,7 +169,7 @@ extension SessionMachine {
 }
 
 extension HashIndex {
-    /// Returns a sentence for each violation; empty if all invariants hold.
+    /// Returns a description of each violation; empty if all invariants hold.
     func checkInvariants() -> [String] {
         var broken: [String] = []
         var sum = 0
@@ -185,7 +185,7 @@ extension HashIndex {
 }
 
 extension TimerWheel {
-    /// Returns a sentence for each violation; empty if all invariants hold.
+    /// Returns a description of each violation; empty if all invariants hold.
     package func checkInvariants() -> [String] {
         var broken: [String] = []
         var linked = 0

@@ -1,9 +1,9 @@
-// The clock of a shard group, carried in its log.
+// Machine time: the state machine's clock, replicated through the log of its shard group.
 //
 // A leader stamps every entry; the state machine keeps the maximum. Points in time and durations
 // are two types, both in whole milliseconds. Their arithmetic saturates, so no command can make it
 // trap. Points are at most `Int64.max`: every reply fits the signed 64 bits of a Redis client, and
-// the timer wheel can use the raw values above for "not scheduled".
+// the timer wheel can use the larger raw values for "not scheduled".
 
 /// A point in time: milliseconds since 1970-01-01 UTC, 0...Int64.max.
 package struct MachineTime: Hashable, Comparable, Sendable {
@@ -23,14 +23,14 @@ package struct MachineTime: Hashable, Comparable, Sendable {
         left.millisecondsSince1970 < right.millisecondsSince1970
     }
 
-    /// Returns this point moved into the future, at most to `latest`.
+    /// Returns this time plus `duration`, saturating at `latest`.
     @inline(__always)
     package func advanced(by duration: Milliseconds) -> MachineTime {
         let (sum, overflow) = millisecondsSince1970.addingReportingOverflow(duration.count)
         return overflow ? .latest : MachineTime(millisecondsSince1970: sum)
     }
 
-    /// Returns this point moved into the past, at least to `zero`.
+    /// Returns this time minus `duration`, saturating at `zero`.
     func before(_ duration: Milliseconds) -> MachineTime {
         let (difference, isNegative) = millisecondsSince1970.subtractingReportingOverflow(
             duration.count
@@ -45,7 +45,7 @@ package struct MachineTime: Hashable, Comparable, Sendable {
         return Milliseconds(later - start.millisecondsSince1970)
     }
 
-    /// Returns the time between the two points, whichever is later.
+    /// Returns the absolute difference between the two times.
     package func difference(from other: MachineTime) -> Milliseconds {
         max(duration(since: other), other.duration(since: self))
     }

@@ -1,7 +1,7 @@
-// Events for misused ids: presented from elsewhere than the session is bound to, or after its end.
-// The leader finds misuse while it validates, and logs it before it replies, so that the events
-// contain it. Repetitions are limited: a mismatch is logged at most once a minute, use after the
-// end once.
+// Records events for misused ids: ids presented by a client that does not match the session's
+// binding, or after the session has ended. The leader detects misuse during validation and appends
+// it to the log before replying. A mismatch is recorded at most once a minute per session, and the
+// use of an ended session only once.
 
 package import Bytes
 
@@ -40,7 +40,7 @@ extension SessionMachine {
     private mutating func report(_ mismatch: Mismatch, _ misuse: Misuse) {
         guard let record = usableSession(of: misuse.handle) else { return }
         let view = SessionView(payload: records.payload(record))
-        // With a warning only, this is a use like any other.
+        // If the policy only warns, the request still counts as a use.
         if policy(of: view).binding.action == .warn { touch(record) }
         guard view.isReportDue(at: time) else { return }
         _ = changeBinding(of: record) { binding, time in
@@ -78,8 +78,8 @@ extension SessionMachine {
 }
 
 extension TombstoneView {
-    /// Whether the id was rotated so recently that its holder may still present it, even if the
-    /// session has ended since or the new id itself has no grace period.
+    /// Whether this id was rotated and is still in its grace period, regardless of what has
+    /// happened to its successor since.
     func isInGrace(at time: MachineTime) -> Bool { link.map { $0.graceEndsAt > time } ?? false }
 }
 
@@ -92,7 +92,7 @@ extension SessionView {
 }
 
 extension SessionEnd {
-    /// For replies and events.
+    /// The name used in replies and events.
     package var word: String {
         switch self {
         case .expired: "expired"

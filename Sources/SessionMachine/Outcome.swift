@@ -14,10 +14,11 @@ package enum Outcome: Equatable, Sendable {
     /// The previous value (SET GET, GETEX, GETDEL); `nil` if there was none.
     case value(ArraySlice<UInt8>?)
 
-    /// A login; also the result of its retry. `evicted` sessions were ended to make space for it.
+    /// The result of a login or its retry. `evicted` is the number of sessions ended to stay within
+    /// the subject's limit.
     case created(SessionInfo, evicted: Int)
     case renewed(SessionInfo)
-    /// A rotation; also the result of every other request to rotate the same id in its grace
+    /// The result of a rotation, and of any further request to rotate the same id during its grace
     /// period.
     case rotated(Rotated)
     /// How many handles named a live session.
@@ -26,14 +27,14 @@ package enum Outcome: Equatable, Sendable {
     case revoked(Int)
     /// The new version after SET. A retry gets the same version, whatever changed since.
     case version(UInt64)
-    /// The session's version, if it is not the one that the request requires.
+    /// The required version did not match. Carries the current version.
     case conflict(UInt64)
     /// The challenge that the holder's device has to sign.
     case challenged(Challenge)
 
-    /// The caller holds the lock, at most until then.
+    /// The caller holds the lock; the lease expires at `until`.
     case locked(fence: UInt64, until: MachineTime)
-    /// Another caller holds the lock or has the next turn, at most until then.
+    /// Another caller holds the lock or is first in the queue; its claim expires at `until`.
     case lockHeld(until: MachineTime)
 
     /// The handle belongs to another session: secret or subject differ.
@@ -50,7 +51,7 @@ package enum Outcome: Equatable, Sendable {
 
 /// Why a command cannot be applied. The RESP layer checks what it can before it proposes.
 package enum Refusal: Equatable, Sendable {
-    /// A byte string or the sum of all exceeds its limit.
+    /// A string, or the total size of all strings, exceeds its limit.
     case tooLarge
     /// The lifetime was zero: a session needs an absolute timeout.
     case noLifetime
@@ -88,7 +89,7 @@ package enum SessionEnd: UInt8, Equatable, Sendable {
 package struct SessionInfo: Equatable, Sendable {
     package var handle: SessionHandle
     package var subject: ArraySlice<UInt8>
-    /// Counts changes of the fields, from 1.
+    /// Starts at 1 and increases with each change to the fields.
     package var version: UInt64
     package var createdAt: MachineTime
     /// When the idle timeout ends the session if it is not used; `nil` without idle timeout.

@@ -1,8 +1,8 @@
 // An array in pages of 256 elements, for tables that are written while a snapshot reads them.
 //
 // A copy shares all pages. The first write to the copy or the original duplicates the list of pages
-// (one pointer for 256 elements) and the one page that it changes. So a snapshot costs the writer
-// some microseconds at a time, where a flat array would be copied as a whole. Growth never moves a
+// (one pointer for 256 elements) and the one page that it changes. So a snapshot costs the writer a
+// few microseconds at a time, whereas a flat array would be copied as a whole. Growth never moves a
 // page.
 
 struct PagedArray<Element: Sendable>: Sendable {

@@ -1,17 +1,16 @@
 // Stores the policies of a group, and applies policy changes to its sessions.
 //
-// A change takes effect at once, for existing sessions too, but one entry can only do bounded work.
-// So a sweep applies the change to a few thousand records with each entry, and a read of a session
-// that the sweep has not reached returns what the sweep will make of it. Only one change is applied
-// at a time: if a second, milder change joined the same sweep, it could revive sessions that the
-// first one had ended.
+// A change takes effect immediately, even for existing sessions, but the work per entry must be
+// bounded. A sweep therefore updates a few thousand records per entry, and reads apply the change
+// on the fly to sessions that the sweep has not reached. Only one change is applied at a time: a
+// second, more lenient change in the same sweep could revive sessions that the first had ended.
 
 import Bytes
 
 /// A policy with the times of its changes.
 struct PolicyRecord: Equatable, Sendable {
     var policy: SessionPolicy
-    /// When it was last set.
+    /// When the policy was last set.
     var changedAt: MachineTime
     /// Sessions with a lower sequence number were all ended at `endedAt`.
     var endedBelow: UInt64 = 0
@@ -24,13 +23,13 @@ struct PolicyRecord: Equatable, Sendable {
 /// The effect of a policy on a session.
 enum PolicyVerdict: Equatable {
     case conforms
-    /// The session continues with these bytes; its new deadline may have passed.
+    /// The session's payload with its timeouts clamped. The new deadline may already have passed.
     case bounded([UInt8])
     case ended(RevocationNote, at: MachineTime)
 }
 
 struct PolicyTable: Equatable, Sendable {
-    /// Ascending by name.
+    /// Sorted by name.
     private(set) var all: [PolicyRecord] = []
 
     /// Returns the policy with this name; `nil` if there is none.
@@ -46,7 +45,7 @@ struct PolicyTable: Equatable, Sendable {
 
     /// Returns the record of a session's policy; `nil` if the policy was never set.
     func record(for session: SessionView) -> PolicyRecord? {
-        // Every validate calls this, and most clusters never set a policy.
+        // Every validation calls this, and most clusters never set a policy.
         all.isEmpty ? nil : record(named: session.policy)
     }
 
@@ -74,9 +73,9 @@ struct PolicyTable: Equatable, Sendable {
 }
 
 extension PolicyRecord {
-    /// Returns the session's bytes with timeouts within the policy's limits; `nil` if they already
-    /// are. If the new limits would have ended the session before the policy changed, it ends at
-    /// the time of the change.
+    /// Returns the session's payload with its timeouts clamped to the policy's limits, or `nil` if
+    /// nothing changes. If the new limits would have ended the session before the policy changed,
+    /// it ends at the time of the change.
     fileprivate func bounded(_ session: SessionView) -> [UInt8]? {
         guard session.deadline > changedAt else { return nil }
         let idle = policy.idle(for: session.idle ?? .zero)
@@ -100,8 +99,8 @@ extension PolicyRecord {
     }
 
     /// Returns the latest time before the change at which the session may have been used without a
-    /// logged touch. The new, finer granularity counts from there; otherwise the session would end
-    /// too early.
+    /// logged touch. The new idle timeout starts at that time; otherwise the session would end too
+    /// early.
     private func lastUse(of session: SessionView) -> MachineTime {
         guard let idle = session.idle else { return max(changedAt, session.lastTouch) }
         let unlogged = session.lastTouch.advanced(by: TouchRule.granularity(idle: idle))

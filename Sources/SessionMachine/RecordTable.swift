@@ -6,8 +6,8 @@
 // was freed last is reused first. This order is part of the replicated state, because snapshots
 // list records by number.
 //
-// The running digest covers what was written, even if memory was corrupted since; `scrub` compares
-// the two, some records at a time.
+// The running digest reflects the bytes as they were written. `scrub` detects later memory
+// corruption by recomputing the digest, one block of records at a time.
 
 /// The kind of a record: the first byte of its payload.
 enum RecordKind: UInt8, Sendable {
@@ -15,25 +15,24 @@ enum RecordKind: UInt8, Sendable {
     case value = 1
     /// A session that has not ended; its deadline may have passed.
     case session = 2
-    /// The remains of an ended session.
+    /// A marker for an ended session.
     case tombstone = 3
 }
 
 struct RecordTable: Sendable {
-    /// Empty for a free number; a record's bytes are never empty.
+    /// Indexed by record number. A payload is empty if and only if its slot is free.
     private(set) var payloads = PagedArray<[UInt8]>()
     /// Free numbers; the last one is reused next.
     private(set) var free = PagedArray<RecordID>()
     private(set) var wheel = TimerWheel()
-    /// For each `Limits.recordsPerSum` numbers, the sum of their records'
-    /// `DigestFunction.contribution`.
+    /// The sum of `DigestFunction.contribution` for each block of `Limits.recordsPerSum` records.
     private(set) var digestSums: [UInt64] = []
     /// The index of the sum that `scrub` checks next.
     private var nextScrubbed = 0
     /// The total length of all payloads.
     private(set) var payloadBytes = 0
 
-    /// The number of record numbers, used and free.
+    /// The number of record slots, used or free.
     var slots: Int { payloads.count }
     /// The sum of all records' contributions.
     var digestSum: UInt64 { digestSums.reduce(0, &+) }
@@ -140,8 +139,8 @@ struct RecordTable: Sendable {
 }
 
 extension RecordTable {
-    /// Reads the records of the next sum. Returns `false` if they differ from what was written:
-    /// memory is corrupted.
+    /// Verifies the next block of records against its digest sum. Returns `false` if memory is
+    /// corrupted.
     mutating func scrub() -> Bool {
         guard !digestSums.isEmpty else { return true }
         let index = nextScrubbed % digestSums.count
@@ -155,12 +154,12 @@ extension RecordTable {
         return sum == digestSums[index]
     }
 
-    /// Flips a bit of a record without updating its digest, like failing memory. For tests.
+    /// Flips a bit of a record without updating its digest, to simulate memory corruption in tests.
     mutating func flipBit(_ bit: Int, of id: RecordID) {
         payloads[Int(id)][bit / 8] ^= 1 << UInt8(bit % 8)
     }
 
-    /// Adds the next record number of a snapshot; `record` is `nil` for a free one.
+    /// Restores the next slot from a snapshot; `record` is `nil` for a free slot.
     mutating func restore(_ record: (payload: [UInt8], deadline: MachineTime?)?) {
         appendSlot(record?.payload ?? [])
         wheel.restoreSlot(deadline: record?.deadline)

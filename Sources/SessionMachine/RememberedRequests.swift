@@ -1,11 +1,11 @@
-// Encodes the answers that a session remembers, near the end of its record.
+// Encodes the replies that a session caches for retries, stored near the end of its record.
 //
 //     number of requests | id u64 | kind u8 | answer | ...
 //
 //     1 SET    version varint
-//     2 UNSET  how many varint
-//     3 TAKE   nothing was there
-//     4 TAKE   value, after its length
+//     2 UNSET  number of removed fields, varint
+//     3 TAKE   no data: the field did not exist
+//     4 TAKE   length-prefixed value
 
 import Bytes
 

@@ -1,5 +1,5 @@
-// Rotation: exchanges a session's id for a new one, its successor, after a login with more rights
-// or after some time (OWASP "Renewal timeout", ASVS 7.2.4).
+// Rotation replaces a session's id with a new one, its successor, after a privilege change or
+// periodically (OWASP "Renewal timeout", ASVS 7.2.4).
 //
 //     A live --rotate--> A rotated, with a link to B      B live, with all data of A
 //
@@ -8,24 +8,25 @@
 // ended. A link names its successor by handle and sequence number. Sequence numbers are never
 // reused and grow along a chain, so every chain ends.
 //
-// A rotation after the holder logged in again is a login. The old id may be in other hands, so a
-// request with the old id never gets the new one.
+// A rotation that follows reauthentication counts as a login. The old id may have been stolen, so
+// in this case other requests with the old id never receive the new one.
 //
 // It must never: lead to a session outside the chain, extend the absolute timeout, give an old id
 // more rights than it had, or reveal a secret to a caller without the previous one.
 
 package import Bytes
 
-/// Exchanges the id of a session.
+/// Replaces the id of a session.
 package struct RotateSession: Equatable, Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest
     package var successor: SessionHandle
     package var successorDigest: SecretDigest
-    /// The successor's secret, sealed under a key derived from the old secret, so that only the
-    /// owner of the old secret can read it again. At most `Limits.sealedSecretBytes`.
+    /// The successor's secret, encrypted with a key derived from the old secret, so that only the
+    /// owner of the old secret can recover it. At most `Limits.sealedSecretBytes`.
     package var sealedSecret: ArraySlice<UInt8>
-    /// How long the old id stays valid; zero for not at all. Capped at `Limits.rotationGrace`.
+    /// How long the old id stays valid; zero invalidates it immediately. Capped at
+    /// `Limits.rotationGrace`.
     package var grace: Milliseconds
     /// The assurance level that a new login reached; `nil` to keep the old one. Requires the
     /// current id.
@@ -63,13 +64,14 @@ package struct Rotated: Equatable, Sendable {
     package var sealedSecret: ArraySlice<UInt8>
 }
 
-/// A proof of the holder's identity.
+/// The assurance level and time of an authentication.
 package struct Login: Equatable, Sendable {
-    /// The assurance level that it reached.
+    /// The assurance level achieved.
     package var assurance: UInt8
     package var at: MachineTime
 
-    /// Returns the lower level and the earlier time of both: the rights of a rotated id.
+    /// Returns the lower level and the earlier time of the two logins, to cap the rights of a
+    /// rotated id.
     package func limited(to other: Login) -> Login {
         Login(assurance: min(assurance, other.assurance), at: min(at, other.at))
     }
@@ -83,11 +85,11 @@ struct SuccessorLink: Equatable, Sendable {
     var sequence: UInt64
     /// The end of the old id's grace period.
     var graceEndsAt: MachineTime
-    /// The login of the old id, which limits the old id's rights whatever its successor reaches.
+    /// The old id's login. It caps the old id's rights, even if a successor gains a higher level.
     var login: Login
     /// The handle of the id before the rotated one.
     var predecessor: SessionHandle?
-    /// Empty if no caller may get it again.
+    /// The successor's encrypted secret; empty if it must not be returned to later callers.
     var sealedSecret: ArraySlice<UInt8>
 }
 
@@ -111,7 +113,7 @@ extension SessionMachine {
         guard old.rotations < Limits.rotations else { return .refused(.rotatedTooOften) }
         let successor = SessionLayout.successor(of: old, by: rotate, time, nextSequence)
         let view = SessionView(payload: successor)
-        // The new binding may be longer.
+        // The new address and user agent may push the session over its size limit.
         guard view.bytes <= Limits.sessionBytes else { return .refused(.tooLarge) }
         let link = link(from: old, by: rotate)
         end(record, .rotated(link))
@@ -141,7 +143,7 @@ extension SessionMachine {
     private func link(from old: SessionView, by rotate: RotateSession) -> SuccessorLink {
         let longest = policy(of: old).grace ?? Limits.rotationGrace
         let grace = min(rotate.grace, longest, Limits.rotationGrace)
-        let mayBeTold = grace > .zero && !rotate.isLogin
+        let canRevealSecret = grace > .zero && !rotate.isLogin
         return SuccessorLink(
             ownSequence: old.sequence,
             handle: rotate.successor,
@@ -149,7 +151,7 @@ extension SessionMachine {
             graceEndsAt: time.advanced(by: grace),
             login: old.login,
             predecessor: old.predecessor,
-            sealedSecret: mayBeTold ? rotate.sealedSecret : []
+            sealedSecret: canRevealSecret ? rotate.sealedSecret : []
         )
     }
 
@@ -181,7 +183,7 @@ extension SessionMachine {
 
     // MARK: Chains
 
-    /// Returns the record that the link leads to: a session, whatever its deadline, or an unexpired
+    /// Returns the record that the link leads to: a session, even if expired, or an unexpired
     /// tombstone.
     private func record(of link: SuccessorLink) -> RecordID? {
         guard let record = session(link.handle, hash: hash(link.handle)) else { return nil }
@@ -215,13 +217,14 @@ extension SessionMachine {
     /// The end of a chain.
     struct ChainEnd {
         var record: RecordID
-        /// The earliest end of a grace period among the links.
+        /// The earliest grace period deadline in the chain.
         var graceEndsAt: MachineTime
         /// The lowest rights among all ids of the chain.
         var login: Login
     }
 
-    /// Follows links to a record without one. With `inGrace`, only links in their grace period.
+    /// Follows successor links to the last record. If `inGrace` is set, returns `nil` on reaching a
+    /// link whose grace period has expired.
     private func chainEnd(from link: SuccessorLink, inGrace: Bool) -> ChainEnd? {
         var link = link
         var graceEndsAt = link.graceEndsAt
@@ -242,8 +245,8 @@ extension SessionMachine {
         return nil
     }
 
-    /// Returns the session at the end of the chain, whatever its deadline. The caller has checked
-    /// the grace period of `link` itself.
+    /// Returns the session at the end of the chain, even if expired. The caller has checked the
+    /// grace period of `link` itself.
     func successor(of link: SuccessorLink) -> ChainEnd? {
         guard let end = chainEnd(from: link, inGrace: true), records.kind(end.record) == .session
         else { return nil }
@@ -254,7 +257,8 @@ extension SessionMachine {
         successor(of: link).flatMap { alive($0.record) }
     }
 
-    /// Returns the record if its session is alive; an expired session is ended first.
+    /// Returns the record if its session is live. If the session has expired, ends it and returns
+    /// `nil`.
     mutating func alive(_ record: RecordID) -> RecordID? {
         applyPolicy(to: record)
         guard !isExpired(record) else {
@@ -264,8 +268,8 @@ extension SessionMachine {
         return isSession(record) ? record : nil
     }
 
-    /// Returns the live session that a handle leads to, over any number of rotations, in their
-    /// grace period or not. For commands that end the session.
+    /// Resolves a handle to its live session across any number of rotations, ignoring grace
+    /// periods. Used by commands that end the session.
     mutating func liveSession(of handle: SessionHandle) -> RecordID? {
         guard var record = unexpiredRecord(handle, hash: hash(handle)) else { return nil }
         if records.kind(record) == .tombstone {

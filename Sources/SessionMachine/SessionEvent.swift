@@ -3,15 +3,15 @@
 // a reader can continue at another leader.
 //
 // The first group also has the events of cluster administration (`Administration.swift`). Readers
-// get them only on request: readers of the first release expect a session in each event.
+// get them only on request: clients written for the first release expect a session in each event.
 
 package import Bytes
 
 /// The id of an event in its group: the log index of the entry that caused it, and its position
-/// among that entry's events. Ascending in time.
+/// among that entry's events. Ids increase over time.
 package struct EventID: Hashable, Comparable, Sendable {
     package var index: UInt64
-    /// From 0.
+    /// The zero-based position among the entry's events.
     package var ordinal: UInt32
 
     package init(index: UInt64, ordinal: UInt32) {
@@ -73,7 +73,7 @@ package struct SessionEvent: Equatable, Sendable {
         case loginRefused = 64
         /// Commands that `actor` has no right to use, or that need a login.
         case commandRefused = 65
-        /// Session ids that do not exist, too many to come from old cookies.
+        /// More unknown session ids were presented than stale cookies can explain.
         case idsGuessed = 66
 
         package var isOfSession: Bool { rawValue < Self.userAdded.rawValue }
@@ -92,7 +92,7 @@ package struct SessionEvent: Equatable, Sendable {
     /// The address of the request; empty if none was given.
     package var ip: ArraySlice<UInt8> = []
     package var successor: SessionHandle?
-    /// How often it happened, for events that are counted.
+    /// The number of occurrences, for aggregated events.
     package var count: UInt64 = 0
 
     /// Creates an event of the cluster. The state machine sets its time.
@@ -117,8 +117,8 @@ package struct SessionEvent: Equatable, Sendable {
 }
 
 extension SessionView {
-    /// Whether a deadline differs so much from `old` that the renewal becomes an event.
-    func endsAtAnotherTime(than old: SessionView) -> Bool {
+    /// Whether a deadline has moved far enough from `old` for the renewal to create an event.
+    func hasMovedDeadline(from old: SessionView) -> Bool {
         let ends = [(deadline, old.deadline), (expiresAt, old.expiresAt)]
         return ends.contains { new, old in
             max(new, old).duration(since: min(new, old)) >= Limits.reportInterval

@@ -1,28 +1,28 @@
 // Encodes sessions and their tombstones. One allocation per session: numbers at fixed offsets, then
 // byte strings preceded by their lengths.
 //
-//      0  kind             1      both
+//      0  kind             1      same in a tombstone
 //      1  assurance level  1      tombstone: how it ended
-//      2  handle          16      both, at the same place
-//     18  digest          32      both, at the same place
+//      2  handle          16      same in a tombstone
+//     18  digest          32      same in a tombstone
 //     50  createdAt        8      tombstone: endedAt, then whether a later use was reported,
-//                                 reason and actor, then, of a rotated session, own sequence 8 |
+//                                 reason and actor, then, if rotated: own sequence 8 |
 //                                 successor 16 | its sequence 8 |
-//                                 end of the grace 8 | assurance level 1 | loggedInAt 8 |
+//                                 graceEndsAt 8 | assurance level 1 | loggedInAt 8 |
 //                                 predecessor |
 //                                 the successor's sealed secret
 //     58  lastTouch        8
 //     66  idle             8      zero: no idle timeout
 //     74  expiresAt        8      the absolute deadline
 //     82  version          8
-//     90  sequence         8      numbers the issued ids of the group in order, never reused
+//     90  sequence         8      increases with each id that the group issues; never reused
 //     98  issuedAt         8      when this id was issued: at login, or at the last rotation
 //    106  rotations        4      number of rotations
 //    110  loggedInAt       8      the last login
 //    118  subject | ip | agent | device | methods | policy | number of fields | name | value | ...
 //         | number of remembered requests | id | answer | ... | lock | binding | predecessor
 //
-// A predecessor is 0, or 1 and the handle of the previous id.
+// The predecessor is a presence byte followed, if it is 1, by the handle of the previous id.
 
 import Bytes
 
@@ -46,7 +46,7 @@ enum SessionLayout {
     static let isReported = 58
     static let note = 59
 
-    /// Encodes a new session under `policy`. The login's lifetime is not zero.
+    /// Encodes a new session under `policy`. `create.lifetime` must not be zero.
     static func payload(
         of create: CreateSession,
         under policy: SessionPolicy,
@@ -86,7 +86,7 @@ enum SessionLayout {
         return writer.bytes
     }
 
-    /// Encodes `session` with other fields.
+    /// Encodes `session` with its fields replaced.
     static func payload(of session: SessionView, with change: FieldChange) -> [UInt8] {
         let bytes = change.fieldBytes + change.rememberedBytes
         let labels = session.payload[..<session.fieldsStart]
@@ -158,7 +158,7 @@ enum SessionLayout {
         return writer.bytes
     }
 
-    /// Encodes a tombstone whose use was reported.
+    /// Returns the tombstone's payload with the `isReported` flag set.
     static func reported(_ tombstone: TombstoneView) -> [UInt8] {
         var payload = tombstone.payload
         payload[isReported] = 1
@@ -253,7 +253,7 @@ enum SessionLayout {
             _ = try readPredecessor(&reader)
             try reader.expectEnd()
             let view = SessionView(payload: payload)
-            // Both numbers only count up: no valid record reaches half of their range.
+            // Reject counters that no valid record reaches, so that incrementing cannot overflow.
             return 1...UInt64.max / 2 ~= view.version && view.rotations <= Limits.rotations
         } catch {
             return false

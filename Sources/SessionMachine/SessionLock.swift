@@ -3,23 +3,23 @@
 //     free -- LOCK --> held -- UNLOCK, or its lease expires --> free
 //                        `---- LOCK by others --> they wait in a queue
 //
-// The lock is a lease, since its holder may die. Each grant has a fencing number, larger than all
-// before. A holder may be paused beyond the end of its lease without noticing; so it passes the
-// number with each write under the lock, and the written system rejects smaller numbers. If the
-// lock is free, the first in the queue has the next turn, as long as it keeps asking.
+// The lock is a lease, because its holder may crash. Each grant has a strictly increasing fencing
+// number. A holder may be paused past the end of its lease without noticing, so it sends the number
+// with each write made under the lock, and the target system rejects lower numbers. A free lock is
+// reserved for the first caller in the queue, as long as that caller keeps polling.
 
 package import Bytes
 
-/// Requests a session's lock, for the first time or again.
+/// Requests a session's lock, or polls for it while queued.
 package struct LockSession: Equatable, Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest
-    /// Identifies the caller, which may ask again and has one position in the queue.
+    /// Identifies the caller across retries, so that it keeps its position in the queue.
     package var request: RequestID
-    /// The longest time for which the lock is held; more than zero.
+    /// Maximum time to hold the lock; greater than zero.
     package var lease: Milliseconds
-    /// Whether the caller queues if the lock is held. If not, it gives up its position in the
-    /// queue.
+    /// Whether the caller queues if the lock is held. If `false`, the caller gives up its position
+    /// in the queue.
     package var waits: Bool
 
     package init(
@@ -55,7 +55,7 @@ struct SessionLock: Equatable, Sendable {
     struct Claim: Equatable, Sendable {
         var request: RequestID
         /// For the holder, the end of the lease. For a waiting caller, when it loses its position
-        /// unless it asks again.
+        /// unless it retries.
         var until: MachineTime
     }
 
@@ -98,7 +98,7 @@ extension SessionMachine {
             store(lock, in: record, view)
             return .locked(fence: lock.fence, until: until)
         }
-        // If the lock is free, it is the turn of the first in the queue.
+        // A free lock is reserved for the first caller in the queue.
         let until = lock.holder?.until ?? lock.queue[0].until
         guard request.waits else {
             // A caller that no longer waits must not block the others.
@@ -141,7 +141,7 @@ extension SessionMachine {
 // MARK: Bytes
 
 extension SessionLayout {
-    /// Encodes `session` with another lock.
+    /// Encodes `session` with its lock state replaced.
     static func payload(of session: SessionView, with lock: SessionLock) -> [UInt8] {
         let bytes = session.payload
         var writer = ByteWriter(capacity: bytes.count + 40 + 16 * lock.queue.count)

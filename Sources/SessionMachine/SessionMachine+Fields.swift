@@ -63,7 +63,7 @@ extension SessionMachine {
         return store(change, in: record, view) ?? .value(value)
     }
 
-    /// Returns `nil` if the change was stored.
+    /// Stores the change. Returns `nil` on success, or a refusal if the session would be too large.
     private mutating func store(
         _ change: FieldChange,
         in record: RecordID,
@@ -71,11 +71,11 @@ extension SessionMachine {
     ) -> Outcome? {
         var change = change
         // Fields have priority over remembered answers to other requests.
-        let room = Limits.sessionBytes - view.labelBytes - change.fieldBytes
-        while change.rememberedBytes > room, change.requests.count > change.ownRequests {
+        let availableBytes = Limits.sessionBytes - view.labelBytes - change.fieldBytes
+        while change.rememberedBytes > availableBytes, change.requests.count > change.ownRequests {
             change.requests.removeFirst()
         }
-        guard change.fields.count <= Limits.fields, change.rememberedBytes <= room else {
+        guard change.fields.count <= Limits.fields, change.rememberedBytes <= availableBytes else {
             return .refused(.tooLarge)
         }
         let payload = SessionLayout.payload(of: view, with: change)
@@ -90,7 +90,8 @@ struct FieldChange {
     var version: UInt64
     /// Remembered requests, oldest first.
     var requests: [RememberedRequest] = []
-    /// How many of them, the newest, belong to this change: one if it has a request id.
+    /// The number of trailing `requests` that belong to this change: 1 if it has a request id, else
+    /// 0.
     private(set) var ownRequests = 0
 
     init(fields: [SessionField], version: UInt64) {
@@ -98,14 +99,14 @@ struct FieldChange {
         self.version = version
     }
 
-    /// The session's fields without a change.
+    /// Copies the session's current fields, version and requests.
     init(_ session: SessionView) {
         fields = session.fields
         version = session.version
         requests = session.requests
     }
 
-    /// Adds the answer to this change after the other remembered ones.
+    /// Appends this change's answer to the remembered requests, dropping the oldest if necessary.
     mutating func remember(
         _ answer: RememberedRequest.Answer,
         to request: RequestID?,

@@ -37,7 +37,7 @@ extension SessionMachine {
         return .ok
     }
 
-    /// Starts a sweep. A small group is finished at once.
+    /// Starts a sweep. In a small group it completes immediately.
     private mutating func beginSweep() {
         sweep = 0
         continueSweep()
@@ -71,12 +71,12 @@ extension SessionMachine {
         }
     }
 
-    /// Whether the record is a session: false after its end, even if the number is free again.
+    /// Whether the record is a session. Returns `false` for a tombstone, a value or a free slot.
     func isSession(_ record: RecordID) -> Bool {
         records.payload(record).first == RecordKind.session.rawValue
     }
 
-    /// Returns the session as a reader must see it; `nil` if it has ended.
+    /// Returns the session with any pending policy change applied; `nil` if it has ended.
     func liveView(_ record: RecordID) -> SessionView? {
         guard let payload = visiblePayload(record), payload.first == RecordKind.session.rawValue
         else {
@@ -86,7 +86,7 @@ extension SessionMachine {
         return view.deadline > time ? view : nil
     }
 
-    /// Returns the record's bytes as a reader must see them; `nil` if the record has expired.
+    /// Returns the payload with any pending policy change applied; `nil` for an expired tombstone.
     func visiblePayload(_ record: RecordID) -> [UInt8]? {
         switch pendingVerdict(on: record) {
         case .conforms:

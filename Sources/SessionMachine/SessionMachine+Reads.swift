@@ -1,8 +1,8 @@
-// The reads. None changes the state, and all use machine time only.
+// Read-only queries of the state machine. Expiry is always decided by machine time.
 //
-// A validate also takes the leader's clock, `now`, which may be ahead of machine time while the
-// group is idle. It never decides a status; it only decides what the caller has to log before it
-// replies (`FollowUp`).
+// `validate` also takes the leader's clock, `now`, which may be ahead of machine time while the
+// group is idle. `now` never affects the status, only what the caller must append to the log before
+// replying (`FollowUp`).
 
 package import Bytes
 
@@ -90,8 +90,8 @@ extension SessionMachine {
         return validation
     }
 
-    /// Validates an old id like the new one during its grace period; returns `nil` afterwards, and
-    /// for an id without successor.
+    /// Validates a rotated id against its successor. Returns `nil` if the grace period has expired
+    /// or there is no live successor.
     private func validate(successorOf tombstone: TombstoneView, _ use: Use) -> Validation? {
         guard let link = tombstone.link, link.graceEndsAt > time,
             let end = successor(of: link), let session = liveView(end.record)
@@ -117,21 +117,21 @@ extension SessionMachine {
             .compactMap { liveView($0) }
     }
 
-    /// Whether the group never had a session and has no value.
+    /// Whether the group has never had a session and currently stores no values.
     package var isUnused: Bool { nextSequence == 1 && records.count == 0 }
 
-    /// All users, ascending by name.
+    /// All users, sorted by name.
     package var userList: [User] { users.all }
 
     /// Whether a node serves only local clients until the first user is added.
     package var isClosed: Bool { users.isClosed }
 
-    /// All policies that were set, ascending by name.
+    /// All policies that were set, sorted by name.
     package var policyList: [SessionPolicy] { policies.all.map(\.policy) }
 
-    /// Returns the events after `id`, or from the oldest one kept: oldest first and at most
-    /// `Limits.eventsPerRead`; events of the cluster only if `withCluster`. Returns `nil` if the
-    /// reader has missed events: some were dropped, or `id` belongs to another history.
+    /// Returns up to `Limits.eventsPerRead` events after `id`, oldest first; if `id` is `nil`,
+    /// starts at the oldest retained event. Includes cluster events only if `withCluster` is set.
+    /// Returns `nil` if requested events were dropped, or if `id` is ahead of this group's events.
     package func events(
         after id: EventID?,
         limit: Int,
@@ -144,7 +144,7 @@ extension SessionMachine {
         )
     }
 
-    /// The id of the newest event ever.
+    /// The id of the most recent event.
     package var lastEvent: EventID { events.last }
 
     /// Returns the value of `key`, sharing the record's storage; `nil` if there is none.
@@ -183,9 +183,9 @@ extension SessionMachine {
     }
 }
 
-/// The purpose of a validate.
+/// The purpose of a validation.
 package enum ValidatePurpose: Equatable, Sendable {
-    /// A request of the session's holder; restarts the idle timeout.
+    /// A request from the session's holder; restarts the idle timeout.
     case use
     /// A check that must not restart the idle timeout (NOTOUCH).
     case look
@@ -193,19 +193,20 @@ package enum ValidatePurpose: Equatable, Sendable {
     /// binding is not checked.
     case read
 
-    /// The purpose of the same validate after the required log entry: then only the state decides.
+    /// The purpose for repeating the validation once its follow-up entry is applied, so that the
+    /// use is not logged twice.
     package var logged: ValidatePurpose { self == .use ? .look : self }
 }
 
-/// The result of a validate, and what to log before returning it.
+/// The result of a validation, and what to log before returning it.
 package struct Validation: Sendable {
     package var status: SessionStatus
     package var followUp: FollowUp
-    /// Whether the reply would be wrong, or the session end too early, without that log entry.
-    /// Otherwise only the events need it.
+    /// Whether skipping the follow-up entry would make the reply wrong or end the session early. If
+    /// `false`, the entry only records an event.
     package var mustBeLogged = false
-    /// Set if the presented id has a successor, which the holder should be given: the login of the
-    /// old id, which limits its rights.
+    /// The login of the presented id if that id has been rotated; it caps the id's rights. The
+    /// holder should be given the successor id.
     package var byOldID: Login?
     /// The properties that do not match the session's binding, if the policy only warns.
     package var warning: Mismatch?
@@ -225,7 +226,7 @@ package enum SessionStatus: Sendable {
     case unknown
 }
 
-/// What the leader does before it replies to a validate.
+/// What the leader does before it replies to a validation.
 package enum FollowUp: Equatable, Sendable {
     /// Reply now.
     case answer

@@ -3,7 +3,7 @@
 // A session's end is final. Its record becomes a tombstone under the same handle, and no command
 // turns a tombstone back into a session: every command on the handle finds the tombstone first.
 // After a revocation or rotation, the tombstone stays at least until the session's absolute
-// timeout, when its holder could no longer have used it anyway.
+// timeout, after which the id would be invalid anyway.
 
 extension SessionMachine {
     mutating func apply(_ revoke: RevokeSession) -> Outcome {
@@ -11,7 +11,7 @@ extension SessionMachine {
         if let digest = revoke.digest, unexpiredRecord(revoke.handle, digest) == nil {
             return .revoked(0)
         }
-        // A logout with an old id is meant for the session.
+        // A logout with a rotated id ends the current session.
         guard let record = liveSession(of: revoke.handle) else { return .revoked(0) }
         self.revoke(record, revoke.note, at: time)
         return .revoked(1)
@@ -58,7 +58,7 @@ extension SessionMachine {
         let effective = min(limit, Limits.sessionsPerSubject)
         guard effective > 0 else { return nil }
         let listed = subjects.sessions(of: create.subject, hash: subjectHash, in: records)
-        // The list may contain expired sessions: it can be too long, never too short.
+        // The list may include expired sessions, so its length is an upper bound.
         guard listed.count >= effective else { return 0 }
         let live = liveSessions(of: create.subject, hash: subjectHash)
         let excess = live.count - effective + 1
@@ -118,8 +118,8 @@ extension SessionMachine {
 
     /// Returns when the tombstone of an ended session expires.
     func tombstoneDeadline(of session: SessionView, endedAt: MachineTime) -> MachineTime {
-        let memory = max(Limits.tombstoneFloor, policy(of: session).remember)
-        return max(session.expiresAt, endedAt.advanced(by: memory))
+        let retention = max(Limits.tombstoneFloor, policy(of: session).remember)
+        return max(session.expiresAt, endedAt.advanced(by: retention))
     }
 
     private mutating func report(
@@ -147,7 +147,7 @@ extension SessionMachine {
         events.append(event)
     }
 
-    /// Returns the subject's live sessions in the order of their ids, after ending expired ones.
+    /// Ends the subject's expired sessions and returns the rest, oldest id first.
     private mutating func liveSessions(
         of subject: ArraySlice<UInt8>,
         hash: UInt32

@@ -82,7 +82,7 @@ extension SessionMachine {
         let view = SessionView(payload: payload)
         records.replace(record, with: payload, deadline: view.deadline)
         if renew.lifetime != nil { extendPredecessors(of: view) }
-        if view.endsAtAnotherTime(than: old) {
+        if view.hasMovedDeadline(from: old) {
             var event = SessionEvent(.renewed, view.handle, at: time)
             event.subject = view.subject
             events.append(event)
@@ -90,7 +90,7 @@ extension SessionMachine {
         return .renewed(view.info)
     }
 
-    /// Returns the record of `handle`, session or tombstone, whatever its deadline.
+    /// Returns the record of `handle`, session or tombstone, even if expired.
     func session(_ handle: SessionHandle, hash: UInt32) -> RecordID? {
         for entry in sessions.candidates(for: hash) where entry.hash == hash {
             if SessionLayout.hasHandle(records.payload(entry.record), handle) {
@@ -100,8 +100,8 @@ extension SessionMachine {
         return nil
     }
 
-    /// Returns the record of `handle` after ending what has expired: a live session, a tombstone,
-    /// or `nil`.
+    /// Looks up `handle`, first expiring its record if due. Returns a live session, a tombstone or
+    /// `nil`.
     mutating func unexpiredRecord(_ handle: SessionHandle, hash: UInt32) -> RecordID? {
         guard let record = session(handle, hash: hash) else { return nil }
         applyPolicy(to: record)
@@ -112,7 +112,7 @@ extension SessionMachine {
         return session(handle, hash: hash)
     }
 
-    /// Returns the same if the secret's digest matches; `nil` otherwise.
+    /// Like `unexpiredRecord(_:hash:)`, but returns `nil` unless the secret's digest matches.
     mutating func unexpiredRecord(
         _ handle: SessionHandle,
         _ digest: SecretDigest

@@ -1,4 +1,5 @@
-// The writes of the Redis-compatible commands, as in Redis 7.0. A deadline in the past deletes.
+// Applies the Redis-compatible write commands, as in Redis 7.0. A deadline in the past deletes the
+// key.
 
 extension SessionMachine {
     mutating func apply(_ set: SetValue) -> Outcome {
@@ -81,7 +82,7 @@ extension SessionMachine {
         records.remove(record)
     }
 
-    /// Returns the record of `key`, whatever its deadline.
+    /// Returns the record of `key`, even if expired.
     func value(_ key: Key, hash: UInt32) -> RecordID? {
         for entry in values.candidates(for: hash) where entry.hash == hash {
             if ValueLayout.hasKey(records.payload(entry.record), key) { return entry.record }
@@ -111,7 +112,7 @@ extension SessionMachine {
         }
     }
 
-    /// Returns the results of SET for both cases.
+    /// Returns the outcomes of SET for when the value is stored and for when it is not.
     private func answer(
         to set: SetValue,
         existing: RecordID?

@@ -94,17 +94,17 @@ package struct SessionMachine: Sendable {
         }
     }
 
-    /// A lower bound of all deadlines; `nil` if no record has one. When the leader's clock passes
-    /// it, the leader must append an entry, even an empty one. Afterwards it may have to read this
-    /// again.
+    /// A lower bound on all deadlines; `nil` if no record has one. When the leader's clock passes
+    /// this time, the leader must append an entry, even an empty one, and then check for the next
+    /// deadline.
     package var nextDeadline: MachineTime? { sweep == nil ? records.wheel.earliestDeadline : .zero }
 
-    /// Reads the next records and compares them with what was written. Returns `false` if memory is
-    /// corrupted: then no result of this replica can be trusted.
+    /// Verifies the next block of records against its digest sum. Returns `false` if memory is
+    /// corrupted, in which case no result from this replica can be trusted.
     package mutating func scrub() -> Bool { records.scrub() }
 
-    /// The digest of the whole state; equal states have equal digests on every replica. It covers
-    /// what was written, even if memory was corrupted since: see `scrub`.
+    /// The digest of the whole state; equal states have equal digests on every replica. It is
+    /// updated on writes and does not reflect later memory corruption; see `scrub`.
     package var digest: StateDigest {
         var word = DigestFunction.mix(records.digestSum, UInt64(records.count))
         word = DigestFunction.mix(word, time.millisecondsSince1970)
@@ -136,7 +136,7 @@ package struct SessionMachine: Sendable {
 
 extension SessionMachine {
     /// Ends a record if it has expired: removes a value or a tombstone, and turns a session into a
-    /// tombstone for a while.
+    /// short-lived tombstone.
     mutating func expireIfDue(_ record: RecordID) {
         applyPolicy(to: record)
         guard isExpired(record) else { return }
@@ -152,7 +152,7 @@ extension SessionMachine {
         }
     }
 
-    /// Whether the record has expired. False for a free number.
+    /// Whether the record has expired. False for a free slot.
     func isExpired(_ record: RecordID) -> Bool {
         guard let deadline = records.deadline(record) else { return false }
         return deadline <= time

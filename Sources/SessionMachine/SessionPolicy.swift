@@ -1,5 +1,5 @@
-// A policy: rules for all sessions that name it, whatever a request asks for. Policies are
-// replicated, so they are the same on every node and after every restart.
+// A policy sets rules for all sessions created under it, and requests cannot relax them. Policies
+// are replicated, so they are the same on every node and after every restart.
 
 import Bytes
 
@@ -7,23 +7,23 @@ import Bytes
 package struct SessionPolicy: Equatable, Sendable {
     /// 1 to `Limits.policyNameBytes` bytes. Sessions without a policy name use `default`.
     package var name: ArraySlice<UInt8>
-    /// If a policy is set twice, the higher revision wins, in whatever order they reach a group;
-    /// see `overrides(_:)`.
+    /// If a policy is set twice, the higher revision wins, regardless of arrival order; see
+    /// `overrides(_:)`.
     package var revision: UInt64
-    /// The longest idle timeout, and the default of a login without one; `nil` for no limit.
+    /// Maximum idle timeout, also the default for new sessions; `nil` for no limit.
     package var idle: Milliseconds?
-    /// The longest absolute timeout since the login, renewals included, and the default of a login
-    /// without one; `nil` for no limit.
+    /// Maximum lifetime from creation, including renewals, and the default for new sessions; `nil`
+    /// for no limit.
     package var lifetime: Milliseconds?
     /// The session limit of a subject, checked at each login under this policy.
     package var cap = SubjectCap.unlimited
-    /// Age of an id at which its holder should be given another one.
+    /// The age at which an id should be rotated.
     package var rotateAfter: Milliseconds?
-    /// The longest grace period of a rotated id; `nil` for `Limits.rotationGrace`.
+    /// Maximum grace period of a rotated id; `nil` for `Limits.rotationGrace`.
     package var grace: Milliseconds?
     package var reuse = Reuse.report
-    /// The shortest time for which a revoked session is remembered; at least
-    /// `Limits.tombstoneFloor`.
+    /// Minimum time to keep a revoked session's tombstone. Values below `Limits.tombstoneFloor`
+    /// have no effect.
     package var remember = Milliseconds.zero
     package var binding = Binding()
 
@@ -32,7 +32,7 @@ package struct SessionPolicy: Equatable, Sendable {
     package enum Reuse: UInt8, Sendable {
         /// Log an event.
         case report = 0
-        /// Log an event and end the session: the store cannot tell which of the two is its holder.
+        /// Log an event and end the session: the store cannot tell which client is legitimate.
         case end = 1
     }
 
@@ -41,7 +41,7 @@ package struct SessionPolicy: Equatable, Sendable {
         self.revision = revision
     }
 
-    /// The policy if none was set: the defaults of a login, and no limits.
+    /// The policy used if none was set: default timeouts and no limits.
     static let builtIn = SessionPolicy(name: Array("default".utf8)[...], revision: 0)
 }
 
@@ -57,8 +57,8 @@ package struct EndPolicy: Equatable, Sendable {
 }
 
 extension SessionPolicy {
-    /// Whether this setting wins over `other`. If two concurrent settings have the same revision,
-    /// their bytes decide, so that all groups choose the same one.
+    /// Whether this policy supersedes `other`. Equal revisions are ordered by their encoded bytes,
+    /// so that all groups resolve concurrent updates the same way.
     func overrides(_ other: SessionPolicy) -> Bool {
         guard revision == other.revision else { return revision > other.revision }
         var (own, others) = (ByteWriter(capacity: 128), ByteWriter(capacity: 128))

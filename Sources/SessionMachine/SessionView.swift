@@ -1,5 +1,5 @@
-// A read-only view of a session's record. Creating one costs a reference; each property is decoded
-// on access, so a validate that needs one field does not pay for the others.
+// A read-only view of a session's record. Creating a view copies no bytes; each property is decoded
+// on access, so a validation that needs one field does not pay for the others.
 
 package import Bytes
 
@@ -10,20 +10,20 @@ package struct SessionView: Sendable {
     package var handle: SessionHandle { SessionLayout.handle(of: payload) }
     /// The authenticator assurance level (NIST 800-63B) of the last login.
     package var assurance: UInt8 { payload[SessionLayout.assurance] }
-    /// The last login: the first one, or one with a rotation.
+    /// The time of the last authentication, at creation or during a rotation.
     package var loggedInAt: MachineTime { time(at: SessionLayout.loggedInAt) }
     package var login: Login { Login(assurance: assurance, at: loggedInAt) }
     package var createdAt: MachineTime { time(at: SessionLayout.createdAt) }
     /// The last logged use; a later use may not have been logged (`TouchRule`).
     package var lastTouch: MachineTime { time(at: SessionLayout.lastTouch) }
-    /// When its id was issued.
+    /// When the current id was issued.
     package var issuedAt: MachineTime { time(at: SessionLayout.issuedAt) }
     /// The number of rotations.
     var rotations: UInt32 {
         let word = payload.word(at: SessionLayout.rotations - 4)
         return UInt32(truncatingIfNeeded: word >> 32)
     }
-    /// Counts changes of the fields, from 1.
+    /// Starts at 1 and increases with each change to the fields.
     package var version: UInt64 { payload.word(at: SessionLayout.version) }
     /// The absolute deadline.
     package var expiresAt: MachineTime { time(at: SessionLayout.expiresAt) }
@@ -75,7 +75,7 @@ package struct SessionView: Sendable {
         return (0..<6).reduce(0) { sum, _ in sum + next(&reader).count }
     }
 
-    /// The length that `Limits.sessionBytes` limits.
+    /// The size that counts toward `Limits.sessionBytes`.
     var bytes: Int {
         let change = FieldChange(self)
         return labelBytes + change.fieldBytes + change.rememberedBytes
@@ -106,7 +106,7 @@ package struct SessionView: Sendable {
         return payload.count - reader.remaining
     }
 
-    /// What the session remembers about its binding.
+    /// The session's binding state.
     var bindingRecord: BindingRecord {
         var reader = ByteReader(payload[bindingStart...])
         return (try? SessionLayout.readBinding(&reader)) ?? BindingRecord()
@@ -202,7 +202,7 @@ package struct TombstoneView: Sendable {
     package var endedAt: MachineTime {
         MachineTime(millisecondsSince1970: payload.word(at: SessionLayout.endedAt))
     }
-    /// Whether a use after the end was reported.
+    /// Whether a `usedAfterEnd` event has been recorded for this id.
     var isReported: Bool { payload[SessionLayout.isReported] == 1 }
     /// Reason and actor of the revocation; both empty if the session expired.
     package var note: RevocationNote {

@@ -1,7 +1,7 @@
 // SipHash-1-3 (Aumasson and Bernstein, 2012; the 1-3 variant as in Rust and Swift): a keyed hash
 // for tables whose keys come from untrusted clients. The key is chosen per group and replicated, so
-// all replicas agree, and outsiders cannot aim keys at one bucket. Swift's own `Hasher` is seeded
-// per process and cannot be used here.
+// all replicas agree, and attackers cannot craft colliding keys. Swift's own `Hasher` is seeded per
+// process and cannot be used here.
 
 import Bytes
 

@@ -1,8 +1,8 @@
-// Decodes a snapshot from pieces of any size. The bytes come from a disk or a peer. Every section
-// has a checksum, and its content is checked too, so that no bytes can produce a machine that would
-// trap or contradict itself later: records are well formed and unique, each number is either used
-// or free, each deadline is the one that the record implies, each timer is in its only possible
-// slot, and the digest matches.
+// Decodes a snapshot incrementally, from chunks of any size. The bytes come from a disk or a peer.
+// Every section has a checksum, and its content is checked too, so that no input can produce a
+// state machine that is inconsistent or traps later: records are well formed and unique, each
+// record number is either used or free, each deadline is the one that the record implies, each
+// timer is in its only possible slot, and the digest matches.
 
 package import Bytes
 
@@ -26,7 +26,7 @@ package struct SnapshotDecoder: Sendable {
 
     package init() {}
 
-    /// Decodes the next piece of the snapshot, which may end within a section.
+    /// Decodes the next chunk of the snapshot, which may end within a section.
     package mutating func append(_ bytes: ArraySlice<UInt8>) throws(DecodeError) {
         buffer.append(contentsOf: bytes)
         var reader = ByteReader(buffer)
@@ -47,7 +47,7 @@ package struct SnapshotDecoder: Sendable {
         buffer.removeFirst(consumed)
     }
 
-    /// Returns the machine after the last piece.
+    /// Runs the final checks and returns the state machine. Call it after the last chunk.
     package consuming func finish() throws(DecodeError) -> SessionMachine {
         guard buffer.isEmpty else { throw .truncated }
         guard let digest, var machine else { throw .truncated }
@@ -65,12 +65,12 @@ package struct SnapshotDecoder: Sendable {
             machine.restoreSubject(of: session.record)
         }
         try checkRotated()
-        guard machine.events.isWhole else { throw .invalid("events are missing") }
+        guard machine.events.isFullyRestored else { throw .invalid("events are missing") }
         guard machine.digest == digest else { throw .invalid("state digest mismatch") }
         return machine
     }
 
-    /// Checks that all sequence numbers are unique. `created` is in order.
+    /// Checks that all sequence numbers are unique. `created` must be sorted.
     private mutating func checkRotated() throws(DecodeError) {
         rotated.sort()
         var position = 0
@@ -116,7 +116,7 @@ package struct SnapshotDecoder: Sendable {
         var machine = SessionMachine(seed: seed, level: level)
         machine.time = try body.readTime()
         machine.nextSequence = try body.readVarint()
-        // Sequence numbers count logins: no valid snapshot reaches half of their range.
+        // No valid snapshot reaches half the range. The check prevents a later overflow.
         guard machine.nextSequence <= UInt64.max / 2 else {
             throw .invalid("sequence number out of range")
         }
@@ -215,8 +215,7 @@ extension SessionMachine {
         self = try decoder.finish()
     }
 
-    /// Adds one record of a snapshot under the next number. Returns the sequence number of a
-    /// session.
+    /// Restores a record into the next slot. Returns its sequence number if it is a session.
     fileprivate mutating func restore(
         _ record: RecordID,
         payload: [UInt8],
@@ -240,7 +239,7 @@ extension SessionMachine {
             guard view.deadline == deadline else {
                 throw .invalid("deadline does not match the session")
             }
-            // The record's size is an upper bound of what counts, and faster to check.
+            // `payload.count` is an upper bound on `view.bytes`, and cheaper to check.
             guard payload.count <= Limits.sessionBytes || view.bytes <= Limits.sessionBytes else {
                 throw .tooLarge(view.bytes)
             }

@@ -10,19 +10,18 @@ package struct SnapshotEncoder: Sendable {
     private var stage = SnapshotSection.header
     /// The next record number, or the next entry of the free stack.
     private var position = 0
-    /// The next slot of the wheel, and the timer in it that comes next (`nil`: its first).
+    /// The wheel slot and the timer to encode next. A `nil` timer means the start of the slot.
     private var slot = 0
     private var timer: UInt32?
     /// The digest sum of the records written so far.
     private var digestSum: UInt64 = 0
     private var isDone = false
 
-    /// Creates an encoder. Copying the machine is cheap now; pages that the group changes later are
-    /// copied then.
+    /// Creates an encoder. Copying the state machine is cheap, because its pages are copy-on-write.
     package init(_ machine: SessionMachine) { self.machine = machine }
 
-    /// Whether all records had the bytes that the machine wrote; call it after the last section. If
-    /// not, memory is corrupted, and no node could load the snapshot.
+    /// Whether the encoded records match the running digest; valid after the last section. If
+    /// `false`, memory is corrupted and no node could load the snapshot.
     package var isSound: Bool { digestSum == machine.records.digestSum }
 
     /// Returns the next framed section, or `nil` after the last. The snapshot is their

@@ -1,4 +1,4 @@
-// The snapshot format: framed sections in this order, some of them several times.
+// The snapshot format: framed sections in this order, some of which may repeat.
 //
 //     section   tag u8 | length of body u32 | CRC-32C of tag and body u32 | body
 //     1 header  version u8 | level u8 (not in version 4) | seed 2 x u64 | time | next sequence |
@@ -14,9 +14,9 @@
 //
 // Integers are varints unless stated otherwise. The hash tables and the subject index are not
 // stored: they are rebuilt from the records. Everything that can affect a later entry is stored:
-// record numbers, the free stack and list order decide which records a bounded removal takes first,
-// and in what order the next snapshot lists them. So a decoded machine continues exactly like the
-// encoded one.
+// record numbers, the free stack and list order decide which records expire first within an entry's
+// budget, and in what order the next snapshot lists them. So a decoded machine continues exactly
+// like the encoded one.
 
 enum SnapshotSection: UInt8, Comparable {
     case header = 1

@@ -14,8 +14,7 @@ struct SubjectIndex: Sendable {
     /// Subjects with at least one session.
     var count: Int { index.count }
 
-    /// Returns the subject's sessions in the order of their ids, including expired ones not yet
-    /// removed.
+    /// Returns the subject's sessions, oldest id first, including expired ones not yet removed.
     func sessions(
         of subject: ArraySlice<UInt8>,
         hash: UInt32,

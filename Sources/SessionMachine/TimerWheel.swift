@@ -28,7 +28,8 @@ package struct TimerWheel: Sendable {
     static let slotsPerLevel = 64
     static let slotCount = levels * slotsPerLevel
     static let none = UInt32.max
-    /// Numbers from here on are slots. Record numbers are lower (`Limits.recordSlots`).
+    /// Link values at or above this mark denote wheel slots. Record numbers are lower
+    /// (`Limits.recordSlots`).
     static let slotMark: UInt32 = 0xffff_0000
     static let unscheduled = UInt64.max
 
@@ -47,13 +48,13 @@ package struct TimerWheel: Sendable {
 
     package init(startingAt start: MachineTime = .zero) { current = start }
 
-    /// Adds the next record number, `slots`.
+    /// Adds an unscheduled timer for the next record number.
     package mutating func addSlot() {
         precondition(nodes.count < Limits.recordSlots)
         nodes.append(Node(deadline: Self.unscheduled, next: Self.none, previous: Self.none))
     }
 
-    /// The number of record numbers; 0..<slots can be scheduled.
+    /// The number of timers, scheduled or not. Valid timer ids are `0..<slots`.
     package var slots: Int { nodes.count }
 
     /// Returns the deadline of `timer`; `nil` if it is not scheduled.
@@ -163,9 +164,9 @@ extension TimerWheel {
         return nil
     }
 
-    /// A lower bound of all deadlines; `nil` without timers. Exact within 64 ms of the deadline,
-    /// otherwise the start of the slot of the earliest deadline: reading it again at that time
-    /// returns a closer value.
+    /// A lower bound on all deadlines; `nil` if no timer is scheduled. Exact if the earliest timer
+    /// is on level 0 (within 64 ms). Otherwise it is the start of that timer's slot, and the bound
+    /// tightens once the wheel reaches the slot.
     package var earliestDeadline: MachineTime? {
         guard count > 0 else { return nil }
         let isDueNow = heads[Self.group(0, of: current.millisecondsSince1970)] != Self.none

@@ -1,4 +1,4 @@
-// Decides when a validate has to write.
+// Decides when a validation must record the use of a session (a touch) in the log.
 //
 // The idle timeout restarts with each use. A write for each use would make reads as expensive as
 // writes, so uses are logged with a granularity g (1/16 of the idle timeout, at most a minute), and
@@ -6,9 +6,10 @@
 //
 //     idle deadline = last logged touch + idle + g
 //
-// If the last touch is younger than g, a use is a pure read: the deadline is already later than use
-// + idle. Otherwise the use logs a touch first. So a session never ends before use + idle, nor
-// after use + idle + g. The rule reads only the record, so every leader decides the same.
+// If the last touch is younger than g, a use is a pure read: the deadline is already later than
+// `use + idle`. Otherwise the use logs a touch first. So a session never ends before `use + idle`,
+// nor after `use + idle + g`. The rule reads only the record, so every leader makes the same
+// decision.
 
 package enum TouchRule {
     /// g: min(idle / 16, one minute), at least 1 ms.

@@ -59,7 +59,7 @@ package enum UserCommand: Equatable, Sendable {
 }
 
 struct UserTable: Equatable, Sendable {
-    /// Ascending by name.
+    /// Sorted by name.
     private(set) var all: [User] = []
     private(set) var isClosed = false
 

@@ -1,5 +1,5 @@
 // The options of the Redis-compatible write commands: expiry, conditions, and the reply of SET. The
-// comments give the Redis words.
+// comments name the corresponding Redis options.
 
 /// SET and its variants.
 package struct SetValue: Equatable, Sendable {

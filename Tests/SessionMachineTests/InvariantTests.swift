@@ -67,7 +67,7 @@ struct InvariantTests {
         let found = Self.violations {
             $0.records.replace(Self.lasting, with: [9, 0, 0], deadline: nil)
         }
-        #expect(found == ["record 1 is of no kind"])
+        #expect(found == ["record 1 has an unknown kind"])
     }
 
     @Test("a malformed session: too many bytes, or too few")
@@ -103,7 +103,7 @@ struct InvariantTests {
         let none = Self.violations { $0.records.setDeadline(Self.second, nil) }
         #expect(none == ["session 3: deadline"])
         let forEver = Self.violations { $0.records.setDeadline(Self.tombstone, nil) }
-        #expect(forEver == ["tombstone 4 is for ever"])
+        #expect(forEver == ["tombstone 4 never expires"])
     }
 
     @Test("sums that do not add up: bytes, digest, free numbers")
@@ -143,14 +143,14 @@ struct InvariantTests {
             let id = machine.records.insert(payload, deadline: nil)
             machine.values.insert(id, hash: Self.hash("b"))
         }
-        #expect(twice == ["record 5 is not what its name finds"])
+        #expect(twice == ["record 5 is not found by its key"])
         let lost = Self.violations { $0.values.remove(Self.lasting, hash: Self.hash("b")) }
         #expect(
-            lost == ["record 1 is not what its name finds", "the value index has other entries"]
+            lost == ["record 1 is not found by its key", "the value index has other entries"]
         )
         let handle = Self.machine.hash(handle(1))
         let gone = Self.violations { $0.sessions.remove(Self.session, hash: handle) }
-        #expect(gone.contains("record 2 is not what its name finds"))
+        #expect(gone.contains("record 2 is not found by its key"))
         #expect(gone.contains("the session index has other entries"))
     }
 
@@ -231,7 +231,7 @@ struct InvariantTests {
             let deadline = machine.records.deadline(Self.second)
             machine.records.replace(Self.second, with: payload, deadline: deadline)
         }
-        #expect(another == ["a subject list holds another's session"])
+        #expect(another == ["a subject list mixes subjects"])
         let empty = Self.violations { $0.subjects.emptyList(0) }
         #expect(empty == ["an empty subject list", "a session is in no list"])
     }
