@@ -1,6 +1,6 @@
-// Replies to texts that cannot be a session id or a stored key, such as the cookie of another
+// Replies to arguments that cannot be a session id or a stored key, such as the cookie of another
 // application. The reply is the same as for a session or key that does not exist, and no group has
-// to be asked.
+// to be queried.
 
 import HoldfastWire
 

@@ -1,10 +1,10 @@
-// Truncates text between characters: part of a character is invalid UTF-8, which breaks clients
-// that decode replies.
+// Truncates text at a character boundary: a partial character is invalid UTF-8, which breaks
+// clients that decode replies.
 
 extension ArraySlice<UInt8> {
-    /// Returns at most the first `count` bytes, without a UTF-8 character that does not fit.
-    /// Invalid UTF-8 is truncated at `count`.
-    func prefix(characters count: Int) -> ArraySlice<UInt8> {
+    /// Returns at most the first `count` bytes, without splitting a UTF-8 character. Invalid UTF-8
+    /// is truncated at `count`.
+    func prefix(utf8Bytes count: Int) -> ArraySlice<UInt8> {
         guard self.count > count else { return self }
         let end = startIndex + count
         // A character has at most three continuation bytes after its first byte.

@@ -4,7 +4,7 @@ import HoldfastWire
 
 /// The permission that a command requires if the cluster has users.
 package enum Access: Sendable {
-    /// Anyone: the client may send the command to log in.
+    /// No authentication required, so that clients can log in.
     case anyone
     /// Every user.
     case user
@@ -32,11 +32,12 @@ package struct CommandSpec: Sendable {
 
     /// The name in lower case.
     package let name: String
-    /// The number of arguments, including the names; if negative, the minimum.
+    /// The number of arguments, including command and subcommand names. As in Redis, -N means at
+    /// least N.
     package let arity: Int
     package let access: Access
     package let flags: [String]
-    /// Zeros if there are none.
+    /// The key positions; all zero if the command has no keys.
     package let keys: Keys
     package let summary: String
     /// The category of the command in Redis.
@@ -94,7 +95,7 @@ package struct CommandSpec: Sendable {
         return subcommands.first { $0.packedName == packedName }
     }
 
-    /// Returns the reply to `HELP` after the command, as in Redis.
+    /// Returns the command's `HELP` subcommand, which replies as in Redis.
     func help(_ path: String) -> CommandSpec {
         let names = subcommands.map { $0.name.uppercased() }
         let lines =

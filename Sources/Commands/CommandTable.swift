@@ -58,12 +58,12 @@ package enum CommandTable {
     private static let strings: [CommandSpec] = [
         .init("get", 2, .app, readOnly, one, "The value of a key.", by: Read.get, or: .null),
         .init("set", -3, .app, insert, one, "Sets a key's value.", by: Read.set),
-        .init("setex", 4, .app, insert, one, "Sets value and seconds.", by: Read.setex),
-        .init("psetex", 4, .app, insert, one, "Sets value and ms.", by: Read.psetex),
+        .init("setex", 4, .app, insert, one, "Sets a value with a TTL in s.", by: Read.setex),
+        .init("psetex", 4, .app, insert, one, "Sets a value with a TTL in ms.", by: Read.psetex),
         .init("setnx", 3, .app, insert + ["fast"], one, "Sets a new key.", by: Read.setnx),
         .init("getex", -2, .app, update, one, "Reads, sets expiry.", by: Read.getex, or: .null),
         .init("getdel", 2, .app, update, one, "Reads and deletes.", by: Read.getdel, or: .null),
-        .init("strlen", 2, .app, readOnly, one, "Bytes of a value.", by: Read.strlen, or: .zero),
+        .init("strlen", 2, .app, readOnly, one, "Length of a value.", by: Read.strlen, or: .zero),
         .init("mget", -2, .app, readOnly, many, "Values of several keys.", by: Read.mget),
     ]
 
@@ -74,7 +74,16 @@ package enum CommandTable {
         .init("expire", -3, .app, update, one, "Expiry in seconds.", by: Read.expire, or: .zero),
         .init("pexpire", -3, .app, update, one, "Expiry in ms.", by: Read.pexpire, or: .zero),
         .init("expireat", -3, .app, update, one, "Expiry, Unix s.", by: Read.expireat, or: .zero),
-        .init("pexpireat", -3, .app, update, one, "Expiry at a ms.", by: Read.pexpireat, or: .zero),
+        .init(
+            "pexpireat",
+            -3,
+            .app,
+            update,
+            one,
+            "Expiry, Unix ms.",
+            by: Read.pexpireat,
+            or: .zero
+        ),
         .init("ttl", 2, .app, readOnly, one, "Seconds left.", by: Read.ttl, or: .integer(-2)),
         .init(
             "pttl",
@@ -88,7 +97,7 @@ package enum CommandTable {
         ),
         .init("persist", 2, .app, update, one, "Drops the expiry.", by: Read.persist, or: .zero),
         .init("type", 2, .app, readOnly, one, "The type of a value.", by: Read.type, or: .noType),
-        .init("scan", -2, .app, ["readonly"], none, "Walks over the keys.", by: Read.scan),
+        .init("scan", -2, .app, ["readonly"], none, "Iterates over the keys.", by: Read.scan),
     ]
 
     private static let sessions: [CommandSpec] = [
@@ -151,11 +160,11 @@ package enum CommandTable {
             ]
         ),
         .init("quit", -1, .anyone, ["fast"], "Closes the connection.", always: .quit),
-        .init("reset", 1, .anyone, ["fast"], "Starts the connection over.", always: .reset),
+        .init("reset", 1, .anyone, ["fast"], "Resets the connection.", always: .reset),
     ]
 
     private static let server: [CommandSpec] = [
-        .init("dbsize", 1, .app, readOnly, none, "How many keys there are.", by: Read.dbsize),
+        .init("dbsize", 1, .app, readOnly, none, "The number of keys.", by: Read.dbsize),
         .init("info", -1, .user, ["loading", "stale"], none, "About this node.", by: Read.info),
         .init(
             "command",

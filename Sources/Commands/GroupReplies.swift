@@ -1,5 +1,5 @@
-// Merges the replies of all groups into one: policies, which all groups have, and events, of which
-// each group has its own. In: the replies that `ReplyWriter` wrote, in the order of the groups.
+// Merges the replies of all groups into one, for policies (stored in every group) and events
+// (specific to each group). In: the replies that `ReplyWriter` wrote, in the order of the groups.
 // Out: the merged reply; `nil` if one of them is malformed.
 
 package import HoldfastWire
@@ -7,7 +7,7 @@ import SessionMachine
 
 package enum GroupReplies {
     /// Merges lists of policies: each policy at its highest revision, with the number of groups
-    /// that have this revision and the number of all groups.
+    /// that have this revision and the total number of groups.
     package static func policies(_ parts: [RESPValue]) -> RESPValue? {
         var found: [String: (revision: Int64, policy: [RESPPair], groups: Int64)] = [:]
         for part in parts {
@@ -20,7 +20,7 @@ package enum GroupReplies {
                     found[name] = (revision, pairs, 1)
                     continue
                 }
-                // If two settings had the same revision, each group has the one that arrived first.
+                // Concurrent updates can share a revision, so count only identical policies.
                 if previous.policy == pairs { found[name]?.groups += 1 }
             }
         }
@@ -41,7 +41,7 @@ package enum GroupReplies {
         }
     }
 
-    /// Merges events: those of one group after the other, with one cursor for the next read.
+    /// Concatenates the events of all groups, and builds a single cursor for the next read.
     package static func events(_ parts: [RESPValue], of cluster: UInt64) -> RESPValue? {
         var last: [EventID] = []
         var events: [RESPValue] = []

@@ -1,7 +1,8 @@
-// Represents a parsed request before it is executed. There are three kinds, by who can answer:
+// Represents a parsed request before it is executed. There are three kinds, depending on where it
+// runs:
 //
 //   local        the node itself, at once: PING, HELLO, CLUSTER ...
-//   keyed        one shard group: a write (through the log), a read, or a validate
+//   keyed        one shard group: a write (through the log), a read, or a validation
 //   multiGroup   several groups: a command with many keys, DBSIZE, SCAN
 //
 // In: `RequestReader`. Out: the server routes the operation by its slot, and `ReplyWriter` encodes
@@ -12,7 +13,7 @@ package import Bytes
 package import HoldfastWire
 package import SessionMachine
 
-/// A valid request. The rare cases are indirect, so that the usual one is small.
+/// A valid request. The rare cases are indirect, to keep the enum small.
 package enum Operation: Sendable {
     indirect case local(LocalCommand)
     case keyed(KeyedOperation)
@@ -107,7 +108,7 @@ package struct ScanAction: Sendable {
     package var position: UInt64
     package var count: Int
     package var pattern: GlobPattern?
-    /// `false` if TYPE names a type that does not exist here.
+    /// `false` if the TYPE option names anything but `string`, the only supported type.
     package var isTypeMatched: Bool
 }
 
@@ -235,8 +236,8 @@ package enum LocalCommand: Sendable {
     case backup(BackupCommand)
     case absent(AbsentReply)
     case authenticate(Credentials)
-    /// `HOLDFAST NONCE`: nodes and the operator's tool prove with it that they know the cluster's
-    /// keys.
+    /// `HOLDFAST NONCE`: returns the nonce that nodes and the CLI use to prove that they hold the
+    /// cluster's keys.
     case nonce
     /// The reply to `CLIENT HELP` and similar commands.
     case help([String])
@@ -253,9 +254,9 @@ package enum SlowLogCommand: Sendable {
 }
 
 package enum LatencyQuestion: Sendable {
-    /// Latency events of Redis, which do not exist here.
+    /// `LATENCY LATEST`. Holdfast records no latency events.
     case latest
-    /// For the named commands, or for all.
+    /// `LATENCY HISTOGRAM` for the named commands, or for all commands if the list is empty.
     case histogram([String])
 }
 

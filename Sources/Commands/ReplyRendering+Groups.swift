@@ -1,4 +1,4 @@
-// Encodes one group's part of requests to all groups: policies, users and events. The node that
+// Encodes one group's part of a multi-group reply: policies, users and events. The node that
 // received the request merges the parts.
 
 import HoldfastWire

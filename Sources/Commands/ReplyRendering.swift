@@ -166,7 +166,7 @@ extension ReplyWriter {
         if let value { bulk(value) } else { null() }
     }
 
-    /// Writes one page of a group: the next position, and the keys.
+    /// Writes one SCAN page of a group: the next position, and the keys.
     private mutating func page(_ page: ScanPage, _ scan: ScanAction) {
         let keys = page.keys.filter { key in
             scan.isTypeMatched && scan.pattern?.matches(key.bytes) ?? true

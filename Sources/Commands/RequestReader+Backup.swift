@@ -2,7 +2,7 @@
 //
 //     HOLDFAST BACKUP CUT group                       -> term, index
 //     HOLDFAST BACKUP READ group term index offset [tag]
-//                                                     -> bytes of the whole, tag, piece at offset
+//                                                     -> total size, tag, chunk at offset
 //
 // The tag identifies the file: a later file at the same path may be encrypted with another key.
 

@@ -1,7 +1,7 @@
-// Parses `SESSION EVENTS`, which reads session events from a cursor on.
+// Parses `SESSION EVENTS`, which reads session events starting at a cursor.
 //
 //     SESSION EVENTS * [AFTER cursor] [COUNT n]
-//     HOLDFAST EVENTS [AFTER cursor] [COUNT n]     includes events of the administration
+//     HOLDFAST EVENTS [AFTER cursor] [COUNT n]     includes administrative events
 //     HOLDFAST LOG command                         between nodes: records such an event
 //
 // Each group has its own events. The node that receives the request asks all groups and returns one
@@ -23,7 +23,7 @@ extension EventID {
 
     package var text: String { "\(index)-\(ordinal)" }
 
-    /// A position after all possible events, which reports that events were missed.
+    /// A position beyond all possible events. Reading from it reports missed events.
     fileprivate static let unreachable = EventID(index: .max, ordinal: 0)
 }
 
@@ -55,13 +55,13 @@ package enum EventPosition: Equatable, Sendable {
     }
 }
 
-/// A reader's position in all groups. As text it is `0`, `$`, or the cluster's number and an event
-/// of each group: `c5d1f0a97b3e2468.120-0.98-2`.
+/// A reader's position in all groups. As text it is `0`, `$`, or the cluster's number and one event
+/// id per group: `c5d1f0a97b3e2468.120-0.98-2`.
 package enum EventCursor: Equatable, Sendable {
     case start
     case end
-    /// After one event of each group, in the cluster with this number. A cluster restored from a
-    /// backup has another number, because its log diverges from the original.
+    /// After the given event in each group of cluster number `cluster`. A cluster restored from a
+    /// backup has a different number, because its log diverges from the original.
     case after([EventID], cluster: UInt64)
 
     /// Returns `nil` if the text is not a valid cursor.
@@ -88,8 +88,8 @@ package enum EventCursor: Equatable, Sendable {
         }
     }
 
-    /// Returns the position in one group. For a cursor of another cluster, it is a position that
-    /// reports missed events.
+    /// Returns the position in one group. A cursor from a different cluster yields `unreachable`,
+    /// so the read reports missed events.
     package func position(
         of group: Int,
         groupCount: Int,
@@ -109,7 +109,7 @@ package enum EventCursor: Equatable, Sendable {
 package struct EventsAction: Sendable {
     package var position: EventPosition
     package var count: Int
-    /// Whether to include events of the cluster's administration.
+    /// Whether to include administrative events.
     package var withCluster: Bool
 
     package init(position: EventPosition, count: Int, withCluster: Bool) {
@@ -154,7 +154,7 @@ extension RequestReader {
         from first: Int,
         withCluster: Bool
     ) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         var cursorText = "0"
         var count = RequestBounds.eventsDefault
         for index in stride(from: first, to: end, by: 2) {

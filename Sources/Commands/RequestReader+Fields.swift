@@ -1,7 +1,7 @@
 // Parses `SESSION GET`, `SET`, `UNSET` and `TAKE`, which read and write the fields of a session.
 //
 // Options precede the fields, each at most once. So if a client sends both options, its fields can
-// have any name; if it sends none, the first field cannot be named like an option.
+// have any name; if it sends none, the first field cannot have the name of an option.
 
 import HoldfastWire
 import SessionMachine

@@ -1,4 +1,4 @@
-// Parses `HOLDFAST MEMBERS`, with which operators change the members of groups.
+// Parses `HOLDFAST MEMBERS`, which lists and changes group membership.
 //
 //     HOLDFAST MEMBERS LIST
 //     HOLDFAST MEMBERS ADD group id contact [LEARNER | REPLACES id]
@@ -7,8 +7,7 @@
 
 import HoldfastWire
 
-/// An operator's command about members. The numbers are checked only against the range of their
-/// type.
+/// A membership command. The numbers are checked only against the range of their type.
 package enum MembersCommand: Hashable, Sendable {
     case list
     case add(group: UInt16, id: UInt64, contact: [UInt8], MemberEntry)
@@ -52,7 +51,7 @@ extension RequestReader {
         return group
     }
 
-    /// Ids begin at 1.
+    /// Reads a node id. Ids start at 1.
     private func nodeID(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> UInt64 {
         let id = try integer(frame, index)
         guard (1...Int64(RequestBounds.nodeIDMax)).contains(id) else { throw .notInteger }

@@ -12,9 +12,9 @@
 import HoldfastWire
 package import SessionMachine
 
-/// An operator's command about policies.
+/// A `HOLDFAST POLICY` subcommand.
 package enum PolicyCommand: Sendable {
-    /// The node that receives the command replaces a revision of 0.
+    /// Sets a policy. If the revision is 0, the receiving node assigns one.
     case set(SessionPolicy)
     case end(EndPolicy)
     case list
@@ -31,7 +31,7 @@ package enum PolicyCommand: Sendable {
 
 extension RequestReader {
     func setPolicy(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         guard end >= 4 else { throw .arity("holdfast|policy|set") }
         let policy = try policy(frame, named: try policyName(frame, 3), end)
         guard slot == nil || policy.revision > 0 else {
@@ -42,7 +42,7 @@ extension RequestReader {
     }
 
     func endPolicy(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         guard end >= 4 else { throw .arity("holdfast|policy|end") }
         var command = EndPolicy(name: try policyName(frame, 3))
         for index in stride(from: 4, to: end, by: 2) {
@@ -57,7 +57,7 @@ extension RequestReader {
     }
 
     func listPolicies(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         guard end == 3 else { throw .arity("holdfast|policy|list") }
         return Self.operation(.list, slot)
     }
@@ -68,7 +68,7 @@ extension RequestReader {
     }
 
     /// Returns the slot in a final `SLOT n`, if there is one, and the number of other arguments.
-    func slotOfGroup(
+    func trailingSlot(
         _ frame: RequestFrame
     ) throws(RequestError) -> (slot: UInt16?, end: Int) {
         guard frame.count >= 5, frame.equals(frame.count - 2, "SLOT") else {
@@ -118,7 +118,7 @@ extension RequestReader {
         return policy
     }
 
-    /// Reads an option that is a time; returns `false` if it is another option.
+    /// Reads a duration option. Returns `false` for any other option.
     private func readTimes(
         _ frame: RequestFrame,
         _ index: Int,

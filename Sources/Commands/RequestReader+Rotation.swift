@@ -1,6 +1,6 @@
 // Parses `SESSION ROTATE`. The new secret is encrypted here with a key derived from the old one. So
-// a client that presents the old id again during its grace period can get the same new id, and
-// it cannot be read from a disk.
+// a client that presents the old id again during its grace period can get the same new id, and the
+// secret cannot be recovered from the data on disk.
 
 import HoldfastWire
 import SessionMachine

@@ -1,5 +1,5 @@
-// Parses the `SESSION` commands. An id is split here: the operation has its handle in 128 bits, and
-// only a digest of its secret.
+// Parses the `SESSION` commands. Session ids are split here: the operation carries the 128-bit
+// handle and only a digest of the secret.
 
 import Bytes
 import HoldfastWire
@@ -41,7 +41,8 @@ extension RequestReader {
         return .keyed(slot: slot, action: .write(.create(create), .created(id)))
     }
 
-    /// Reads an option with one value; returns the number of its arguments beyond two.
+    /// Reads an option and its value. Returns the number of extra arguments consumed: 1 for MAX,
+    /// otherwise 0.
     private func createOption(
         _ frame: RequestFrame,
         _ index: Int,
@@ -110,8 +111,7 @@ extension RequestReader {
     }
 
     private func checkSize(_ create: CreateSession) throws(RequestError) {
-        // The state machine adds a few bytes for lengths; 16 for each field and label are more than
-        // that.
+        // Allow 16 bytes per field and label, more than the state machine's length prefixes need.
         var bytes = create.subject.count + create.ip.count + create.agent.count
         bytes += create.device.count + create.methods.count + create.policy.count + 128
         for field in create.fields { bytes += field.name.count + field.value.count + 16 }
@@ -265,7 +265,7 @@ extension RequestReader {
 
     /// Reads the id that the request presents. It may be any text that a browser sent.
     func presentedID(_ frame: RequestFrame) throws(RequestError) -> SessionID {
-        guard let id = frame.withBytes(2, { SessionID(parsing: $0) }) else { throw .foreignID }
+        guard let id = frame.withBytes(2, { SessionID(parsing: $0) }) else { throw .malformedID }
         return id
     }
 
@@ -276,10 +276,9 @@ extension RequestReader {
         return id
     }
 
-    /// Reads a user agent. A long one is truncated, always in the same way and never within a
-    /// character.
+    /// Reads a user agent. A long one is truncated deterministically, at a character boundary.
     func agent(_ frame: RequestFrame, _ index: Int) -> ArraySlice<UInt8> {
-        frame.bytes(index)[...].prefix(characters: RequestBounds.agentBytesMax)
+        frame.bytes(index)[...].prefix(utf8Bytes: RequestBounds.agentBytesMax)
     }
 
     func label(

@@ -11,7 +11,7 @@ import SessionMachine
 
 extension RequestReader {
     func finalizeUpgrade(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         var level = ClusterLevel.latest
         if end == 5, frame.equals(3, "LEVEL") {
             guard let number = UInt8(exactly: try integer(frame, 4)), number > 0 else {

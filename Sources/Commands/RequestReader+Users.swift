@@ -12,7 +12,7 @@
 import HoldfastWire
 package import SessionMachine
 
-/// An administrator's command about users.
+/// A `HOLDFAST USERS` subcommand.
 package enum UsersRequest: Sendable {
     case list
     case command(UserCommand)
@@ -28,13 +28,13 @@ package enum UsersRequest: Sendable {
 
 extension RequestReader {
     func listUsers(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         guard end == 3 else { throw .arity("holdfast|users|list") }
         return try Self.operation(.list, slot)
     }
 
     func addUser(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         guard end == 6 else { throw .arity("holdfast|users|add") }
         let user = User(
             name: try userName(frame, 3),
@@ -45,7 +45,7 @@ extension RequestReader {
     }
 
     func changeUser(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         var change = ChangeUser(name: try userName(frame, 3))
         for index in stride(from: 4, to: end, by: 2) {
             guard index + 1 < end else { throw .syntax }
@@ -65,7 +65,7 @@ extension RequestReader {
     }
 
     func removeUser(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try slotOfGroup(frame)
+        let (slot, end) = try trailingSlot(frame)
         guard end == 4 else { throw .arity("holdfast|users|remove") }
         return try Self.operation(.command(.remove(try userName(frame, 3))), slot)
     }
@@ -117,8 +117,8 @@ extension RequestReader {
 }
 
 extension UserRole {
-    /// Returns whether a name is reserved for nodes and the operator's tool, which log in with the
-    /// cluster's keys.
+    /// Returns whether a name is reserved for nodes and the CLI, which log in with the cluster's
+    /// keys.
     fileprivate static func isReserved(_ name: [UInt8]) -> Bool {
         name.starts(with: "holdfast-".utf8)
     }

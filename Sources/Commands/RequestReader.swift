@@ -15,16 +15,16 @@ package protocol SessionSecrets: Sendable {
     func digest(ofSecret bytes: [UInt8]) -> SecretDigest
     /// Returns a new random id in this slot.
     func mint(slot: UInt16) -> SessionID
-    /// Returns a random number for a request that has none.
+    /// Returns a random id for a request without `REQ`.
     func mintRequest() -> RequestID
     /// Returns an unpredictable number for a device to sign.
     func mintChallenge() -> Challenge
     /// Returns whether the bytes are a P-256 public key (SEC 1, uncompressed).
     func isPublicKey(_ bytes: [UInt8]) -> Bool
-    /// Returns whether `signature` (r and s, 32 bytes each) is that of `key` for the SHA-256 of
-    /// `text`.
+    /// Verifies `signature` (r and s, 32 bytes each) over the SHA-256 of `text` with the public
+    /// `key`.
     func isSigned(_ text: [UInt8], _ signature: [UInt8], by key: [UInt8]) -> Bool
-    /// Encrypts the secret of `new` so that only `old` can decrypt it: at most
+    /// Encrypts the secret of `new` so that only `old` can decrypt it. The result is at most
     /// `Limits.sealedSecretBytes`.
     func seal(_ new: SessionID, for old: SessionID) -> [UInt8]
     /// Decrypts the output of `seal` for the successor with that handle; `nil` if it is invalid.
@@ -40,7 +40,7 @@ package struct RequestError: Error, Hashable, Sendable {
     static let syntax = RequestError("ERR syntax error")
     static let notInteger = RequestError("ERR value is not an integer or out of range")
     /// The presented id cannot be valid. See `AbsentReply`.
-    static let foreignID = RequestError("ERR the presented text is not a session id")
+    static let malformedID = RequestError("ERR the presented text is not a session id")
     /// No stored key is this long. See `AbsentReply`.
     static let longKey = RequestError("ERR key is longer than \(RequestBounds.keyBytesMax) bytes")
 
@@ -96,7 +96,7 @@ package struct RequestReader: Sendable {
         guard let read = command.read else { throw .arity(command.name) }
         do throws(RequestError) {
             return try read(self)(frame)
-        } catch  where error == .foreignID || error == .longKey {
+        } catch  where error == .malformedID || error == .longKey {
             // If there are several keys, the others may exist.
             guard let absent = command.absent, command.keys.last >= 0 || frame.count == 2 else {
                 throw error
@@ -109,7 +109,7 @@ package struct RequestReader: Sendable {
         try read(frame, of: try command(frame))
     }
 
-    /// Returns the names before `index`, in lower case.
+    /// Returns the command and subcommand names before `index`, in lower case.
     private static func path(
         _ frame: RequestFrame,
         _ index: Int,

@@ -63,10 +63,10 @@ struct ForeignTextTests {
         let bytes = Array(text.utf8)[...]
         for count in 0...12 {
             let whole = ends.last { $0 <= count } ?? 0
-            #expect(bytes.prefix(characters: count).count == whole, "\(count)")
+            #expect(bytes.prefix(utf8Bytes: count).count == whole, "\(count)")
         }
         let noText = [UInt8](repeating: 0x80, count: 9)[...]
-        #expect(noText.prefix(characters: 5).count == 5)
+        #expect(noText.prefix(utf8Bytes: 5).count == 5)
     }
 
     @Test("a long user agent stays valid UTF-8")
