@@ -51,7 +51,7 @@ package struct PasswordVerifier: Hashable, Sendable {
 
     private static func slowDigest(_ password: [UInt8], _ salt: String) -> String {
         do {
-            // About 100 ms and 32 MiB: OWASP's recommendation for scrypt with half the memory,
+            // About 100 ms and 32 MiB. This is less memory than OWASP recommends for scrypt,
             // because a node may check several passwords at once.
             let key = try KDF.Scrypt.deriveKey(
                 from: password,

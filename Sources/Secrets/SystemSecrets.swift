@@ -51,7 +51,7 @@ package struct SystemSecrets: SessionSecrets {
         do {
             let key = Self.key(of: old)
             let box = try AES.GCM.seal(new.secret, using: key, authenticating: context)
-            // Nonce, text and tag together. They exist for 96-bit nonces, such as `seal` generates.
+            // `combined` (nonce, ciphertext, tag) is non-nil for the default 96-bit nonce.
             guard let combined = box.combined else { preconditionFailure("a nonce of 96 bits") }
             return [Self.sealVersion] + combined
         } catch {
