@@ -15,7 +15,7 @@ struct ChainValue: Hashable {
     var low: UInt64
 }
 
-/// A row of the log and its chain value: they identify a position in the history of the log.
+/// Identifies a position in the journal's history by a row's sequence number and chain value.
 struct ChainMark: Hashable {
     var sequence: UInt64
     var chain: ChainValue
@@ -109,6 +109,6 @@ extension ChainValue {
 }
 
 extension LogStore {
-    /// Returns 64 bits that identify `bytes`, except for deliberate collisions.
+    /// Returns a 64-bit hash of `bytes`. It does not resist deliberate collisions.
     package static func fingerprint(of bytes: [UInt8]) -> UInt64 { ChainHash.value(of: bytes).low }
 }

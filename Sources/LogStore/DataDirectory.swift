@@ -1,5 +1,5 @@
-// The node's directory: checks who can use it and which node it belongs to. All of this happens
-// before the database is opened, so a directory that is refused stays unchanged.
+// Locks the data directory and checks which node it belongs to. All of this happens before the
+// database is opened, so a directory that is refused stays unchanged.
 //
 //     .           locked while the store is open
 //     identity    the node that the directory belongs to
@@ -24,7 +24,7 @@ struct DataDirectory {
     private let lock: CInt
 
     var databasePath: String { path + Self.databaseName }
-    /// The path of a new database until it replaces the present one.
+    /// The path of a new database until it replaces the current one.
     var databaseCopyPath: String { path + Self.databaseCopyName }
     var sidecarPath: String { path + Self.sidecarName }
     var walPath: String { path + Self.walName }
@@ -85,13 +85,13 @@ struct DataDirectory {
 
     /// Reads the identity stored in a directory.
     static func identity(in path: String) throws(LogStoreError) -> Identity {
-        guard let identity = try identityIfThere(in: path) else {
+        guard let identity = try identityIfPresent(in: path) else {
             throw .damage(.missingFile(path + identityName))
         }
         return identity
     }
 
-    private static func identityIfThere(in path: String) throws(LogStoreError) -> Identity? {
+    private static func identityIfPresent(in path: String) throws(LogStoreError) -> Identity? {
         guard
             let bytes = try DurableFile.read(path + identityName, bytesMax: Limits.identityBytesMax)
         else {
@@ -119,8 +119,8 @@ struct DataDirectory {
             let parent = made.isEmpty ? "/" : made
             made += "/" + part
             if mkdir(made, 0o700) == 0 {
-                // Make it durable before anything in it is. If the directory were missing after a
-                // power cut, the node would start as a new one and could vote again.
+                // Make the directory durable before its contents. If the directory were missing
+                // after a power cut, the node would start as a new one and could vote again.
                 try sync(parent)
             } else if errno != EEXIST {
                 throw .systemError("making the directory \(made)")
@@ -132,7 +132,7 @@ struct DataDirectory {
         _ path: String,
         _ wanted: Identity
     ) throws(LogStoreError) -> Identity {
-        if let found = try identityIfThere(in: path) {
+        if let found = try identityIfPresent(in: path) {
             try found.check(against: wanted, directory: path)
             return found
         }
@@ -171,7 +171,7 @@ struct DataDirectory {
     /// Makes the names of the directory's files durable.
     func sync() throws(LogStoreError) { try Self.sync(path) }
 
-    /// Makes a name durable.
+    /// Makes the directory entry of `path` durable.
     static func sync(parentOf path: String) throws(LogStoreError) {
         guard let slash = path.lastIndex(of: "/") else { return try sync(".") }
         try sync(slash == path.startIndex ? "/" : String(path[..<slash]))

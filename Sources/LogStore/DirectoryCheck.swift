@@ -1,6 +1,6 @@
-// Checks the directory of a stopped node, for `holdfast verify`: everything that a startup reads,
-// and every snapshot. In: a path. Out: the contents and the damage, in the order in which it is
-// found.
+// Checks the directory of a stopped node, for `holdfast verify`: everything that the node reads at
+// startup, and every snapshot. In: a path. Out: the contents and the damage, in the order in which
+// it is found.
 //
 // It must never change anything: damaged data may be the only copy.
 
@@ -11,20 +11,20 @@ package import Sealing
 
 /// The contents of a data directory.
 package struct DirectoryReport: Sendable {
-    /// A piece of damage.
+    /// A problem that the check found.
     package struct Finding: Hashable, Sendable {
         package var damage: Damage
         package var consequence: Consequence
     }
 
-    /// The reaction of a startup to damage.
+    /// How the node handles the damage at startup.
     package enum Consequence: Sendable {
-        /// It continues, because the data exists elsewhere.
+        /// The node starts, because the data exists elsewhere.
         case tolerated
-        /// It gets the lost data from other nodes, if there are any: one group, or the logs of all
-        /// groups if the journal is damaged.
+        /// The node fetches the lost data from other nodes, if there are any: one group, or the
+        /// logs of all groups if the journal is damaged.
         case repaired
-        /// It refuses to start.
+        /// The node refuses to start.
         case refused
     }
 
@@ -35,7 +35,7 @@ package struct DirectoryReport: Sendable {
     /// are not counted.
     package var rows = 0
     package var rowBytes = 0
-    /// The entries of all groups' logs; 0 if the journal is damaged.
+    /// The number of entries in all groups' logs; 0 if the journal is damaged.
     package var entries = 0
     /// The number of valid snapshots, and their size.
     package var snapshots = 0
@@ -46,7 +46,7 @@ package struct DirectoryReport: Sendable {
     package var keys: Set<KeyID?> = []
     package var findings: [Finding] = []
 
-    /// Whether a startup can read the directory as it is.
+    /// Whether the node can start from the directory without a repair.
     package var isReadable: Bool { findings.allSatisfy { $0.consequence == .tolerated } }
 }
 
@@ -59,9 +59,9 @@ package struct DirectoryCheck {
     private let progress: Progress
     private let load: SnapshotLoader
     private var report = DirectoryReport()
-    /// `nil` if they are unreadable.
+    /// `nil` if the vote file is unreadable.
     private var votes: VoteFile.Contents?
-    private var damageOfVotes: Damage?
+    private var voteFileDamage: Damage?
 
     /// Reads everything in the directory at `path`; `load` receives each snapshot. Throws if the
     /// directory cannot be checked: a process has it open, its format is unknown, a key is missing,
@@ -102,8 +102,8 @@ package struct DirectoryCheck {
         try checkVotes(identity, isJournalValid: groups != nil)
     }
 
-    /// Notes damage. Only the end of the check shows whether repairable damage can be repaired.
-    private mutating func find(_ damage: Damage, _ consequence: DirectoryReport.Consequence) {
+    /// Records a finding. `checkVotes` may later change `.repaired` to `.refused`.
+    private mutating func addFinding(_ damage: Damage, _ consequence: DirectoryReport.Consequence) {
         let isMark = damage == .missingFile(path + DataDirectory.sidecarName)
         let isRefused = consequence == .repaired && (!damage.isOfDisk || isMark)
         report.findings.append(
@@ -118,12 +118,12 @@ package struct DirectoryCheck {
                 groupCount: identity.groupCount
             )
         } catch .damage(let damage) {
-            damageOfVotes = damage
+            voteFileDamage = damage
         }
     }
 
-    /// Notes damage of the vote file. A valid journal contains the votes, too; a damaged one cannot
-    /// be repaired without them, or with outdated ones.
+    /// Records damage to the vote file. A valid journal also contains the votes, but a damaged
+    /// journal can only be repaired with an up-to-date vote file.
     private mutating func checkVotes(
         _ identity: Identity,
         isJournalValid: Bool
@@ -134,19 +134,19 @@ package struct DirectoryCheck {
             do throws(LogStoreError) {
                 try LogStore.requireLatest(votes, in: path, identity, keys)
             } catch .damage(let damage) {
-                damageOfVotes = damage
+                voteFileDamage = damage
             }
         }
-        guard let damageOfVotes else { return }
+        guard let voteFileDamage else { return }
         for index in report.findings.indices
         where !isJournalValid && report.findings[index].consequence == .repaired {
             report.findings[index].consequence = .refused
         }
-        find(damageOfVotes, .tolerated)
+        addFinding(voteFileDamage, .tolerated)
     }
 
-    /// Runs `body`. Notes damage that it throws, and rethrows other errors.
-    private mutating func noting<Result>(
+    /// Runs `body`. Records any damage that it throws, and rethrows other errors.
+    private mutating func recordingDamage<Result>(
         _ consequence: DirectoryReport.Consequence,
         _ body: (inout DirectoryCheck) throws -> Result
     ) throws(LogStoreError) -> Result? {
@@ -157,14 +157,14 @@ package struct DirectoryCheck {
             guard case .damage(let damage) = DataDirectory.explain(reason, in: path) else {
                 throw reason
             }
-            find(damage, consequence)
+            addFinding(damage, consequence)
             return nil
         }
     }
 
     private mutating func readIdentity() throws(LogStoreError) -> Identity? {
         let path = path
-        let identity = try noting(.refused) { _ in try DataDirectory.identity(in: path) }
+        let identity = try recordingDamage(.refused) { _ in try DataDirectory.identity(in: path) }
         guard let identity else { return nil }
         try identity.requireKnown(path)
         return identity
@@ -179,22 +179,22 @@ package struct DirectoryCheck {
         let sidecarPath = path + DataDirectory.sidecarName
         var status = stat()
         guard stat(database, &status) == 0 else {
-            // A startup set the journal aside, and ended before it created a new one.
+            // The node set the journal aside at startup, and exited before creating a new one.
             if votes?.records.allSatisfy(\.isRepairing) == true { return nil }
-            find(.missingFile(database), .repaired)
+            addFinding(.missingFile(database), .repaired)
             return nil
         }
         // SQLite would remove the write-ahead log beside an empty database.
         guard status.st_size > 0 else {
-            find(.database(reason: "\(database) is empty"), .repaired)
+            addFinding(.database(reason: "\(database) is empty"), .repaired)
             return nil
         }
-        // SQLite would undo an unfinished first startup.
+        // The first startup was interrupted; opening the database would make SQLite roll it back.
         guard access(database + "-journal", F_OK) != 0 else {
-            find(.database(reason: "\(database)-journal exists"), .tolerated)
+            addFinding(.database(reason: "\(database)-journal exists"), .tolerated)
             return nil
         }
-        return try noting(.repaired) { check in
+        return try recordingDamage(.repaired) { check in
             let durable = try Sidecar.contents(of: sidecarPath).row
             return try Journal.inspect(database) { try check.read($0, durable, identity) }
         }
@@ -224,14 +224,15 @@ package struct DirectoryCheck {
 
     // MARK: Snapshots
 
-    /// Reads the snapshots. `groups` are the groups of the journal; `nil` if that is damaged.
+    /// Reads the snapshots. `groups` comes from the journal, and is `nil` if the journal is
+    /// damaged.
     private mutating func readSnapshots(
         _ identity: Identity,
         _ groups: [RecoveredGroup]?
     ) throws(LogStoreError) {
         let directory = path + DataDirectory.snapshotsName
         guard access(directory, F_OK) == 0 else {
-            return find(.missingFile(directory), .repaired)
+            return addFinding(.missingFile(directory), .repaired)
         }
         let files = SnapshotFiles(
             directory: directory,
@@ -253,12 +254,12 @@ package struct DirectoryCheck {
                 progress("snapshots", done, total)
             }
             if !hasValid { report.groupsWithoutSnapshot += 1 }
-            // Before the first row there may be none, and a repairing group gets one from other
-            // nodes.
+            // A group may lack a snapshot if the journal has no rows yet, or if the group is
+            // repairing and will fetch one from another node.
             let isRepairing = groups?[number].hardState.isRepairing == true && base == .zero
             if !hasValid, groups != nil, report.rows > 0, !isRepairing {
                 let isOfDisk = newest?.isOfDisk != false
-                find(
+                addFinding(
                     .noSnapshot(GroupID(UInt16(number)), base: base),
                     isOfDisk ? .repaired : .refused
                 )
@@ -266,8 +267,8 @@ package struct DirectoryCheck {
         }
     }
 
-    /// Reads a snapshot. Notes and returns its damage; the caller notes if the group has no valid
-    /// snapshot.
+    /// Reads a snapshot, and records and returns any damage. The caller reports groups that have no
+    /// valid snapshot.
     private mutating func read(
         _ name: SnapshotName,
         of files: SnapshotFiles
@@ -282,7 +283,7 @@ package struct DirectoryCheck {
             report.keys.insert(reader.key)
             return nil
         } catch .damage(let damage) {
-            find(damage, .tolerated)
+            addFinding(damage, .tolerated)
             return damage
         }
     }

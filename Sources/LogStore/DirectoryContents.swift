@@ -1,5 +1,5 @@
-// Reads the data with which a startup would continue from the directory of a stopped node, without
-// changing it. Used to save the data of a node whose cluster no longer exists.
+// Reads the state that a stopped node would recover at startup, without modifying its directory.
+// Used to salvage the data of a node whose cluster no longer exists.
 
 import Glibc
 import RaftCore
@@ -7,12 +7,12 @@ package import Sealing
 
 package struct DirectoryContents {
     package let node: NodeIdentity
-    /// In order. Each has a snapshot, and the entries after its base.
+    /// Sorted by group number. Each has a snapshot, and the entries after its base.
     package let groups: [RecoveredGroup]
 
     /// Reads the directory at `path`. `progress` receives the number of rows read and their total
     /// from time to time; `load` receives a snapshot of each group, and an older one if it throws.
-    /// Throws if data is damaged that exists nowhere else in the directory.
+    /// Throws if damaged data has no intact copy in the directory.
     package static func read(
         _ path: String,
         keys: SealingKeys,
@@ -26,7 +26,7 @@ package struct DirectoryContents {
             try identity.requireKnown(path)
             var groups = try readJournal(path, identity, keys, progress)
             for (index, record) in try votes(in: path, identity).enumerated() {
-                // The journal may have been reset and not say so yet.
+                // After a reset, the vote file has the repairing flag before the journal does.
                 groups[index].hardState.isRepairing =
                     groups[index].hardState.isRepairing || record.isRepairing
             }

@@ -1,7 +1,7 @@
 // Tracks the format in a directory's identity file while the directory is in use. The format is
-// raised before the first snapshot of a higher cluster level gets its name. The log needs no such
-// step: the entry that raises the level precedes all entries that need it, and an older release
-// stops there.
+// raised before the first snapshot of a higher cluster level gets its final name. The log needs no
+// such step: the entry that raises the level precedes all entries that need it, and an older
+// release stops there.
 
 import Bytes
 import Synchronization
@@ -13,7 +13,7 @@ final class DirectoryFormat: Sendable {
 
     init(_ path: String) { self.path = path }
 
-    /// Raises the format for `wanted`. It is durable when this returns.
+    /// Raises the format for `wanted`. The change is durable when this returns.
     func raise(to wanted: ClusterLevel) throws(LogStoreError) {
         try level.withLock { (level) throws(LogStoreError) in
             guard wanted > level else { return }

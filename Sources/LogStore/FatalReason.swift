@@ -1,6 +1,6 @@
-// The reasons for which a program of the project must stop. Each has its own exit code, so that
-// supervisors and operators can distinguish a failed disk from a wrong configuration. The codes
-// follow sysexits.h if it has one.
+// The fatal errors of the server and the tools. Each has its own exit code, so that supervisors and
+// operators can distinguish a failed disk from a wrong configuration. The codes follow sysexits.h
+// when possible.
 
 package import Sealing
 
@@ -54,7 +54,8 @@ extension FatalReason {
         if case .damage(let damage) = error { .disk("\(damage)") } else { .disk("\(error)") }
     }
 
-    /// Converts the error of unreadable keys. They are not on the disk with the data.
+    /// Converts a failure to read the keys. This is a configuration error, because the keys are not
+    /// stored with the data.
     package init(_ error: KeySourceError) { self = .configuration("\(error)") }
 
     /// Converts an error of the log store.
@@ -71,7 +72,8 @@ extension FatalReason {
     }
 }
 
-/// The reason why a node did not start. Parts of it may still run: the process must end.
+/// The reason why a node did not start. Parts of the node may still be running, so the process must
+/// exit.
 package enum StartError: Error {
     case reason(FatalReason)
 }

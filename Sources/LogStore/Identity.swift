@@ -9,9 +9,9 @@
 //     incarnation 8f3c21d07a9b4e56
 //     crc32c 5f0a91c2        (of the lines above)
 //
-// It is written when the directory is created, and read before any other file. The format rises
-// with the cluster level, starting with 7 at the first one, so that a release leaves directories
-// that it does not support unchanged.
+// It is written when the directory is created, and read before any other file. The format is 7 at
+// the first cluster level and increases with each level, so that an older release refuses a newer
+// directory without modifying it.
 
 import Bytes
 package import RaftCore
@@ -106,7 +106,7 @@ struct Identity: Hashable {
         incarnation = UInt64.random(in: 1...UInt64.max)
     }
 
-    /// Throws if another release has written the directory with this identity.
+    /// Throws if this release does not support the directory's format.
     func requireKnown(_ directory: String) throws(LogStoreError) {
         guard (Self.firstFormat...Self.format(at: .latest)).contains(format) else {
             throw .unknownFormat(directory: directory, found: format)

@@ -14,9 +14,8 @@ import GRDB
 import Glibc
 
 struct Journal {
-    /// The number of pages in the write-ahead log, which SQLite reports at each commit. A pointer,
-    /// because SQLite writes to it directly. It does so only in a commit, and the journal outlives
-    /// its commits.
+    /// Holds the number of pages in the write-ahead log. SQLite's commit hook writes through the
+    /// pointer, which is safe because the journal outlives its commits.
     private final class LoggedPages {
         let count = UnsafeMutablePointer<CInt>.allocate(capacity: 1)
 
@@ -43,7 +42,7 @@ struct Journal {
         database = try DatabaseQueue(path: path, configuration: configuration)
         let pages = loggedPages.count
         try database.writeWithoutTransaction { database in
-            // After the pragmas, because one of them replaces the callback.
+            // Install the callback after the pragmas, because one of them would replace it.
             log_store_count_wal_pages(try Self.handle(of: database), pages)
         }
         try database.write { database in
@@ -64,7 +63,7 @@ struct Journal {
         }
     }
 
-    /// Throws if the database is empty but has a write-ahead log: SQLite would remove that, and
+    /// Throws if the database is empty but has a write-ahead log: SQLite would delete the log, and
     /// with it all readable data. An empty database without one may be new.
     static func requireDatabase(at path: String) throws(LogStoreError) {
         var status = stat()
@@ -82,7 +81,7 @@ struct Journal {
         try requireDatabase(at: path)
         let wal = path + "-wal"
         let hadLog = access(wal, F_OK) == 0
-        // SQLite creates an empty one if there is none.
+        // SQLite creates an empty write-ahead log if there is none.
         defer { if !hadLog, isEmpty(wal) { unlink(wal) } }
         let journal = try Journal(inspecting: location(of: path, hasLog: hadLog))
         let result = Result { try body(journal) }
@@ -90,8 +89,9 @@ struct Journal {
         return try result.get()
     }
 
-    /// On a read-only file system, SQLite must not try to lock the database or to create a
-    /// write-ahead log. The directory is locked.
+    /// Returns the path or URI to open. On a read-only file system, SQLite must not try to lock the
+    /// database or to create a write-ahead log. The directory lock already excludes other
+    /// processes.
     private static func location(of path: String, hasLog: Bool) -> String {
         guard access(path, W_OK) != 0, errno == EROFS else { return path }
         var url = URLComponents()
@@ -124,8 +124,8 @@ struct Journal {
 
     // MARK: Remains of removed rows
 
-    /// The value of SQLite's user_version that says: since this database was created or rewritten,
-    /// no unencrypted row was written to it.
+    /// The `user_version` value meaning that no unencrypted row has been written since the database
+    /// was created or rewritten.
     private static let sealedThroughout = 1
 
     private static func setUserVersion(_ version: Int, of database: Database) throws {
@@ -138,8 +138,8 @@ struct Journal {
         }
     }
 
-    /// Sets the mark, if it is not already set to this value.
-    func note(isSealedThroughout isSealed: Bool) throws {
+    /// Records whether the database has only ever held sealed rows. Skips the write if unchanged.
+    func setSealedThroughout(_ isSealed: Bool) throws {
         guard try isSealedThroughout() != isSealed else { return }
         try database.write {
             try Self.setUserVersion(isSealed ? Self.sealedThroughout : 0, of: $0)
@@ -147,8 +147,8 @@ struct Journal {
     }
 
     /// Copies the data into a new database at `path`, without the remains of removed rows. (Plain
-    /// VACUUM would use a temporary file in SQLite's directory for these, and the write-ahead log:
-    /// twice the space, half of it on another file system.)
+    /// VACUUM would use both a file in SQLite's temporary directory and the write-ahead log: twice
+    /// the space, half of it on another file system.)
     func copy(to path: String) throws {
         try checkpoint(emptiesLog: true)
         try database.writeWithoutTransaction { database in
@@ -179,7 +179,7 @@ struct Journal {
     /// as `nil`.
     func forEachRow(
         after mark: ChainMark,
-        _ take: (_ sequence: UInt64?, _ row: [UInt8], _ total: Int) throws -> Void
+        _ body: (_ sequence: UInt64?, _ row: [UInt8], _ total: Int) throws -> Void
     ) throws {
         let after = Int64(mark.sequence)
         try database.read { database in
@@ -196,7 +196,7 @@ struct Journal {
             )
             while let row = try rows.next() {
                 let sequence = Int64.fromDatabaseValue(row[0]).flatMap { UInt64(exactly: $0) }
-                try take(sequence, try Self.bytes(of: row, at: 1), total)
+                try body(sequence, try Self.bytes(of: row, at: 1), total)
             }
         }
     }
@@ -208,7 +208,7 @@ struct Journal {
 
     func row(_ sequence: UInt64) throws -> [UInt8]? {
         try database.read { database in
-            // The cleaner reads thousands of rows.
+            // Cache the statement: the cleaner reads thousands of rows.
             let select = try database.cachedStatement(
                 sql: "SELECT row FROM journal WHERE sequence = ?"
             )
@@ -292,7 +292,7 @@ struct Journal {
     }
 
     /// Removes rows up to `last`, oldest first, until `rowsMax` or `bytesMax` is reached. Returns
-    /// their number.
+    /// the number removed.
     func removeRows(through last: UInt64, rowsMax: Int, bytesMax: Int) throws -> Int {
         try database.write { database in
             // The length of a blob is in its row's header: nothing else is read.

@@ -69,7 +69,7 @@ struct JournalMap {
     // MARK: Rows
 
     /// Records an appended row and its parts.
-    mutating func take(_ parts: some Collection<RowPart>, bytes: Int) {
+    mutating func record(_ parts: some Collection<RowPart>, bytes: Int) {
         let row = nextRow
         let weight = bytes + Limits.rowOverheadBytes
         rowBytes.append(UInt32(clamping: weight))
@@ -77,35 +77,35 @@ struct JournalMap {
         let payload = parts.reduce(0) { $0 + $1.weight }
         for part in parts {
             let share = payload == 0 ? 0 : weight * part.weight / payload
-            take(part, row: row, bytes: share)
+            record(part, row: row, bytes: share)
         }
     }
 
-    private mutating func take(_ part: RowPart, row: UInt64, bytes: Int) {
-        let number = Int(part.group.rawValue)
-        groups[number].latestRow = row
+    private mutating func record(_ part: RowPart, row: UInt64, bytes: Int) {
+        let groupIndex = Int(part.group.rawValue)
+        groups[groupIndex].latestRow = row
         switch part.rebase {
         case .trimmed(let base):
-            drop(number, through: base.index)
-            groups[number].base = base
-            groups[number].baseRow = row
+            drop(groupIndex, through: base.index)
+            groups[groupIndex].base = base
+            groups[groupIndex].baseRow = row
         case .reset(let base):
-            drop(number, from: LogIndex(1))
-            groups[number].base = base
-            groups[number].baseRow = base == .origin ? nil : row
+            drop(groupIndex, from: LogIndex(1))
+            groups[groupIndex].base = base
+            groups[groupIndex].baseRow = base == .origin ? nil : row
         case nil: break
         }
         guard let first = part.entries.first, let last = part.entries.last else { return }
-        drop(number, from: first.index)
+        drop(groupIndex, from: first.index)
         let span = Span(row: row, first: first.index, last: last.index, bytes: bytes)
-        groups[number].spans.append(span)
-        add(bytes, to: number)
-        for entry in part.entries where groups[number].terms.last?.term != entry.term {
-            groups[number].terms.append(TermRun(first: entry.index, term: entry.term))
+        groups[groupIndex].spans.append(span)
+        add(bytes, to: groupIndex)
+        for entry in part.entries where groups[groupIndex].terms.last?.term != entry.term {
+            groups[groupIndex].terms.append(TermRun(first: entry.index, term: entry.term))
         }
     }
 
-    /// Notes that the rows before `row` were removed.
+    /// Records that the rows before `row` were removed.
     mutating func dropRows(before row: UInt64) {
         precondition((firstRow...nextRow).contains(row))
         let count = Int(row - firstRow)
@@ -154,60 +154,61 @@ struct JournalMap {
     /// Returns each group that needs a row, with its oldest needed row, oldest first.
     func groupsByOldestRow() -> [(group: GroupID, row: UInt64)] {
         var found: [(group: GroupID, row: UInt64)] = []
-        for (number, group) in groups.enumerated() {
-            if let row = group.oldestRow { found.append((GroupID(UInt16(number)), row)) }
+        for (groupIndex, group) in groups.enumerated() {
+            if let row = group.oldestRow { found.append((GroupID(UInt16(groupIndex)), row)) }
         }
         return found.sorted { ($0.row, $0.group) < ($1.row, $1.group) }
     }
 
     // MARK: Entries
 
-    private mutating func drop(_ number: Int, from index: LogIndex) {
-        while let span = groups[number].spans.last, span.last >= index {
+    private mutating func drop(_ groupIndex: Int, from index: LogIndex) {
+        while let span = groups[groupIndex].spans.last, span.last >= index {
             guard span.first < index else {
-                groups[number].spans.removeLast()
-                add(-span.bytes, to: number)
+                groups[groupIndex].spans.removeLast()
+                add(-span.bytes, to: groupIndex)
                 continue
             }
-            cut(number, at: groups[number].spans.count - 1, to: span.first...index.previous)
+            cut(groupIndex, at: groups[groupIndex].spans.count - 1, to: span.first...index.previous)
         }
-        while let run = groups[number].terms.last, run.first >= index {
-            groups[number].terms.removeLast()
+        while let run = groups[groupIndex].terms.last, run.first >= index {
+            groups[groupIndex].terms.removeLast()
         }
     }
 
-    private mutating func drop(_ number: Int, through index: LogIndex) {
-        let spans = groups[number].spans
+    private mutating func drop(_ groupIndex: Int, through index: LogIndex) {
+        let spans = groups[groupIndex].spans
         let gone = spans.prefix { $0.last <= index }
-        add(-gone.reduce(0) { $0 + $1.bytes }, to: number)
-        groups[number].spans.removeFirst(gone.count)
-        if let span = groups[number].spans.first, span.first <= index {
-            cut(number, at: 0, to: index.next...span.last)
+        add(-gone.reduce(0) { $0 + $1.bytes }, to: groupIndex)
+        groups[groupIndex].spans.removeFirst(gone.count)
+        if let span = groups[groupIndex].spans.first, span.first <= index {
+            cut(groupIndex, at: 0, to: index.next...span.last)
         }
         // Keep the term run that contains the new first entry, and start it at that entry.
-        let runs = groups[number].terms
+        let runs = groups[groupIndex].terms
         let over = runs.dropFirst().prefix { $0.first <= index.next }.count
-        groups[number].terms.removeFirst(over)
-        if groups[number].spans.isEmpty {
-            groups[number].terms = []
-        } else if groups[number].terms[0].first <= index {
-            groups[number].terms[0].first = index.next
+        groups[groupIndex].terms.removeFirst(over)
+        if groups[groupIndex].spans.isEmpty {
+            groups[groupIndex].terms = []
+        } else if groups[groupIndex].terms[0].first <= index {
+            groups[groupIndex].terms[0].first = index.next
         }
     }
 
     /// Shortens a span to `range`, and its size in proportion.
-    private mutating func cut(_ number: Int, at position: Int, to range: ClosedRange<LogIndex>) {
-        let old = groups[number].spans[position]
+    private mutating func cut(_ groupIndex: Int, at position: Int, to range: ClosedRange<LogIndex>)
+    {
+        let old = groups[groupIndex].spans[position]
         var new = old
         new.first = range.lowerBound
         new.last = range.upperBound
         new.bytes = old.bytes * new.count / old.count
-        groups[number].spans[position] = new
-        add(new.bytes - old.bytes, to: number)
+        groups[groupIndex].spans[position] = new
+        add(new.bytes - old.bytes, to: groupIndex)
     }
 
-    private mutating func add(_ bytes: Int, to number: Int) {
-        groups[number].bytes += bytes
+    private mutating func add(_ bytes: Int, to groupIndex: Int) {
+        groups[groupIndex].bytes += bytes
         liveBytes += bytes
     }
 }

@@ -1,8 +1,8 @@
 // Reads a journal, for startups and `holdfast verify`: finds its start, reads the valid rows in
 // order, and checks them against each other and against the sidecar.
 //
-// It must never accept a journal that ends before the durable row, or that contains another row in
-// its place.
+// It must never accept a journal that ends before the durable row, or that has a different row with
+// that sequence number.
 
 import RaftCore
 import Sealing
@@ -19,8 +19,8 @@ struct JournalReading {
     /// The latest row that was read.
     var last: ChainMark { recovery.last }
 
-    /// Finds the start of the journal. The sidecar is synced before the start moves, so `durable`,
-    /// its content, cannot be older. `identity` is the directory's.
+    /// Finds the start of the journal. The sidecar is synced before the start moves, so the
+    /// sidecar's mark, `durable`, must not precede the start.
     init(
         _ journal: Journal,
         durable: ChainMark,
@@ -54,33 +54,33 @@ struct JournalReading {
         var key: RowSeal.Key
     }
 
-    /// Reads all rows, and passes each to `take`. `progress` receives the number of rows read and
+    /// Reads all rows, and passes each to `body`. `progress` receives the number of rows read and
     /// their total from time to time.
     mutating func readRows(
         progress: ((_ rows: Int, _ of: Int) -> Void)?,
-        _ take: (Found) -> Void
+        _ body: (Found) -> Void
     ) throws {
         do {
-            try readAll(progress: progress, take)
+            try readAll(progress: progress, body)
         } catch LogStoreError.missingKey(let key, let name) {
-            // If the end of the journal is lost, removed rows may have returned, sealed with a key
-            // that was rightly removed since.
+            // If the disk lost the latest transactions, old rows may reappear, sealed with a key
+            // that has since been retired. Report that as damage.
             let end = UInt64(exactly: try journal.lastSequence() ?? 0) ?? 0
             guard end < durable.sequence else {
                 throw LogStoreError.missingKey(key, of: name)
             }
-            throw shorter(end)
+            throw truncatedError(end)
         }
-        guard last.sequence >= durable.sequence else { throw shorter(last.sequence) }
+        guard last.sequence >= durable.sequence else { throw truncatedError(last.sequence) }
     }
 
-    private func shorter(_ end: UInt64) -> LogStoreError {
+    private func truncatedError(_ end: UInt64) -> LogStoreError {
         .damage(.shorterThanDurable(last: end, durable: durable.sequence))
     }
 
     private mutating func readAll(
         progress: ((_ rows: Int, _ of: Int) -> Void)?,
-        _ take: (Found) -> Void
+        _ body: (Found) -> Void
     ) throws {
         var count = 0
         try journal.forEachRow(after: start) { found, blob, total in
@@ -88,11 +88,11 @@ struct JournalReading {
                 throw LogStoreError.damage(.missingRow(sequence: recovery.last.sequence + 1))
             }
             let (row, key) = try RowSeal.open(blob, sequence: found, keys)
-            let parts = try recovery.take(row, sequence: found)
+            let parts = try recovery.replay(row, sequence: found)
             guard found != durable.sequence || recovery.last.chain == durable.chain else {
                 throw LogStoreError.damage(.otherHistory(sequence: found))
             }
-            take(Found(sequence: found, parts: parts, bytes: blob.count, key: key))
+            body(Found(sequence: found, parts: parts, bytes: blob.count, key: key))
             count += 1
             if count.isMultiple(of: Limits.progressRows) { progress?(count, total) }
         }

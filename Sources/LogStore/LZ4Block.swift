@@ -17,7 +17,7 @@ enum LZ4Block {
         return written > 0 ? output : nil
     }
 
-    /// Decompresses a block with the length `originalCount`, at most `limit`.
+    /// Decompresses a block. Its original length, `originalCount`, must not exceed `limit`.
     static func decompress(
         _ block: ArraySlice<UInt8>,
         originalCount: Int,
@@ -37,8 +37,8 @@ enum LZ4Block {
         UnsafePointer<CChar>?, UnsafeMutablePointer<CChar>?, Int32, Int32
     ) -> Int32
 
-    /// Returns what a function of liblz4 has written, at most `capacity` bytes, and its result,
-    /// which is zero or less after an error.
+    /// Calls a liblz4 function. Returns its output (at most `capacity` bytes) and its return value,
+    /// which is zero or negative on failure.
     private static func run(
         _ codec: Codec,
         on input: ArraySlice<UInt8>,

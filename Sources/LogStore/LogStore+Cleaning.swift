@@ -1,7 +1,7 @@
 // The cleaner of the journal, similar to that of a log-structured file system (Rosenblum and
 // Ousterhout 1992). Rows contain parts of all groups, so only a prefix that no group needs can be
-// removed. When enough of the journal is obsolete, a cut is chosen. The rest is done in steps
-// between stores:
+// removed. When enough of the journal is obsolete, the cleaner chooses a cut: the first row to
+// keep. The rest is done in steps between calls to `store`:
 //
 //     relocate  a group that needs a row before the cut is written again, as a whole, at the end:
 //               its hard state, base and live entries, in one transaction. So an idle group cannot
@@ -21,12 +21,12 @@ struct CleaningRule {
     /// The journal is cleaned when this many bytes are obsolete, and at least twice as many as are
     /// live.
     var obsoleteBytesMin = Limits.cleaningObsoleteBytesMin
-    /// The size of the rows read in one step, or of the payload relocated.
+    /// Maximum bytes read or relocated per step.
     var readBytesMax = Limits.cleaningReadBytesMax
-    /// The time after which a step reads no further row.
+    /// Maximum time that a step spends reading rows.
     var stepTime = Limits.cleaningStepTime
     var clock: () -> ContinuousClock.Instant = { .now }
-    /// The number of rows deleted in one step.
+    /// Maximum rows deleted per step.
     var removedRowsMax = Limits.cleaningRemovedRowsMax
     var removedBytesMax = Limits.cleaningRemovedBytesMax
 }
@@ -35,12 +35,12 @@ struct CleaningRule {
 struct CleaningPlan {
     /// Rows before this one will be removed.
     let cut: UInt64
-    /// Groups to relocate, the next one last.
+    /// Groups to relocate, in reverse order.
     var groups: [GroupID]
-    /// The entries read of the next group: those after its base, without gaps.
+    /// The entries read so far for the next group, consecutive from its base.
     var read: [Entry] = []
 
-    /// Updates the entries read of a group after a part of it was stored.
+    /// Discards entries from `read` that a newly stored part removes or replaces.
     mutating func follow(_ part: RowPart) {
         guard part.group == groups.last else { return }
         switch part.rebase {
@@ -53,13 +53,13 @@ struct CleaningPlan {
 }
 
 extension JournalMap {
-    /// Returns a plan, or `nil` if too little is obsolete. The cut is the first one that frees half
-    /// of the obsolete bytes, so that no more groups than necessary are relocated: at most as many
-    /// bytes as are live, which is at most the number of bytes that become free.
+    /// Returns a plan, or `nil` if too little is obsolete. The cut is the earliest row that frees
+    /// half of the obsolete bytes, so that no more groups than necessary are relocated. Only live
+    /// data is relocated, so the cleaner never writes more than it frees.
     ///
-    /// The factor of two exists because a group needs its oldest row until its next snapshot. By
-    /// then all groups together have written, on average, the amount of data between two snapshots:
-    /// with even load all groups have moved on before a cut is chosen, and nothing is relocated.
+    /// Cleaning waits for twice as many obsolete as live bytes because a group needs its oldest row
+    /// until its next snapshot. Under even load, every group has taken that snapshot before a cut
+    /// is chosen, so nothing is relocated.
     func plan(_ rule: CleaningRule) -> CleaningPlan? {
         guard obsoleteBytes >= max(rule.obsoleteBytesMin, 2 * liveBytes) else { return nil }
         var relocated: [GroupID] = []
@@ -86,8 +86,8 @@ extension LogStore {
         case unfinished
     }
 
-    /// Whether a quarter of what a step can remove was stored since the last step. The cleaner must
-    /// be faster than the stores, because steps that relocate or move remove nothing.
+    /// Whether the data stored since the last step has reached a quarter of what one step can
+    /// remove. Removal must outpace writes, because relocate and move steps free nothing.
     package var isCleaningUrgent: Bool {
         let stored = storedSinceCleaning
         return 4 * stored.rows >= cleaning.removedRowsMax
@@ -101,9 +101,10 @@ extension LogStore {
         )
     }
 
-    /// Does one limited step, if there is work. Call it between stores; it costs almost nothing if
-    /// the journal needs no cleaning. `freeBytes` is the number of bytes that can be written before
-    /// any are removed: if the groups to relocate need more, cleaning waits.
+    /// Performs one bounded cleaning step, if there is work. Call it between calls to `store`; it
+    /// costs almost nothing if the journal needs no cleaning. `freeBytes` is the number of bytes
+    /// that can be written before any are removed: if the groups to relocate need more, cleaning
+    /// waits.
     package func clean(freeBytes: Int = .max) throws(LogStoreError) -> Cleaning {
         try check()
         precondition(isRecovered, "call recover first")
@@ -171,12 +172,12 @@ extension LogStore {
 
     // MARK: Relocate
 
-    /// Continues to read, and writes the groups again that were read completely.
+    /// Reads more live entries, and rewrites each group that has been read completely.
     private func relocate() throws(LogStoreError) {
         var parts: [RowPart] = []
         var budget = WorkBudget(cleaning)
         while !budget.isSpent, let group = plan?.groups.last {
-            guard try readOn(group, &budget) else { break }
+            guard try readMoreEntries(group, &budget) else { break }
             // A group without entries has a cost, too.
             budget.spend(Limits.rowOverheadBytes)
             let part = RowPart(
@@ -197,7 +198,8 @@ extension LogStore {
     }
 
     /// Reads the group's live entries. Returns `false` if the budget was used up before the end.
-    private func readOn(_ group: GroupID, _ budget: inout WorkBudget) throws(LogStoreError) -> Bool
+    private func readMoreEntries(_ group: GroupID, _ budget: inout WorkBudget) throws(LogStoreError)
+        -> Bool
     {
         while true {
             let next = (plan?.read.last?.index ?? map.base(of: group).index).next
@@ -228,7 +230,7 @@ extension LogStore {
                 LogStoreError.damage(.gap(sequence: span.row, group, first))
             )
         }
-        return found.map(\.alone)
+        return found.map(\.withCopiedPayload)
     }
 
     private func row(
@@ -242,7 +244,7 @@ extension LogStore {
         }
     }
 
-    /// Returns the row before it was sealed, and its key.
+    /// Returns the decrypted row and the id of its key.
     func plainRow(
         _ sequence: UInt64
     ) throws(LogStoreError) -> (row: [UInt8], key: RowSeal.Key) {
@@ -266,13 +268,13 @@ extension LogStore {
 
     private func moveStart(_ plan: CleaningPlan) throws(LogStoreError) {
         self.plan = nil
-        // A row with the latest part of every group is never before the cut, and such a row exists
-        // because something was obsolete.
+        // No group needs a row before the cut now. `oldestRow` exists, because a journal with
+        // obsolete data is not empty.
         guard let first = map.oldestRow, first >= plan.cut else { return }
         let start = ChainMark(sequence: first - 1, chain: try row(first).chain)
         do {
-            // A sidecar from before the start of the journal would indicate a loss.
-            try keepSidecar()
+            // Sync the sidecar first: recovery treats a sidecar behind the start as data loss.
+            try syncSidecar()
             try journal.move(startTo: start)
         } catch {
             throw fail("moving the start of the journal", error)

@@ -14,8 +14,8 @@
 import Glibc
 
 extension LogStore {
-    /// Creates the sidecar, and then the empty database. If a startup is interrupted between the
-    /// two, it leaves a sidecar that says "nothing is durable", which is true, while a database
+    /// Creates the sidecar, and then the empty database. A crash in between leaves a sidecar that
+    /// says "nothing is durable", which is true. The reverse order is unsafe, because a database
     /// without a sidecar is damage.
     static func beginJournal(
         in directory: DataDirectory,
@@ -39,7 +39,7 @@ extension LogStore {
         )
         do throws(LogStoreError) {
             guard try sidecar.read().row == origin else { throw isLost }
-            try sidecar.keep(nothing)
+            try sidecar.persist(nothing)
             try directory.makeDatabaseFile()
             return sidecar
         } catch {
@@ -48,8 +48,8 @@ extension LogStore {
         }
     }
 
-    /// Opens the vote file; `nil` if it is missing or unreadable: a valid journal contains the
-    /// votes, too, so they may be lost.
+    /// Opens the vote file; `nil` if it is missing or unreadable. That is not an error, because a
+    /// valid journal also contains the votes.
     static func votes(
         of directory: DataDirectory,
         _ groupCount: Int

@@ -12,8 +12,8 @@ extension LogStore {
     /// repairing groups. Returns the path of the old one. Throws `LogStoreError.damage` if the node
     /// cannot continue because it does not know its votes.
     ///
-    /// After a crash at any point, the directory is either still damaged or complete: the groups
-    /// are marked as repairing before anything is moved.
+    /// After a crash at any point, the directory is either still damaged or ready for a new
+    /// journal: the groups are marked as repairing before anything is moved.
     package static func setJournalAside(
         directory path: String,
         identity: NodeIdentity,

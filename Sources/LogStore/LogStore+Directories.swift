@@ -35,8 +35,8 @@ extension LogStore {
         return own.st_dev != parent.st_dev || own.st_ino == parent.st_ino
     }
 
-    /// The size of the unfinished files that `open` removes first. 0 if the directory cannot be
-    /// read.
+    /// The size of the unfinished files that `open` removes at startup. 0 if the directory cannot
+    /// be read.
     package static func unfinishedBytes(directory path: String) -> UInt64 {
         let snapshots = path + DataDirectory.snapshotsName
         let names = (try? FileManager.default.contentsOfDirectory(atPath: snapshots)) ?? []

@@ -2,26 +2,26 @@
 // group the newest snapshot that can be loaded and that the log continues.
 //
 // The older snapshot of a group can only replace the newest one if the log reaches back to it,
-// which is rare. A group without a usable snapshot is reset if other nodes have it: the journal is
-// valid, and all other groups continue. The reset is final when its row is stored. A crash before
-// that leaves a group without a snapshot, which is reset at the next startup.
+// which is rare. A group without a usable snapshot is reset if it has replicas on other nodes: the
+// journal is valid, and all other groups continue. The reset is final when its row is stored. A
+// crash before that leaves a group without a snapshot, which is reset at the next startup.
 
 import RaftCore
 import Sealing
 
 /// The handling of groups without a usable snapshot when the journal is valid.
 package enum LostGroups: Sendable {
-    /// They are reset, and repair their logs from other nodes.
+    /// The groups are reset, and repair their logs from other nodes.
     case reset
-    /// The startup fails, because no other node has them.
+    /// Startup fails, because there is no other replica.
     case areFatal
 }
 
 extension LogStore {
-    /// Reads everything back: returns one group for each number, in order. Called once, before
+    /// Returns the recovered state of all groups, sorted by group number. Called once, before
     /// `store`. `progress` receives the number of rows read and their total from time to time.
     /// `load` receives a snapshot of each group, and an older one if it throws; the last one that
-    /// it accepts is the group's.
+    /// it accepts becomes the group's snapshot.
     package func recover(
         lostGroups: LostGroups,
         progress: ((_ rows: Int, _ of: Int) -> Void)? = nil,
@@ -39,16 +39,17 @@ extension LogStore {
             )
             map = JournalMap(groupCount: groupCount, firstRow: reading.start.sequence + 1)
             try reading.readRows(progress: progress) { row in
-                map.take(row.parts, bytes: row.bytes)
-                keyUse.note(row.key, row: row.sequence)
+                map.record(row.parts, bytes: row.bytes)
+                keyUse.record(row.key, row: row.sequence)
             }
             last = reading.last
             var groups = try reading.groups()
-            // All needed data was read. Do this before the log grows up to the unreadable pages.
+            // Recovery did not need the unreadable pages. Truncate the write-ahead log before new
+            // writes reach them.
             if hasUnreadablePages { try journal.checkpoint(emptiesLog: true) }
             let names = try snapshots.names(groupCount: groupCount)
             let hadVotes = votes != nil
-            let changed = try keepVotes(of: &groups, durable)
+            let changed = try reconcileVotes(of: &groups, durable)
             for index in groups.indices {
                 let names = names[index]
                 try chooseSnapshot(for: &groups[index], names, hadVotes: hadVotes, lostGroups, load)
@@ -56,15 +57,16 @@ extension LogStore {
             hardStates = groups.map(\.hardState)
             hasObsoleteRows = reading.start.sequence > 0
             isRecovered = true
-            if keys.current == nil { try journal.note(isSealedThroughout: false) }
+            if keys.current == nil { try journal.setSealedThroughout(false) }
             let isReset = last.sequence == 0 && groups.contains(where: \.hardState.isRepairing)
             let indexes = groups.indices.filter { index in
                 isReset || changed.contains(index) || groups[index].loss != nil
             }
             try appendRecovered(indexes.map { groups[$0] })
-            // A power cut may have lost the latest half minute of the sidecar. From here on, the
-            // data that was read may be acknowledged without any further write.
-            try keepSidecar()
+            // A power cut may have lost the last 30 seconds of sidecar updates. Sync it now,
+            // because from here on the recovered data may be acknowledged without any further
+            // write.
+            try syncSidecar()
             return groups
         } catch {
             let call = "reading the journal"
@@ -73,11 +75,11 @@ extension LogStore {
         }
     }
 
-    /// Compares the vote file with the journal. Its votes may be newer than the journal's last row,
-    /// if the process ended between the two writes: then they count, and their groups are returned.
-    /// If the file is outdated or missing, the valid journal contains all votes, and the file is
-    /// created again.
-    private func keepVotes(
+    /// Reconciles the vote file with the journal. The file's votes may be newer than the journal's
+    /// last row, if the process ended between the two writes: they then take precedence, and the
+    /// indexes of their groups are returned. If the file is outdated or missing, the valid journal
+    /// contains all votes, and the file is recreated.
+    private func reconcileVotes(
         of groups: inout [RecoveredGroup],
         _ durable: Sidecar.Contents
     ) throws(LogStoreError) -> [Int] {
@@ -105,9 +107,9 @@ extension LogStore {
         return changed
     }
 
-    /// Appends a row for votes that only the vote file contains, because that may be lost next; a
-    /// row for groups that were reset; and the first row of a new journal after a reset, for all
-    /// groups.
+    /// Writes recovered state that the journal lacks: votes found only in the vote file (which
+    /// could be lost next), group resets, and the state of all groups if the journal itself was
+    /// reset.
     private func appendRecovered(_ groups: [RecoveredGroup]) throws(LogStoreError) {
         guard !groups.isEmpty else { return }
         let parts = groups.map {
@@ -130,15 +132,15 @@ extension LogStore {
     ) throws(LogStoreError) {
         let found = try snapshots.firstUsable(of: names, from: group.base.index, load)
         guard let mark = found.mark else {
-            // A repairing group gets one from the other nodes.
+            // A repairing group fetches a snapshot from the other nodes.
             if group.hardState.isRepairing, group.base == .origin {
                 return try setAside(found.unusable, of: &group)
             }
-            // Only a journal without rows can have none.
+            // A missing snapshot is normal only while the journal has no rows.
             if found.unusable.isEmpty, last.sequence == 0 { return }
             let newest = found.unusable.first?.error
             let error = newest ?? .damage(.noSnapshot(group.group, base: group.base.index))
-            // If the disk did not cause it, the other nodes have the same problem.
+            // If the disk did not cause the damage, the other nodes have the same problem.
             guard lostGroups == .reset, last.sequence > 0, case .damage(let damage) = error,
                 damage.isOfDisk
             else { throw error }
@@ -146,8 +148,8 @@ extension LogStore {
             // After the reset, any older snapshot is usable.
             return try chooseSnapshot(for: &group, names, hadVotes: hadVotes, lostGroups, load)
         }
-        // A node that received a snapshot has a vote file. If that and all rows are lost, the node
-        // does not know its votes.
+        // A node that received a snapshot has a vote file. If that file and all rows are lost, the
+        // node does not know its votes.
         let isNew = mark.position == .origin && !Self.hasSetAside(in: directory.path)
         guard hadVotes || last.sequence > 0 || isNew else {
             throw .damage(.missingRow(sequence: 1))

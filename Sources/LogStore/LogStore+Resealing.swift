@@ -31,7 +31,7 @@ extension LogStore {
             let (row, found) = try plainRow(next)
             if found != key {
                 let (blob, new) = RowSeal.seal(row, sequence: next, keys)
-                // Another thread has just replaced the keys: the next step starts again.
+                // Another thread has just replaced the keys: the next step starts over.
                 guard new == key else { return .unfinished }
                 rows.append((next, blob))
             }
@@ -43,7 +43,7 @@ extension LogStore {
         // reports damage instead of a missing key.
         let state = RowPart(group: GroupID(0), hardState: hardStates[0], rebase: nil, entries: [])
         try append([state], replacing: rows, "sealing rows again")
-        keyUse.note(key, inAllBefore: next)
+        keyUse.record(key, inAllBefore: next)
         statistics.resealedRows += rows.count
         resealing = Resealing(key: key, next: next)
         return .unfinished

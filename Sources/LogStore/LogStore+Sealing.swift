@@ -13,13 +13,13 @@ extension LogStore {
         case journal
     }
 
-    /// Seals all unencrypted rows and snapshots, and removes their remains from the files in use.
-    /// Does nothing if the journal is already sealed (an unencrypted snapshot from a node without
-    /// encryption is sealed by the running node), or if new rows are not sealed either. Takes as
-    /// long as writing all of the data. Call this at each startup, between `recover` and the first
-    /// `store`: a crash leaves a partly sealed directory. `free` is the free space of the disk in
-    /// bytes, if known: throws `LogStoreError.noSpaceToSeal` without any change if it may be too
-    /// small. `report` receives each completed step.
+    /// Seals all unencrypted rows and snapshots, and removes leftover plaintext from the files in
+    /// use. Does nothing if the journal is already sealed (an unencrypted snapshot from a node
+    /// without encryption is sealed by the running node), or if new rows are not sealed either.
+    /// Takes as long as writing all of the data. Call this at each startup, between `recover` and
+    /// the first `store`: a crash leaves a partly sealed directory. `free` is the free space of the
+    /// disk in bytes, if known: throws `LogStoreError.noSpaceToSeal` without any change if it may
+    /// be too small. `report` receives each completed step.
     package func sealUnencrypted(
         free: UInt64?,
         _ report: (SealingStep) -> Void
@@ -52,10 +52,9 @@ extension LogStore {
         }
     }
 
-    /// Returns the number of bytes that are written before the same number is freed: the growth of
-    /// unencrypted snapshots, because sealed data is not compressed, and the largest of them once
-    /// more; and the journal three times, in the write-ahead log, in the database, and in the new
-    /// database. This includes obsolete rows: at most slightly more than the others.
+    /// Returns the free space that sealing needs. Snapshots grow, because sealed data is not
+    /// compressed, and the largest briefly exists twice. The journal counts three times: in the
+    /// write-ahead log, the database and the new database. Obsolete rows are included.
     private func spaceToSeal() throws(LogStoreError) -> UInt64 {
         let growth = try snapshots.growthBySealing()
         var rows = Limits.emptyDatabaseBytes
@@ -90,26 +89,26 @@ extension LogStore {
         for (file, error) in failures { report(.failed(file: file, error)) }
     }
 
-    /// Replaces the journal's database by one without the remains of removed rows. A crash leaves
-    /// either the old one or the new one, complete.
+    /// Replaces the journal's database with a copy that has no traces of deleted rows. A crash
+    /// leaves either the old or the new database intact.
     private func recreateDatabase() throws {
         try directory.removeDatabaseCopy()
         try DataDirectory.makeEmptyFile(directory.databaseCopyPath)
         try journal.copy(to: directory.databaseCopyPath)
         try DataDirectory.sync(file: directory.databaseCopyPath)
         try journal.close()
-        // SQLite would apply its frames to the new database.
+        // SQLite would apply a leftover write-ahead log to the new database.
         guard access(directory.walPath, F_OK) != 0 else {
             throw LogStoreError.io(call: "closing the database", reason: "its log still exists")
         }
-        // Its removal must be durable before the new database gets the name.
+        // The write-ahead log's removal must be durable before the rename.
         try directory.sync()
         guard rename(directory.databaseCopyPath, directory.databasePath) == 0 else {
             throw LogStoreError.systemError("rename of \(directory.databaseCopyPath)")
         }
         try directory.sync()
         journal = try Journal(path: directory.databasePath, origin: origin, isSealed: true)
-        try journal.note(isSealedThroughout: true)
+        try journal.setSealedThroughout(true)
         try directory.sync()
     }
 }

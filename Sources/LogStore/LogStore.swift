@@ -37,7 +37,7 @@ package final class LogStore {
     var hardStates: [HardState]
     var isRecovered = false
 
-    /// Whether the write-ahead log has unreadable pages; they may not be needed.
+    /// Whether the write-ahead log has unreadable pages; recovery may succeed without them.
     let hasUnreadablePages: Bool
 
     /// When and how the journal is cleaned.
@@ -47,7 +47,7 @@ package final class LogStore {
     /// Whether rows before the start of the journal still have to be removed.
     var hasObsoleteRows = false
 
-    /// The error that ended the store; every later call throws it again.
+    /// The error that made the store unusable; every later call throws it again.
     private var failure: LogStoreError?
     /// The statistics after the cleaner's latest step.
     var statisticsAtCleaning = Statistics()
@@ -58,13 +58,13 @@ package final class LogStore {
         /// Calls of `store` that became durable.
         package var commits = 0
         package var rows = 0
-        /// Bytes of rows, before SQLite's own.
+        /// Bytes of rows written, excluding SQLite's overhead.
         package var bytes = 0
         package var checkpoints = 0
-        /// How often the start of the journal has moved.
+        /// The number of times the start of the journal has moved.
         package var cleanings = 0
-        /// Logs of single groups that the cleaner has relocated, and their bytes; both are also
-        /// included in the rows and bytes above.
+        /// The number of group logs that the cleaner has relocated, and their size. These writes
+        /// also count toward `rows` and `bytes`.
         package var relocatedGroups = 0
         package var relocatedBytes = 0
         package var removedRows = 0
@@ -76,10 +76,10 @@ package final class LogStore {
     package var journalBytes: (total: Int, live: Int) { (map.totalBytes, map.liveBytes) }
 
     /// Distinguishes this directory from all others that the node ever had: a random number, not 0,
-    /// drawn when the directory was created.
+    /// generated when the directory was created.
     package var incarnation: UInt64 { directory.identity.incarnation }
 
-    /// Opens the node's directory, or creates it. Call `recover` next. `isUsed` says that the
+    /// Opens the node's directory, or creates it. Call `recover` next. `isUsed` means that the
     /// caller has files that only exist after an earlier `recover`: then no new journal is created
     /// if the old one is missing.
     package static func open(
@@ -120,7 +120,7 @@ package final class LogStore {
             format: DirectoryFormat(directory.path)
         )
         try snapshots.removeUnfinished()
-        // A crash may have followed the rename of a snapshot before the directory was synced.
+        // The process may have crashed between renaming a snapshot and syncing the directory.
         try DataDirectory.sync(directory.snapshotsPath)
         try directory.removeDatabaseCopy()
         let hasJournal = access(directory.databasePath, F_OK) == 0
@@ -149,8 +149,8 @@ package final class LogStore {
                 origin: origin,
                 isSealed: keys.current != nil
             )
-            // Each time: closing removes the write-ahead log, and the journal has just created it
-            // again. The names of files found here may not be durable either.
+            // Sync on every open: closing removes the write-ahead log, and the journal has just
+            // recreated it. The names of files found here may not be durable either.
             try directory.sync()
         } catch {
             sidecar.close()
@@ -180,8 +180,9 @@ package final class LogStore {
         statistics.commits += 1
     }
 
-    /// Checks the callers: a journal with rows but no snapshot of a group counts as damage, unless
-    /// that group is repairing, and so does a log that starts after all of its group's snapshots.
+    /// Asserts that the caller stored the required snapshots first. Recovery would report damage
+    /// for a group without a snapshot (unless it is repairing), and for a log that starts after all
+    /// of its group's snapshots.
     private func requireSnapshots(
         for batches: [(group: GroupID, batch: PersistBatch)]
     ) throws(LogStoreError) {
@@ -229,12 +230,12 @@ package final class LogStore {
         var rows: [[UInt8]] = []
         let first = last.sequence + 1
         let compression: RowCodec.Compression = keys.current == nil ? .wholeRow : .none
-        for pieces in Self.dealt(pieces) {
+        for pieces in Self.packIntoRows(pieces) {
             let row = RowCodec.encode(pieces, after: last.chain, compressing: compression)
             last = ChainMark(sequence: last.sequence + 1, chain: ChainHash.value(of: row))
             let (blob, key) = RowSeal.seal(row, sequence: last.sequence, keys)
-            keyUse.note(key, row: last.sequence)
-            map.take(pieces, bytes: blob.count)
+            keyUse.record(key, row: last.sequence)
+            map.record(pieces, bytes: blob.count)
             rows.append(blob)
             statistics.bytes += blob.count
             statistics.rows += 1
@@ -242,7 +243,7 @@ package final class LogStore {
         do {
             // The votes come first: the journal must never contain the only copy of a vote.
             precondition(votes != nil, "recover opens the vote file")
-            try votes?.keep(parts)
+            try votes?.persist(parts)
             try journal.insert(rows, from: first, replacing: older)
         } catch {
             throw fail(call, error)
@@ -256,8 +257,8 @@ package final class LogStore {
     }
 
     /// Makes the sidecar durable, with the latest row and the count of vote writes.
-    func keepSidecar() throws(LogStoreError) {
-        try sidecar.keep(Sidecar.Contents(row: last, votes: votes?.writes ?? 0))
+    func syncSidecar() throws(LogStoreError) {
+        try sidecar.persist(Sidecar.Contents(row: last, votes: votes?.writes ?? 0))
     }
 
     /// Splits a part into parts of limited size, each with the hard state.
@@ -282,7 +283,7 @@ package final class LogStore {
     }
 
     /// Distributes the parts over rows of limited size.
-    private static func dealt(_ pieces: [RowPart]) -> [ArraySlice<RowPart>] {
+    private static func packIntoRows(_ pieces: [RowPart]) -> [ArraySlice<RowPart>] {
         var rows: [ArraySlice<RowPart>] = []
         var start = 0
         var bytes = 0
@@ -323,8 +324,8 @@ package final class LogStore {
             votes?.close()
             directory.close()
         }
-        // After an error SQLite must not run one either: its sync could succeed although data was
-        // lost.
+        // After an error, SQLite must not checkpoint on close either: the sync could succeed even
+        // though data was lost.
         let checkpoints = checkpointing && failure == nil
         if checkpoints { try checkpoint() }
         failure = failure ?? .closed
@@ -335,12 +336,12 @@ package final class LogStore {
         }
     }
 
-    /// Closes a directory that could not be read; it stays as it is.
+    /// Closes the store after a failed recovery, without a checkpoint.
     package func abandon() {
         do throws(LogStoreError) {
             try close(checkpointing: false)
         } catch {
-            // The earlier error is the one that counts.
+            // The caller reports the original error.
         }
     }
 
@@ -350,7 +351,7 @@ package final class LogStore {
         if let failure { throw failure }
     }
 
-    /// Ends the store permanently.
+    /// Marks the store as permanently failed, and returns the converted error.
     func fail(_ call: String, _ error: any Error) -> LogStoreError {
         let reason = Self.failure(call, error)
         failure = reason
@@ -364,7 +365,7 @@ package final class LogStore {
             return .io(call: call, reason: "\(error)")
         }
         return switch error.extendedResultCode {
-        // The last one counts as damage, too, because every statement is correct for the store's
+        // `SQLITE_ERROR` counts as damage, too, because every statement is correct for the store's
         // own tables.
         case .SQLITE_CORRUPT, .SQLITE_NOTADB, .SQLITE_ERROR,
             // Unreadable data is treated like changed data.

@@ -23,11 +23,11 @@ package enum LogStoreError: Error, Hashable, Sendable {
     case otherGroupCount(directory: String, found: Int, expected: Int)
     /// The directory has a format that this build does not support.
     case unknownFormat(directory: String, found: UInt32)
-    /// Another process, or another store of this one, has the directory open.
+    /// Another process, or another store in this process, has the directory open.
     case inUse(directory: String)
     /// SQLite does not apply a setting on which durability depends.
     case setting(pragma: String, wanted: String, found: String)
-    /// Data is sealed with a missing key. It is not damaged.
+    /// Data is sealed with a missing key. The data is not damaged.
     case missingKey(KeyID, of: String)
     /// Unencrypted data cannot be sealed, because the disk has too little free space. Nothing was
     /// done.
@@ -46,7 +46,7 @@ package enum LogStoreError: Error, Hashable, Sendable {
     /// A received snapshot is invalid. It was discarded; the store and its older snapshots are
     /// unchanged.
     case invalidSnapshot(GroupID, LogPosition, DecodeError)
-    /// The store was closed before.
+    /// The store is already closed.
     case closed
 }
 
@@ -60,7 +60,7 @@ package enum Damage: Hashable, Sendable {
     case sidecar
     /// The vote file is unreadable.
     case votes
-    /// The vote file is outdated: the node has given later votes.
+    /// The vote file is outdated: the node has cast later votes.
     case oldVotes
     /// A snapshot covers entries after the end of the group's log, although only this node writes
     /// both.
@@ -83,7 +83,8 @@ package enum Damage: Hashable, Sendable {
     case terms(GroupID)
     /// The record of the log's start is missing or invalid.
     case start
-    /// The sidecar is older than the start of the log, although it was synced before that moved.
+    /// The sidecar is older than the start of the log, although it was synced before the start
+    /// moved.
     case sidecarBehind(durable: UInt64, start: UInt64)
     /// A group's log does not start where the row says.
     case base(sequence: UInt64, GroupID, LogIndex)
@@ -100,8 +101,8 @@ package enum Damage: Hashable, Sendable {
 }
 
 extension Damage {
-    /// Whether the disk may have caused it. Data that is unchanged but invalid comes from another
-    /// build or from a bug of this one: every node of the cluster would have the same.
+    /// Whether a disk fault could explain the damage. Data that is intact but invalid comes from
+    /// another build or from a bug, so every node would have the same problem.
     package var isOfDisk: Bool {
         switch self {
         case .missingFile, .shorterThanDurable, .otherHistory, .missingRow, .brokenChain, .start,

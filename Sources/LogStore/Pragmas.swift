@@ -5,8 +5,8 @@ import GRDB
 
 enum Pragmas {
     private static let wanted: [(name: String, set: String, found: String)] = [
-        // Before the journal mode: then the WAL needs no shared memory, and no other process can
-        // open the database.
+        // Set before the journal mode, so that the WAL needs no shared memory, and no other process
+        // can open the database.
         ("locking_mode", "EXCLUSIVE", "exclusive"),
         ("journal_mode", "WAL", "wal"),
         // One sync for each commit.
@@ -15,8 +15,8 @@ enum Pragmas {
         ("wal_autocheckpoint", "0", "0"),
         ("journal_size_limit", "\(Limits.walBytesMax)", "\(Limits.walBytesMax)"),
         // Debian's default overwrites all removed data with zeros, through the write-ahead log.
-        // Sealed data does not need that, and unencrypted data also remains in free pages of the
-        // file system.
+        // Sealed data does not need that, and unencrypted data would remain in the file system's
+        // free blocks anyway.
         ("secure_delete", "OFF", "0"),
     ]
 

@@ -1,10 +1,10 @@
 // Builds each group's hard state and log from the rows of the journal, in order. The code is pure:
 // rows in, groups or damage out.
 //
-// If the cleaner has removed rows, the first remaining ones may refer to removed entries that later
+// If the cleaner has removed rows, the first remaining rows may refer to removed entries that later
 // rows replace. Until those later rows are read, a group may have a gap between its base and its
-// first entry, but not at the end. A journal that still starts with the directory's first row
-// cannot have any gap.
+// first entry; the gap must be closed by the last row. A journal that still starts with the
+// directory's first row cannot have any gap.
 
 package import RaftCore
 
@@ -52,7 +52,7 @@ struct Recovery {
     }
 
     /// Processes the next row, and returns its parts.
-    mutating func take(
+    mutating func replay(
         _ row: [UInt8],
         sequence found: UInt64
     ) throws(LogStoreError) -> [RowPart] {
@@ -71,13 +71,13 @@ struct Recovery {
             guard index < logs.count else {
                 throw .damage(.unknownGroup(sequence: found, part.group))
             }
-            try logs[index].take(part, sequence: found)
+            try logs[index].replay(part, sequence: found)
         }
         last = ChainMark(sequence: found, chain: ChainHash.value(of: row))
         return decoded.parts
     }
 
-    /// Checks each group as a whole, because the core depends on it.
+    /// Validates and returns all groups. The Raft core relies on consistent logs.
     consuming func finish() throws(LogStoreError) -> [RecoveredGroup] {
         var groups: [RecoveredGroup] = []
         for log in logs { groups.append(try log.recovered(lastRow: last.sequence)) }
@@ -99,11 +99,11 @@ private struct RecoveringLog {
         self.isSettled = isSettled
     }
 
-    mutating func take(_ part: RowPart, sequence: UInt64) throws(LogStoreError) {
+    mutating func replay(_ part: RowPart, sequence: UInt64) throws(LogStoreError) {
         hardState = part.hardState
         if let rebase = part.rebase {
-            // Only a group without usable snapshots goes back, to an empty log, and is then
-            // repairing.
+            // The base only moves backward when a group without a usable snapshot is reset to an
+            // empty log and starts repairing.
             let isLost = rebase == .reset(.origin) && part.hardState.isRepairing
             guard isLost || rebase.base.index >= base.index, move(rebase) else {
                 throw .damage(.base(sequence: sequence, group, rebase.base.index))
@@ -120,7 +120,7 @@ private struct RecoveringLog {
         entries += part.entries
     }
 
-    /// Moves the base. Returns `false` if the log differs from that at the time of the row.
+    /// Moves the base. Returns `false` if the new base does not match the log recovered so far.
     private mutating func move(_ rebase: Rebase) -> Bool {
         guard case .trimmed(let new) = rebase else {
             base = rebase.base
@@ -151,14 +151,14 @@ private struct RecoveringLog {
         var recovered = RecoveredGroup(group: group)
         recovered.hardState = hardState
         recovered.base = base
-        recovered.entries = entries.map(\.alone)
+        recovered.entries = entries.map(\.withCopiedPayload)
         return recovered
     }
 }
 
 extension Entry {
     /// Copies the entry's payload, because a slice would keep the whole row in memory.
-    var alone: Entry {
+    var withCopiedPayload: Entry {
         guard case .command(let payload) = content else { return self }
         return Entry(term: term, index: index, content: .command(Array(payload)[...]))
     }

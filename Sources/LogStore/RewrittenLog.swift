@@ -1,14 +1,14 @@
-// Makes the data that a startup reads durable before it is used. A process that ended between a
-// write and its sync leaves pages in memory that others can read. And after a failed sync Linux
-// treats such pages as written, so that no later sync writes them to the disk. If a node used them,
+// Makes the data read at startup durable before it is used. A process that ended between a write
+// and its sync leaves readable but unsynced pages in the page cache. And after a failed sync Linux
+// treats such pages as clean, so that no later sync writes them to the disk. If a node used them,
 // it would acknowledge data that the next power cut removes, together with everything stored after
 // it.
 //
-// So a startup writes the data again that it reads, and syncs it:
+// So at startup the node rewrites and syncs the data that it reads:
 //
 //     log.db-wal    here, before SQLite opens it. Nothing grows, so this works on a full disk
 //     votes         `VoteFile`, when it is opened
-//     durable       `Sidecar.keep`, before anything depends on it
+//     durable       `Sidecar.persist`, before anything depends on it
 //     log.db        not necessary: SQLite only restarts its write-ahead log after a checkpoint has
 //                   copied all of it and synced the database; and after a startup no frame counts
 //                   as copied, so the next checkpoint writes all of them (`nBackfill` in its wal.c)
@@ -31,16 +31,17 @@ extension DataDirectory {
         defer { Glibc.close(file) }
         var status = stat()
         guard fstat(file, &status) == 0 else { throw .systemError("fstat of \(path)") }
-        var piece = [UInt8](repeating: 0, count: Limits.journalPieceBytes)
-        var wanted = piece.count
+        var chunk = [UInt8](repeating: 0, count: Limits.journalChunkBytes)
+        var wanted = chunk.count
         var offset: off_t = 0
         var isWhole = true
         while offset < status.st_size {
-            let count = piece.withUnsafeMutableBytes {
+            let count = chunk.withUnsafeMutableBytes {
                 pread(file, $0.baseAddress, wanted, offset)
             }
             guard count > 0 else {
-                // Continue page by page, so that the readable pages around it are included.
+                // Continue page by page, so that the readable pages around the bad one are still
+                // rewritten.
                 if wanted == Limits.pageBytes {
                     offset += off_t(wanted)
                     isWhole = false
@@ -48,7 +49,7 @@ extension DataDirectory {
                 wanted = Limits.pageBytes
                 continue
             }
-            let written = piece.withUnsafeBytes { pwrite(file, $0.baseAddress, count, offset) }
+            let written = chunk.withUnsafeBytes { pwrite(file, $0.baseAddress, count, offset) }
             guard written == count else { throw .systemError("write of \(path)") }
             offset += off_t(count)
         }

@@ -26,7 +26,7 @@
 import Bytes
 import RaftCore
 
-/// One group's part of a row. The fields are applied in their order.
+/// One group's part of a row. The fields are applied in declaration order.
 struct RowPart: Hashable {
     var group: GroupID
     var hardState: HardState
@@ -240,7 +240,7 @@ enum RowCodec {
         return tag == .reset ? .reset(base) : .trimmed(base)
     }
 
-    /// Reads an index, far below the point where additions could overflow.
+    /// Reads an index, and rejects values large enough to overflow in later additions.
     private static func index(_ reader: inout ByteReader) throws(DecodeError) -> UInt64 {
         let index = try reader.readVarint()
         guard index <= UInt64(Int64.max) else { throw .invalid("index of an entry") }

@@ -5,7 +5,7 @@
 //     4 bytes    CRC-32C of everything before: a flipped bit must not look like a missing key
 //     ...        the row and its tag, which also authenticates the row's number
 //
-// The chain is inside, and continues from row to row whatever their keys.
+// The chain value is part of the plaintext, so the chain is independent of the keys.
 
 import Bytes
 import Sealing
@@ -33,8 +33,8 @@ enum RowSeal {
         return (blob.bytes, head.key)
     }
 
-    /// Returns the row of a blob. Throws `LogStoreError.missingKey`, or damage if the blob was not
-    /// sealed with this sequence number.
+    /// Decrypts a stored row if it is sealed. Throws `LogStoreError.missingKey`, or damage if the
+    /// blob was not sealed with this sequence number.
     static func open(
         _ blob: [UInt8],
         sequence: UInt64,
@@ -80,10 +80,10 @@ struct KeyUse {
     /// The latest row of each key. `nil`: unencrypted.
     private var latest: [RowSeal.Key: UInt64] = [:]
 
-    mutating func note(_ key: RowSeal.Key, row: UInt64) { latest[key] = row }
+    mutating func record(_ key: RowSeal.Key, row: UInt64) { latest[key] = row }
 
-    /// Notes that all rows before `first` have the key.
-    mutating func note(_ key: RowSeal.Key, inAllBefore first: UInt64) {
+    /// Records that all rows before `first` are sealed with `key`.
+    mutating func record(_ key: RowSeal.Key, inAllBefore first: UInt64) {
         forget(before: first)
         latest[key] = max(latest[key] ?? 0, first - 1)
     }

@@ -1,9 +1,9 @@
-// The file `durable`: the last row of the log that is known to be durable, its chain value, and the
-// number of times that the vote file was written by then. It is written after each sync, but not
-// synced itself: it may be older than both, but never newer. If the log ends before this row, it
-// has lost acknowledged data; if the vote file was written fewer times, it is outdated. The sidecar
-// is synced at each startup, and before the start of the log moves, so that it is never behind
-// that.
+// The sidecar, a file named `durable`, lets recovery detect lost writes. It records the last row
+// known to be durable, that row's chain value, and the vote file's write count. It is written after
+// each sync but not synced itself, so it may lag behind the journal and the vote file, but is never
+// ahead. A journal that ends before this row has lost acknowledged data; a vote file with a lower
+// count is outdated. The sidecar is synced at startup and before the journal's start moves, so it
+// never points before the start.
 
 import Bytes
 import Glibc
@@ -20,11 +20,12 @@ struct Sidecar {
 
     private let file: CInt
 
-    /// Opens the file. If there is none, creates it with `contents`, not durably yet.
+    /// Opens the file. If `contents` is given, creates the file if necessary and writes the
+    /// contents without syncing.
     init(path: String, initially contents: Contents?) throws(LogStoreError) {
         let flags = O_RDWR | O_CLOEXEC | (contents == nil ? 0 : O_CREAT)
         file = open(path, flags, 0o600)
-        guard file >= 0 else { throw Self.failureOfOpen(path) }
+        guard file >= 0 else { throw Self.openError(path) }
         guard let contents else { return }
         do throws(LogStoreError) {
             try write(contents)
@@ -49,12 +50,12 @@ struct Sidecar {
     /// Reads the file, which need not be writable.
     static func contents(of path: String) throws(LogStoreError) -> Contents {
         let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw failureOfOpen(path) }
+        guard file >= 0 else { throw openError(path) }
         defer { Glibc.close(file) }
         return try read(file)
     }
 
-    private static func failureOfOpen(_ path: String) -> LogStoreError {
+    private static func openError(_ path: String) -> LogStoreError {
         errno == ENOENT ? .damage(.missingFile(path)) : .systemError("open of \(path)")
     }
 
@@ -78,7 +79,7 @@ struct Sidecar {
 
     /// Makes the contents durable. They are written even if the file already has them: an earlier
     /// process may have failed to sync it.
-    func keep(_ contents: Contents) throws(LogStoreError) {
+    func persist(_ contents: Contents) throws(LogStoreError) {
         try write(contents)
         guard fsync(file) == 0 else { throw .systemError("fsync of the sidecar") }
     }
@@ -87,7 +88,7 @@ struct Sidecar {
 }
 
 extension LogStoreError {
-    /// Creates an error for the latest call to the operating system.
+    /// Creates an error from `errno` for a failed system call.
     package static func systemError(_ call: String) -> LogStoreError {
         .io(call: call, reason: String(cString: strerror(errno)))
     }

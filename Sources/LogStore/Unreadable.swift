@@ -1,20 +1,21 @@
-// Treats a file that the disk cannot read as damaged, for startups and `holdfast verify`. As an I/O
-// error it would end each later startup, too, and the node would never get its data from the other
-// nodes. A file that cannot be opened is not damaged: usually its owner was changed, and on all
-// nodes.
+// Treats a file that the disk cannot read as damaged, at startup and in `holdfast verify`. Treating
+// it as an I/O error would make every later startup fail, and the node would never get its data
+// from the other nodes. A file that cannot be opened is not damaged: the usual cause is a change of
+// ownership, which tends to affect all nodes.
 
 import Glibc
 
 extension LogStoreError {
-    /// Creates an error for the latest read of a file.
+    /// Creates an error from `errno` for a failed read.
     static func unreadable(_ path: String) -> LogStoreError {
         .damage(.unreadable(file: path, reason: String(cString: strerror(errno))))
     }
 }
 
 extension DataDirectory {
-    /// Finds the unreadable file. SQLite also reports a database as malformed if it could not read
-    /// it, without saying where. So this reads the whole journal.
+    /// Replaces SQLite's "malformed" error with one that names the unreadable file, if there is
+    /// one. SQLite also reports read errors as corruption, so this reads the journal's files in
+    /// full.
     static func explain(_ reason: LogStoreError, in directory: String) -> LogStoreError {
         guard case .damage(.database) = reason else { return reason }
         for name in [databaseName, walName] {
@@ -29,13 +30,13 @@ extension DataDirectory {
 
     private static func readThrough(_ path: String) throws(LogStoreError) {
         let file = open(path, O_RDONLY | O_CLOEXEC)
-        // It is missing, which is reported elsewhere.
+        // A missing file is reported elsewhere.
         guard file >= 0 else { return }
         defer { Glibc.close(file) }
-        var piece = [UInt8](repeating: 0, count: Limits.journalPieceBytes)
+        var chunk = [UInt8](repeating: 0, count: Limits.journalChunkBytes)
         var count = 1
         while count > 0 {
-            count = piece.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
+            count = chunk.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
         }
         guard count == 0 else { throw .unreadable(path) }
     }

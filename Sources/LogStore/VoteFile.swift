@@ -8,10 +8,10 @@
 //                4 bytes   CRC-32C of all of this
 //                zeros up to a whole page
 //
-// Whole pages, because Linux reads the rest of a partly written page first, which may be
-// unreadable. Both copies are written, and synced one after the other, before a row with another
-// term or vote is stored. So a readable copy contains the latest vote, or the one before it if the
-// process ended before the latest vote was sent. A startup writes both copies again even if they
+// Each copy fills whole pages, because Linux reads a page before a partial write, and that read
+// could fail. Both copies are written, and synced one after the other, before a row with a new term
+// or vote is stored. So a readable copy contains the latest vote, or the one before it if the
+// process ended before the latest vote was sent. Both copies are rewritten at startup even if they
 // are equal, because one of them may not be on the disk.
 //
 // The file must never lack a vote. So it is only created when the whole journal was read and is
@@ -53,10 +53,10 @@ struct VoteFile {
     init(path: String, groupCount: Int) throws(LogStoreError) {
         self.path = path
         file = open(path, O_RDWR | O_CLOEXEC)
-        guard file >= 0 else { throw Self.failureOfOpen(path) }
+        guard file >= 0 else { throw Self.openError(path) }
         do throws(LogStoreError) {
             (writes, records) = try Self.newest(of: Self.read(file, groupCount))
-            try put()
+            try writeCopies()
         } catch {
             Glibc.close(file)
             throw error
@@ -72,12 +72,12 @@ struct VoteFile {
         groupCount: Int
     ) throws(LogStoreError) -> Contents {
         let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw failureOfOpen(path) }
+        guard file >= 0 else { throw openError(path) }
         defer { Glibc.close(file) }
         return try newest(of: read(file, groupCount))
     }
 
-    private static func failureOfOpen(_ path: String) -> LogStoreError {
+    private static func openError(_ path: String) -> LogStoreError {
         errno == ENOENT ? .damage(.missingFile(path)) : .systemError("open of \(path)")
     }
 
@@ -94,7 +94,8 @@ struct VoteFile {
         file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw .systemError("open of \(path)") }
         do throws(LogStoreError) {
-            // Otherwise a crash between the new copies would leave an old one that looks newer.
+            // Truncate first: otherwise a crash between the two writes could leave an old copy that
+            // looks newer.
             guard ftruncate(file, 0) == 0, fdatasync(file) == 0 else {
                 throw .systemError("emptying of \(path)")
             }
@@ -110,7 +111,7 @@ struct VoteFile {
     // MARK: Writing
 
     /// Makes the votes in the parts durable, if any have changed.
-    mutating func keep(_ parts: [RowPart]) throws(LogStoreError) {
+    mutating func persist(_ parts: [RowPart]) throws(LogStoreError) {
         let isNew = parts.contains {
             records[Int($0.group.rawValue)] != VoteRecord($0.hardState)
         }
@@ -127,11 +128,11 @@ struct VoteFile {
 
     private mutating func write() throws(LogStoreError) {
         writes &+= 1
-        try put()
+        try writeCopies()
     }
 
     /// Writes the copies one after the other, so that one of them is always complete.
-    private func put() throws(LogStoreError) {
+    private func writeCopies() throws(LogStoreError) {
         let bytes = encoded
         for copy in 0..<2 {
             let offset = off_t(Self.offset(ofCopy: copy, records.count))
@@ -158,8 +159,8 @@ struct VoteFile {
 
     private static func byteCount(_ groupCount: Int) -> Int { 16 + 17 * groupCount }
 
-    /// The copies are on different pages: a disk loses whole sectors, so never both copies with
-    /// one.
+    /// Returns the offset of a copy. The copies are on separate pages, so one bad sector cannot
+    /// destroy both.
     static func offset(ofCopy copy: Int, _ groupCount: Int) -> Int {
         let pages = (byteCount(groupCount) + Limits.pageBytes - 1) / Limits.pageBytes
         return copy * pages * Limits.pageBytes

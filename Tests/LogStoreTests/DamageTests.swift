@@ -132,12 +132,12 @@ struct DamageTests {
         var recovery = Recovery(groupCount: 1, start: start)
         let part = RowPart(group: GroupID(0), hardState: HardState(term: Term(1)), entries: [])
         let row = RowCodec.encode([part], after: start.chain, compressing: .wholeRow)
-        #expect(try recovery.take(row, sequence: 1) == [part])
+        #expect(try recovery.replay(row, sequence: 1) == [part])
         #expect(throws: LogStoreError.damage(.brokenChain(sequence: 2))) {
-            _ = try recovery.take(row, sequence: 2)
+            _ = try recovery.replay(row, sequence: 2)
         }
         #expect(throws: LogStoreError.damage(.missingRow(sequence: 2))) {
-            _ = try recovery.take(row, sequence: 3)
+            _ = try recovery.replay(row, sequence: 3)
         }
     }
 

@@ -23,7 +23,7 @@ struct JournalMapTests {
             position == base || entries.contains { $0.entry.position == position }
         }
 
-        mutating func take(_ part: RowPart, row: UInt64) {
+        mutating func record(_ part: RowPart, row: UInt64) {
             latestRow = row
             if let rebase = part.rebase {
                 base = rebase.base
@@ -85,9 +85,9 @@ struct JournalMapTests {
             let row = map.nextRow
             let places = plain.indices.filter { _ in random.chance(50) }
             let parts = places.map { plain[$0].next(GroupID(UInt16($0)), &random) }
-            map.take(parts, bytes: 200)
+            map.record(parts, bytes: 200)
             sizes[row] = 200 + Limits.rowOverheadBytes
-            for part in parts { plain[Int(part.group.rawValue)].take(part, row: row) }
+            for part in parts { plain[Int(part.group.rawValue)].record(part, row: row) }
             for (number, group) in plain.enumerated() {
                 check(map, GroupID(UInt16(number)), group)
                 let position = LogPosition(
@@ -138,7 +138,7 @@ struct JournalMapTests {
                 hardState: HardState(),
                 entries: [command(1, index, bytes: bytes)]
             )
-            map.take([part], bytes: bytes)
+            map.record([part], bytes: bytes)
         }
         // Group 3 is idle from the start, group 2 soon after; groups 0 and 1 replace their entries.
         add(3, 1, bytes: 100)

@@ -146,7 +146,7 @@ struct LostGroupTests {
         // The vote file is written first.
         var votes = try VoteFile(path: directory.path + "/votes", groupCount: 3)
         let state = HardState(term: Term(3), vote: NodeID(2), isRepairing: true)
-        try votes.keep([RowPart(group: GroupID(1), hardState: state, entries: [])])
+        try votes.persist([RowPart(group: GroupID(1), hardState: state, entries: [])])
         votes.close()
         expectLost(try begun(in: directory), snapshot: nil)
         // Files were set aside, but there is no row for it.

@@ -38,7 +38,7 @@ struct RecoveryTests {
         var recovery = Recovery(groupCount: 1, start: start)
         for part in parts {
             let row = RowCodec.encode([part], after: recovery.last.chain, compressing: .wholeRow)
-            _ = try recovery.take(row, sequence: recovery.last.sequence + 1)
+            _ = try recovery.replay(row, sequence: recovery.last.sequence + 1)
         }
         return try recovery.finish()[0]
     }

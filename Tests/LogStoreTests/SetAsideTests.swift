@@ -268,7 +268,7 @@ struct SetAsideTests {
         let directory = try written()
         var votes = try VoteFile(path: directory.path + "/votes", groupCount: groups)
         let state = HardState(term: Term(9), vote: NodeID(1))
-        try votes.keep([RowPart(group: GroupID(1), hardState: state, entries: [])])
+        try votes.persist([RowPart(group: GroupID(1), hardState: state, entries: [])])
         votes.close()
         let found = try groupsFound(in: directory)
         #expect(found[1].hardState.term == Term(9))

@@ -23,8 +23,8 @@ package struct BackupHeader: Hashable, Sendable {
     /// The cluster that was backed up.
     package var cluster: ClusterID
     package var groupCount: Int
-    /// The start of the backup, in milliseconds since 1970. It contains all writes acknowledged
-    /// before.
+    /// When the backup started, in milliseconds since 1970. The backup contains every write
+    /// acknowledged before then.
     package var takenAt: UInt64
 
     package init(cluster: ClusterID, groupCount: Int, takenAt: UInt64) {

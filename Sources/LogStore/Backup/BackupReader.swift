@@ -71,12 +71,12 @@ package final class BackupReader {
         parts[Int(group.rawValue)].part.position
     }
 
-    /// Passes the sections of a group's snapshot to `take` in order. Throws `LogStoreError.damage`
-    /// if the snapshot is invalid anywhere or `take` throws. Also throws
+    /// Passes the sections of a group's snapshot to `body` in order. Throws `LogStoreError.damage`
+    /// if the snapshot is invalid anywhere or `body` throws. Also throws
     /// `LogStoreError.missingKey`.
     package func sections(
         of group: GroupID,
-        _ take: SectionTaker
+        _ body: SectionTaker
     ) throws(LogStoreError) {
         let (part, start) = parts[Int(group.rawValue)]
         guard let file = try ReadableFile(path: path, from: start, count: part.byteCount) else {
@@ -90,7 +90,7 @@ package final class BackupReader {
             guard found.cluster == header.cluster, found.group == group,
                 found.mark.position == part.position
             else { throw .otherSnapshot }
-            try scanner.handOut(take)
+            try scanner.forEachSection(body)
         } catch {
             throw error.damage(of: path, at: start + offset)
         }

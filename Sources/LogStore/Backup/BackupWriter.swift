@@ -18,7 +18,7 @@ package final class BackupWriter {
     private let groupCount: Int
     private var isFinished = false
     private var next: UInt16 = 0
-    /// Bytes of the current group that are still missing.
+    /// The number of bytes still to be written for the current group.
     private var missing: UInt64 = 0
     /// The number of bytes written so far.
     package private(set) var end: UInt64 = 0
@@ -34,7 +34,7 @@ package final class BackupWriter {
         guard access(path, F_OK) != 0 else {
             throw .io(call: "making \(path)", reason: "it already exists")
         }
-        // It may belong to an earlier process with the same id.
+        // An earlier process with the same PID may have left a file behind.
         Self.removeUnfinished(for: path)
         descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .systemError("open of \(temporary)") }
@@ -53,7 +53,7 @@ package final class BackupWriter {
     /// Removes the unfinished backup of this process, if the process ends before `deinit` runs.
     package static func removeUnfinished(for path: String) {
         unlink(temporary(for: path))
-        // Usually there is none.
+        // The scratch directory usually does not exist.
         try? FileManager.default.removeItem(atPath: scratch(for: path))
     }
 
@@ -64,7 +64,7 @@ package final class BackupWriter {
     package static func cluster(ofSnapshot beginning: ArraySlice<UInt8>) -> ClusterID? {
         do {
             let start = Array(beginning.prefix(SnapshotFormat.headerBytesMax))
-            return try SnapshotFormat.headerIfWhole(start)?.header.cluster
+            return try SnapshotFormat.headerIfComplete(start)?.header.cluster
         } catch {
             return nil
         }
@@ -129,9 +129,8 @@ package final class BackupWriter {
         }
     }
 
-    /// Makes the backup durable under its name. Throws if it does not contain a valid snapshot of
-    /// each group, as far as this can be checked without the keys, or if the name is taken by now.
-    /// Returns its size in bytes.
+    /// Syncs the backup, gives it its final name, and returns its size in bytes. Throws if that
+    /// name now exists, or if a snapshot fails the checks that are possible without the keys.
     @discardableResult
     package func finish() throws(LogStoreError) -> UInt64 {
         precondition(missing == 0 && Int(next) == groupCount, "all groups are complete")

@@ -1,5 +1,5 @@
-// Renames a finished file without replacing another one. No system call for this works on every
-// file system, so several ways are tried in order until one is supported.
+// Renames a finished file without replacing an existing file. No system call for this works on
+// every file system, so several methods are tried in order until one is supported.
 
 import CLogStore
 import Glibc
@@ -7,8 +7,7 @@ import Glibc
 enum NewName: CaseIterable {
     /// A rename that fails if the name is taken. Supported by local file systems.
     case rename
-    /// A second name for the file; the first one is removed later. Supported by network file
-    /// systems.
+    /// A hard link; the old name is removed later. Supported by network file systems.
     case link
     /// An empty file reserves the name first, and is then replaced. A crash in between leaves the
     /// empty file, which no restore accepts.
@@ -29,7 +28,7 @@ enum NewName: CaseIterable {
         throw .systemError("making \(new)")
     }
 
-    /// Returns `false` and sets `errno` if it was not possible.
+    /// Returns `false` and sets `errno` if this method fails.
     private func give(_ new: String, to old: String) -> Bool {
         switch self {
         case .rename: return log_store_rename_new(old, new) == 0

@@ -4,8 +4,8 @@
 import Glibc
 
 package enum DurableFile {
-    /// Reads the file; `nil` if there is none. If it is longer than `bytesMax`, the result is also
-    /// longer than that, but may be incomplete.
+    /// Reads the file; `nil` if there is none. Stops once it has read more than `bytesMax` bytes,
+    /// so the caller can detect an oversized file.
     package static func read(_ path: String, bytesMax: Int) throws(LogStoreError) -> [UInt8]? {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else {

@@ -1,6 +1,6 @@
 // The file `founders`: the initial members of a node's groups, as configured at its first startup.
-// No log entry contains them, only the first snapshots do. So a node that lost a group's snapshots
-// could not tell who the members are if the log goes back to its start.
+// No log entry contains them, only the first snapshots do. Without this file, a node that lost a
+// group's snapshots and replays the log from the beginning would not know the members.
 //
 //     Membership.encoded, and its CRC-32C in 4 bytes
 //

@@ -1,5 +1,5 @@
-// The file `peers`: the peers that this node has met, with the incarnations of their disks. A peer
-// that returns with another disk must still be recognized after a restart.
+// The file `peers`: the peers that this node has seen, with the incarnations of their disks. A peer
+// that returns with a different disk must still be recognized after a restart.
 
 import Bytes
 package import PeerWire

@@ -17,7 +17,7 @@ package import PeerWire
 package import Sealing
 
 package struct RestoreRecord: Hashable, Sendable {
-    /// The value that nodes compare.
+    /// The fingerprint of the restored state, which nodes compare.
     package let state: UInt64
     /// `nil` for a node that was not restored itself, but added to restored nodes.
     package let backup: Backup?
@@ -79,7 +79,7 @@ package struct RestoreRecord: Hashable, Sendable {
         return Array((text + "crc32c \(checksum)\n").utf8)
     }
 
-    /// Decodes the file; `nil` if its bytes differ from `encoded`.
+    /// Decodes the file; `nil` if the result does not encode back to the same bytes.
     private init?(decoding bytes: [UInt8]) {
         guard let text = String(validating: bytes, as: UTF8.self) else { return nil }
         var values: [Substring: Substring] = [:]

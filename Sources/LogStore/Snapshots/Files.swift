@@ -1,5 +1,5 @@
-// Files for snapshots: one that is being written, and is removed unless it is completed and made
-// durable under its name, and one that can be read at any offset, by several threads.
+// File I/O for snapshots. An `UnfinishedFile` is being written, and is removed unless it is
+// committed under its final name. A `ReadableFile` supports random access from several threads.
 
 import CLogStore
 import Foundation
@@ -7,13 +7,13 @@ import Glibc
 
 /// A file that does not have its final name yet.
 final class UnfinishedFile {
-    /// The prefix of the names of such files, so that a startup can remove those left by a crash.
+    /// The name prefix of unfinished files, by which leftovers from a crash are found at startup.
     static let prefix = "unfinished-"
 
     private let directory: String
     private let path: String
     private let descriptor: CInt
-    private var isKept = false
+    private var isCommitted = false
     private(set) var byteCount: UInt64 = 0
     /// The number of bytes at the end that were not written to the disk yet.
     private var bufferedBytes = 0
@@ -27,8 +27,8 @@ final class UnfinishedFile {
 
     deinit {
         Glibc.close(descriptor)
-        // Nothing depends on the removal: the next startup repeats it.
-        if !isKept { try? removeFile(path) }
+        // A failure is harmless: the next startup removes the file.
+        if !isCommitted { try? removeFile(path) }
     }
 
     func append(_ bytes: ArraySlice<UInt8>) throws(LogStoreError) {
@@ -38,8 +38,8 @@ final class UnfinishedFile {
         if bufferedBytes >= Limits.snapshotWriteBackBytes { try writeBack() }
     }
 
-    /// Writes the buffered data to the disk, and then leaves the disk to commits for as long as
-    /// that took, within the limits in `Limits`.
+    /// Writes the buffered data to the disk, and then pauses for as long as the write took (clamped
+    /// by `Limits`), so that commits can use the disk.
     private func writeBack() throws(LogStoreError) {
         let began = ContinuousClock.now
         let start = Int64(byteCount) - Int64(bufferedBytes)
@@ -62,19 +62,19 @@ final class UnfinishedFile {
         return file
     }
 
-    /// Makes the file durable under a name, and replaces an existing file.
-    func keep(as name: String) throws(LogStoreError) {
+    /// Syncs the file and durably renames it to `name`, replacing any existing file.
+    func commit(as name: String) throws(LogStoreError) {
         guard fsync(descriptor) == 0 else { throw .systemError("fsync of \(path)") }
         guard rename(path, directory + "/" + name) == 0 else {
             throw .systemError("rename of \(path)")
         }
-        isKept = true
+        isCommitted = true
         try DataDirectory.sync(directory)
     }
 }
 
 /// Removes a file, if it still exists. Freeing a large file at once keeps the file system busy for
-/// so long that commits must wait. So if no process reads the file, it is first shortened step by
+/// so long that commits must wait. So if no process reads the file, it is first truncated step by
 /// step.
 func removeFile(_ path: String) throws(LogStoreError) {
     let descriptor = open(path, O_RDWR | O_CLOEXEC)
@@ -84,7 +84,7 @@ func removeFile(_ path: String) throws(LogStoreError) {
     guard descriptor >= 0, flock(descriptor, LOCK_EX | LOCK_NB) == 0,
         fstat(descriptor, &status) == 0
     else { return }
-    // The file has no name any more: if it cannot be shortened, closing the descriptor frees the
+    // The file is already unlinked: if it cannot be truncated, closing the descriptor frees the
     // rest.
     var size = status.st_size - off_t(Limits.removalStepBytes)
     while size > 0, ftruncate(descriptor, size) == 0 { size -= off_t(Limits.removalStepBytes) }
@@ -113,7 +113,8 @@ final class ReadableFile: Sendable {
     private let start: UInt64
     private let descriptor: CInt
 
-    /// Opens a part of the file, which must be within it. Returns `nil` if there is no such file.
+    /// Opens a byte range of the file, by default all of it. Returns `nil` if there is no such
+    /// file.
     init?(path: String, from start: UInt64 = 0, count: UInt64? = nil) throws(LogStoreError) {
         self.path = path
         self.start = start
@@ -122,8 +123,8 @@ final class ReadableFile: Sendable {
             if errno == ENOENT { return nil }
             throw .systemError("open of \(path)")
         }
-        // The lock tells `removeFile` that the file is being read. Both also work without support
-        // for locks.
+        // The lock tells `removeFile` that the file is being read. Reading and removal still work
+        // if the file system has no locks.
         let isBeingRemoved = flock(descriptor, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK
         var status = stat()
         guard fstat(descriptor, &status) == 0 else {
@@ -141,7 +142,7 @@ final class ReadableFile: Sendable {
 
     deinit { Glibc.close(descriptor) }
 
-    /// Returns `count` bytes from `offset` on, or fewer if the file ends before.
+    /// Returns `count` bytes from `offset` on, or fewer if the file ends first.
     func read(at offset: UInt64, count: Int) throws(LogStoreError) -> [UInt8] {
         let left = byteCount - min(offset, byteCount)
         let wanted = Int(min(UInt64(clamping: count), left))

@@ -1,5 +1,5 @@
-// Converts the sections of a snapshot to a state machine, at startup and after receiving a leader's
-// snapshot, and a state machine to a snapshot for callers that can wait.
+// Loads a state machine from a snapshot, at startup or after receiving one from the leader. Also
+// writes a snapshot in a single blocking call.
 
 package import Bytes
 package import SessionMachine

@@ -1,10 +1,10 @@
-// Finds snapshots that are not sealed with the current key, and writes them again.
+// Finds snapshots that are not sealed with the current key, and reseals them.
 
 import Bytes
 package import Sealing
 
 extension SnapshotFiles {
-    /// A snapshot that could not be written again. It is unchanged.
+    /// A snapshot that could not be resealed. It is unchanged.
     package typealias Failure = (file: String, error: LogStoreError)
 
     /// Returns the keys with which snapshots are sealed. `nil`: some are unencrypted.
@@ -24,9 +24,9 @@ extension SnapshotFiles {
         return keys
     }
 
-    /// Starts to write a snapshot again that lacks the current key and for whose key `isWanted`
-    /// returns `true`. `nil` if there is none except those in `skipped`. Skips files that cannot be
-    /// opened, and returns them.
+    /// Starts resealing the next snapshot whose key is not the current one and satisfies
+    /// `isWanted`. Ignores files in `skipped`. `resealing` is `nil` if no such snapshot remains;
+    /// `failures` lists the files that could not be opened.
     package func nextToReseal(
         skipping skipped: Set<String> = [],
         where isWanted: (KeyID?) -> Bool = { _ in true }
@@ -46,8 +46,8 @@ extension SnapshotFiles {
     }
 }
 
-/// Writes one snapshot again, with the same sections and the same name. A reader that has the old
-/// file open can read it to the end. Used by one thread at a time.
+/// Rewrites one snapshot with the current key, keeping its sections and name. A reader that has the
+/// old file open can read it to the end. Used by one thread at a time.
 package final class SnapshotResealing {
     package let file: String
     private var sections: SnapshotSections

@@ -1,11 +1,11 @@
 // Manages the snapshots of all groups in one directory. Each snapshot is a file, whose name
 // consists of the group, index and term in decimal. A file is written under a temporary name,
 // synced and renamed, and then the directory is synced: so every file with a snapshot's name was
-// complete. If a startup cannot use a file, it is renamed to `NAME.damaged`.
+// complete. A file that is unusable at startup is renamed to `NAME.damaged`.
 //
-// There is no state between calls, so any thread can do anything at any time, even during a sync of
-// the log. The newest two snapshots of a group are kept; an open file can be read to its end after
-// it was removed.
+// There is no state between calls, so any thread can call any method at any time, even during a
+// sync of the log. The newest two snapshots of a group are kept; an open file can be read to its
+// end after it was removed.
 
 package import Bytes
 import Foundation
@@ -18,7 +18,8 @@ package struct SnapshotFiles: Sendable {
     private let directory: String
     private let cluster: ClusterID
     let keys: SealingKeys
-    /// The format of the data directory; `nil` if there is none or nothing is written.
+    /// The format of the data directory; `nil` if the snapshots are outside a data directory or are
+    /// only read.
     private let format: DirectoryFormat?
 
     init(
@@ -35,7 +36,7 @@ package struct SnapshotFiles: Sendable {
 
     // MARK: For callers
 
-    /// Starts a snapshot of this node's own state.
+    /// Starts writing a snapshot of this node's own state.
     package func writer(
         of group: GroupID,
         at mark: SnapshotMark
@@ -43,7 +44,7 @@ package struct SnapshotFiles: Sendable {
         try SnapshotWriter(self, header(group, mark))
     }
 
-    /// Starts a snapshot that another node sends.
+    /// Starts receiving a snapshot from another node.
     package func receiver(
         of group: GroupID,
         at mark: SnapshotMark
@@ -51,7 +52,7 @@ package struct SnapshotFiles: Sendable {
         try SnapshotReceiver(self, header(group, mark))
     }
 
-    /// Opens a snapshot; `nil` if there is none at that position, or not any more.
+    /// Opens a snapshot; `nil` if none exists at that position.
     package func reader(
         of group: GroupID,
         at position: LogPosition
@@ -75,20 +76,20 @@ package struct SnapshotFiles: Sendable {
                 growth += sealed - min(sealed, reader.byteCount)
                 largest = max(largest, sealed)
             } catch .damage {
-                // It will not be written again.
+                // A damaged snapshot will not be resealed.
                 continue
             }
         }
         return growth + largest
     }
 
-    /// Notes that a group is at `level`: from then on an older release refuses the directory.
+    /// Records that a group is at `level`: from then on an older release refuses the directory.
     /// Storing a snapshot of that level does the same.
     package func raiseFormat(to level: ClusterLevel) throws(LogStoreError) {
         try format?.raise(to: level)
     }
 
-    // MARK: Inside
+    // MARK: Internal
 
     /// Returns the snapshots of each group, newest first. Ignores groups that this node does not
     /// have.
@@ -110,10 +111,9 @@ package struct SnapshotFiles: Sendable {
     /// Returns the first of a group's `names` that is not before `base` and that `load` accepts,
     /// and the reasons for skipping the ones before it.
     ///
-    /// A file that cannot be opened is skipped, too, although a disk error is fatal everywhere
-    /// else, because the result of a failed write is unknown. Here nothing is written: an older
-    /// snapshot and the log from `base` on result in the same state, or in one without a snapshot
-    /// that was never acknowledged.
+    /// A file that cannot be opened is skipped, too. Elsewhere a disk error is fatal, because the
+    /// result of a failed write is unknown, but nothing is written here. An older snapshot plus the
+    /// log from `base` yields the same state, or lacks only a snapshot that was never acknowledged.
     func firstUsable(
         of names: [SnapshotName],
         from base: LogIndex,
@@ -166,15 +166,15 @@ package struct SnapshotFiles: Sendable {
 
     func begin() throws(LogStoreError) -> UnfinishedFile { try UnfinishedFile(in: directory) }
 
-    /// Makes a complete file the snapshot of a group at `level`, and removes those that it
-    /// replaces.
-    func keep(
+    /// Commits a complete file as a group's snapshot, and removes the snapshots that it supersedes.
+    /// `level` is the group's cluster level.
+    func commit(
         _ file: UnfinishedFile,
         as name: SnapshotName,
         level: ClusterLevel
     ) throws(LogStoreError) {
         try raiseFormat(to: level)
-        try file.keep(as: name.text)
+        try file.commit(as: name.text)
         for old in try names(of: name.group).dropFirst(Limits.snapshotsKept) {
             try removeFile(path(old))
         }
@@ -202,7 +202,7 @@ package struct SnapshotFiles: Sendable {
 /// Loads a snapshot at startup. Throws if it cannot be used.
 package typealias SnapshotLoader = (SnapshotReader) throws(LogStoreError) -> Void
 
-/// A snapshot that a startup could not use. An older one and the log replace it.
+/// A snapshot that was unusable at startup. An older one and the log replace it.
 package struct SkippedSnapshot: Hashable, Sendable {
     package var file: String
     /// The new name of the file.
@@ -246,7 +246,7 @@ struct SnapshotName: Hashable {
         self.position = position
     }
 
-    /// Returns `nil` if it is not the name of a snapshot.
+    /// Returns `nil` if `text` is not the name of a snapshot.
     init?(_ text: String) {
         guard text.hasSuffix(Self.suffix) else { return nil }
         let parts = text.dropLast(Self.suffix.count).split(separator: "-")

@@ -156,8 +156,8 @@ enum SnapshotFormat {
         fixedHeaderBytes + Limits.membershipBytesMax + SealedHead.byteCount + 4
     }
 
-    /// Decodes the header at the start of `bytes`; `nil` if they end before it does.
-    static func headerIfWhole(
+    /// Decodes the header at the start of `bytes`; `nil` if the header is incomplete.
+    static func headerIfComplete(
         _ bytes: [UInt8]
     ) throws(DecodeError) -> (header: SnapshotHeader, head: SealedHead?)? {
         guard bytes.count >= fixedHeaderBytes else { return nil }
@@ -166,8 +166,8 @@ enum SnapshotFormat {
         return try header(Array(bytes.prefix(fixedHeaderBytes + rest)))
     }
 
-    /// Checks a position. It must leave numbers for later ones: the highest ones are forged or
-    /// damaged.
+    /// Validates a position. A term or index near the maximum must be forged or corrupt, and could
+    /// overflow later.
     static func check(_ position: LogPosition) throws(DecodeError) {
         guard position.index <= RaftCore.Limits.highestIndex,
             position.term <= RaftCore.Limits.highestTerm,

@@ -5,7 +5,7 @@ package import RaftCore
 package import Sealing
 
 /// An open snapshot. It stays readable after the store has removed it, and occupies disk space
-/// until then.
+/// until the reader is released.
 package final class SnapshotReader: Sendable {
     package let group: GroupID
     package let mark: SnapshotMark
@@ -14,7 +14,7 @@ package final class SnapshotReader: Sendable {
     private let keys: SealingKeys
     /// The key with which the sections are sealed. `nil`: unencrypted.
     package let key: KeyID?
-    /// Distinguishes the file from a later one that was sealed again with the same name.
+    /// Distinguishes this file from a resealed copy with the same name.
     package let tag: UInt32
 
     /// Throws `LogStoreError.damage` if the file's header does not match its name.
@@ -49,8 +49,8 @@ package final class SnapshotReader: Sendable {
     /// The size of the file.
     package var byteCount: UInt64 { file.byteCount }
 
-    /// Returns at most `bytesMax` bytes of the file from `offset` on; `gone` if the file ends
-    /// before.
+    /// Returns at most `bytesMax` bytes of the file from `offset` on; `gone` if `offset` is past
+    /// the end.
     package func read(at offset: UInt64, bytesMax: Int) throws(LogStoreError) -> FetchedChunk {
         guard offset <= byteCount else { return .gone }
         let wanted = Int(min(UInt64(max(bytesMax, 0)), byteCount - offset))
@@ -99,14 +99,14 @@ package final class SnapshotReader: Sendable {
         }
     }
 
-    /// Passes the sections to `take` in order, as they were written. Throws `LogStoreError.damage`
-    /// if the file is invalid anywhere or `take` throws: then the sections already passed must be
+    /// Passes the sections to `body` in order, as they were written. Throws `LogStoreError.damage`
+    /// if the file is invalid anywhere or `body` throws: then the sections already passed must be
     /// discarded. Also throws `LogStoreError.missingKey`.
     package func sections(
-        _ take: SectionTaker
+        _ body: SectionTaker
     ) throws(LogStoreError) {
         do {
-            try SnapshotScanner.scan(file, expected: header, keys, take)
+            try SnapshotScanner.scan(file, expected: header, keys, body)
         } catch {
             throw error.damage(of: file)
         }

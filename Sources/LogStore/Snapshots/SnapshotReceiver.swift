@@ -1,6 +1,6 @@
-// Receives a snapshot from another node: the chunks of its file, in order. The complete file is
-// checked before it gets its name, by its own checksums and by the caller, which decodes its
-// sections. So every snapshot that a startup finds can be loaded. A rejected file is removed.
+// Receives a snapshot from another node: the chunks of its file, in order. Before the file gets its
+// final name, its checksums are verified and the caller decodes its sections. So every snapshot
+// found at startup can be loaded. A rejected file is removed.
 //
 //     append ... append -> verify -> keep
 
@@ -38,13 +38,13 @@ package final class SnapshotReceiver {
 
     /// Adds the chunk at `offset`. Throws `LogStoreError.invalidSnapshot` if it is not the next
     /// one, or if the header belongs to another snapshot. Throws `LogStoreError.missingKey` as soon
-    /// as the key is known.
+    /// as the header names an unknown key.
     package func append(
         _ bytes: ArraySlice<UInt8>,
         at offset: UInt64
     ) throws(LogStoreError) {
         precondition(state == .receiving)
-        guard offset == wanted else { throw ScanFailure.misplacedPiece.refusal(of: header) }
+        guard offset == wanted else { throw ScanFailure.misplacedChunk.refusal(of: header) }
         try readHeader(bytes)
         try file.append(bytes)
     }
@@ -55,7 +55,7 @@ package final class SnapshotReceiver {
         let known = start + bytes.prefix(SnapshotFormat.headerBytesMax)
         let found: (header: SnapshotHeader, head: SealedHead?)?
         do {
-            found = try SnapshotFormat.headerIfWhole(known)
+            found = try SnapshotFormat.headerIfComplete(known)
         } catch {
             throw ScanFailure.invalid(error).refusal(of: header)
         }
@@ -69,16 +69,16 @@ package final class SnapshotReceiver {
         key = head.key
     }
 
-    /// Checks the complete file, and passes its sections to `take`. Throws
+    /// Checks the complete file, and passes its sections to `body`. Throws
     /// `LogStoreError.invalidSnapshot` if it is not the announced snapshot, or is invalid, or if
-    /// `take` throws. Also throws `LogStoreError.missingKey`.
+    /// `body` throws. Also throws `LogStoreError.missingKey`.
     package func verify(
-        _ take: SectionTaker
+        _ body: SectionTaker
     ) throws(LogStoreError) {
         precondition(state == .receiving)
         let reader = try file.reader()
         do {
-            try SnapshotScanner.scan(reader, expected: header, files.keys, take)
+            try SnapshotScanner.scan(reader, expected: header, files.keys, body)
         } catch {
             throw error.refusal(of: header)
         }
@@ -90,11 +90,12 @@ package final class SnapshotReceiver {
         ScanFailure.invalid(error).refusal(of: header)
     }
 
-    /// Makes the verified snapshot of a group at `level` durable: from then on a startup finds it.
+    /// Makes the verified snapshot durable and visible to recovery. `level` is the group's cluster
+    /// level.
     package func keep(level: ClusterLevel = .first) throws(LogStoreError) {
         precondition(state == .verified)
         state = .kept
         let name = SnapshotName(group: header.group, position: header.mark.position)
-        try files.keep(file, as: name, level: level)
+        try files.commit(file, as: name, level: level)
     }
 }

@@ -13,9 +13,9 @@ enum ScanFailure: Error {
     case io(LogStoreError)
 
     static let truncated = ScanFailure.invalid(.truncated)
-    /// The error for a file that was written to the wrong place.
+    /// The file holds a different snapshot than expected, as after a misdirected write.
     static let otherSnapshot = ScanFailure.invalid(.checksumMismatch)
-    static let misplacedPiece = ScanFailure.invalid(.invalid("offset of a snapshot chunk"))
+    static let misplacedChunk = ScanFailure.invalid(.invalid("offset of a snapshot chunk"))
 
     /// Converts the error for a file of this node.
     func damage(of file: ReadableFile) -> LogStoreError {
@@ -52,7 +52,7 @@ struct SnapshotScanner {
     private(set) var lastOffset: UInt64 = 0
     private var totals = SnapshotFormat.Totals(chain: ChainValue(high: 0, low: 0))
     let header: SnapshotHeader
-    /// The start of the seal, if the sections are sealed.
+    /// The master key id and salt, if the sections are sealed.
     let head: SealedHead?
 
     init(_ file: ReadableFile, _ keys: SealingKeys?) throws(ScanFailure) {
@@ -110,8 +110,8 @@ struct SnapshotScanner {
         }
     }
 
-    // The following parts are decoded before their checksum is known. Any invalid value in them may
-    // come from the disk, except a version after correct magic bytes.
+    // The next two functions decode fields before their checksum can be verified. So they report
+    // any invalid value as corruption, except an unknown version after correct magic bytes.
 
     private static func headerRestBytes(_ fixed: [UInt8]) throws(DecodeError) -> Int {
         do {
@@ -199,24 +199,24 @@ struct SnapshotScanner {
 }
 
 extension SnapshotScanner {
-    /// Reads a whole file that should be the snapshot `expected`, and passes its sections to `take`
-    /// in order. If `take` throws, the snapshot counts as invalid.
+    /// Reads a whole file that should be the snapshot `expected`, and passes its sections to `body`
+    /// in order. If `body` throws, the snapshot counts as invalid.
     static func scan(
         _ file: ReadableFile,
         expected: SnapshotHeader,
         _ keys: SealingKeys,
-        _ take: SectionTaker
+        _ body: SectionTaker
     ) throws(ScanFailure) {
         var scanner = try SnapshotScanner(file, keys)
         guard scanner.header == expected else { throw .otherSnapshot }
-        try scanner.handOut(take)
+        try scanner.forEachSection(body)
     }
 
-    /// Passes all sections to `take` in order. If `take` throws, the snapshot counts as invalid.
-    mutating func handOut(_ take: SectionTaker) throws(ScanFailure) {
+    /// Passes all sections to `body` in order. If `body` throws, the snapshot counts as invalid.
+    mutating func forEachSection(_ body: SectionTaker) throws(ScanFailure) {
         while let section = try next() {
             do {
-                try take(section)
+                try body(section)
             } catch {
                 throw .invalid(error)
             }

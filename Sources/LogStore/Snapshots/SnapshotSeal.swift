@@ -1,6 +1,6 @@
 // The seal of one snapshot file: each section is sealed separately, with its number and the file's
 // header as authenticated data; the trailer has a tag. So sections cannot be moved within or
-// between files, and a file cannot end early.
+// between files, and truncation is detected.
 
 import Bytes
 import Sealing

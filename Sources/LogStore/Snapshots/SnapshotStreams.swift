@@ -1,5 +1,5 @@
-// Keeps the snapshots open that the followers of one group are receiving while newer ones are
-// created: each transfer can be completed, unless the core requests another snapshot.
+// Keeps a group's snapshots open while followers receive them. A transfer can thus finish even
+// after newer snapshots replace its file, unless the Raft core requests a different snapshot.
 
 package import RaftCore
 

@@ -39,7 +39,7 @@ package final class SnapshotWriter {
         try file.append(block[...])
     }
 
-    /// Makes the snapshot of a group at `level` durable: from then on a startup finds it.
+    /// Makes the snapshot durable and visible to recovery. `level` is the group's cluster level.
     package func finish(level: ClusterLevel = .first) throws(LogStoreError) {
         precondition(!isFinished)
         isFinished = true
@@ -47,6 +47,6 @@ package final class SnapshotWriter {
         try file.append(trailer[...])
         if let seal { try file.append(seal.tag(of: trailer)[...]) }
         let name = SnapshotName(group: header.group, position: header.mark.position)
-        try files.keep(file, as: name, level: level)
+        try files.commit(file, as: name, level: level)
     }
 }
