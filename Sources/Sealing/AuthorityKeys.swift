@@ -1,7 +1,7 @@
-// Derives the private keys with which a cluster signs the certificates of its nodes from the master
-// keys. A process that has the master keys can read all data anyway, and a node that has them needs
-// no certificates from elsewhere. HKDF derives the keys for data at rest separately, so a key of
-// one kind reveals nothing about the other.
+// Derives the cluster's certificate-signing keys from its master keys. A process that has the
+// master keys can read all data anyway, and a node that has them needs no certificates from
+// elsewhere. HKDF derives the keys for data at rest separately, so a key of one kind reveals
+// nothing about the other.
 
 package import Crypto
 

@@ -33,7 +33,7 @@ enum CommandRun {
         var errorOutput = try PipeEnds(for: words[0])
         defer { errorOutput.close() }
         let pid = try spawn(words, output: output.writing, errorOutput: errorOutput.writing)
-        // The child has its own copies; if these stayed open, its output would never end.
+        // Close the parent's write ends; otherwise the pipes would never reach end of file.
         output.closeWriting()
         errorOutput.closeWriting()
         var child = Child(pid: pid, output: output.reading, errorOutput: errorOutput.reading)
@@ -60,7 +60,7 @@ enum CommandRun {
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
-        describe(&attributes)
+        configure(&attributes)
 
         var argv = words.map { strdup($0) }
         argv.append(nil)
@@ -76,13 +76,13 @@ enum CommandRun {
         return pid
     }
 
-    private static func describe(_ attributes: inout posix_spawnattr_t) {
+    private static func configure(_ attributes: inout posix_spawnattr_t) {
         var signals = sigset_t()
         sigfillset(&signals)
         posix_spawnattr_setsigdefault(&attributes, &signals)
         sigemptyset(&signals)
         posix_spawnattr_setsigmask(&attributes, &signals)
-        // Its own group, so that processes that the command started are killed with it.
+        // Use a new process group, so that the command's children are killed with it.
         posix_spawnattr_setpgroup(&attributes, 0)
         let flags = POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP
         posix_spawnattr_setflags(&attributes, Int16(flags))
@@ -125,7 +125,7 @@ private struct PipeEnds {
 
 /// A running command, and its output so far.
 private struct Child {
-    /// The interval of checks.
+    /// The polling interval.
     private static let pauseMilliseconds: CInt = 5
     /// How long to wait for a killed child. It ends at once, unless it runs as another user or
     /// hangs in a disk access; then it is abandoned, so that this thread does not hang with it.
@@ -134,7 +134,7 @@ private struct Child {
     private let pid: pid_t
     /// Standard output and standard error; -1, which `poll` skips, after the end of a stream.
     private var streams: [pollfd]
-    /// Set after `waitpid`: from then on the process number may be another process's.
+    /// Set after `waitpid`: from then on the PID may be reused.
     private var ending: CommandEnding?
     private var output: [UInt8] = []
     private var errorOutput = ErrorOutput()
@@ -156,7 +156,7 @@ private struct Child {
         until deadline: ContinuousClock.Instant
     ) -> CommandResult.Outcome {
         while true {
-            // In this order: after the child's end all its output is available.
+            // Reap before reading: once the child has exited, all its output is in the pipes.
             reap()
             let hasMore = receive(waiting: ending == nil ? Self.pauseMilliseconds : 0)
             if output.count > Limits.commandOutputBytesMax { return .tooMuchOutput }
@@ -204,7 +204,7 @@ private struct Child {
         }
     }
 
-    /// Kills the child if it is running. Until it is reaped, its number and its group's are not
+    /// Kills the child if it is running. Until it is reaped, its PID and process group id cannot be
     /// reused.
     private mutating func kill() {
         guard ending == nil else { return }

@@ -1,5 +1,6 @@
-// Shortens a command's standard error for logs: keeps its end, printable, without anything that
-// looks like a key or a token. A shell script with tracing prints every word there.
+// Sanitizes a command's standard error for logging: keeps the tail, removes control characters, and
+// redacts anything that looks like a key or token. A shell script run with `set -x` prints all its
+// arguments there.
 
 struct ErrorOutput {
     /// The last bytes, at most `Limits.errorOutputBytesMax`.
@@ -17,12 +18,12 @@ struct ErrorOutput {
     var text: String {
         var shown: [UInt8] = []
         var rest = end[...]
-        // The kept part may begin within a key that is too short now to be recognized.
-        if isCut { rest = rest.drop { Self.canBeOfKey($0) } }
+        // Truncation may have left a key fragment that is too short to be recognized.
+        if isCut { rest = rest.drop { Self.isKeyCharacter($0) } }
         while !rest.isEmpty {
-            let run = rest.prefix { Self.canBeOfKey($0) }
-            shown += Self.shown(run)
-            let others = rest.dropFirst(run.count).prefix { !Self.canBeOfKey($0) }
+            let run = rest.prefix { Self.isKeyCharacter($0) }
+            shown += Self.redacted(run)
+            let others = rest.dropFirst(run.count).prefix { !Self.isKeyCharacter($0) }
             // Control characters could manipulate the terminal.
             shown += others.map { $0 < 0x20 || $0 == 0x7f ? UInt8(ascii: " ") : $0 }
             rest = rest.dropFirst(run.count + others.count)
@@ -31,9 +32,9 @@ struct ErrorOutput {
         return words.map { String(decoding: $0, as: UTF8.self) }.joined(separator: " ")
     }
 
-    /// Returns a run of such bytes, or "..." if it is long enough to be a key. In a path, which
-    /// starts with a slash, each component is checked separately.
-    private static func shown(_ run: ArraySlice<UInt8>) -> [UInt8] {
+    /// Returns `run`, or "..." if it is long enough to be a key. In a path, which starts with a
+    /// slash, each component is checked separately.
+    private static func redacted(_ run: ArraySlice<UInt8>) -> [UInt8] {
         let slash = UInt8(ascii: "/")
         let parts =
             run.first == slash
@@ -45,7 +46,7 @@ struct ErrorOutput {
     }
 
     /// Whether the byte can be part of hexadecimal digits, base64 of either alphabet, or a UUID.
-    private static func canBeOfKey(_ byte: UInt8) -> Bool {
+    private static func isKeyCharacter(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "a")...UInt8(ascii: "z"),
             UInt8(ascii: "A")...UInt8(ascii: "Z"), UInt8(ascii: "-"), UInt8(ascii: "_"),

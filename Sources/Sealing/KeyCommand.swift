@@ -1,13 +1,13 @@
 // Reads a key ring from a command, for operators who keep their keys in a vault, a key service or a
-// card instead of on the node's disk. The command prints the text of a keys file.
+// smart card instead of on the node's disk. The command prints the text of a keys file.
 //
-// In: the program with its arguments. Out: the ring. It must never repeat the arguments or the
-// output of the command, except the end of its standard error, without what looks like a key
+// In: the program with its arguments. Out: the ring. It must never expose the arguments or the
+// output of the command, except the end of its standard error, with possible keys redacted
 // (`ErrorOutput`).
 
 /// Runs a command that prints a key ring.
 package enum KeyCommand {
-    /// The time limit: enough for a distant vault and one retry.
+    /// The time limit: enough for a remote vault and one retry.
     package static let limit = Duration.seconds(30)
 
     /// Returns the ring that the command prints. `words` are the program and its arguments, without
@@ -17,7 +17,7 @@ package enum KeyCommand {
         _ words: [String],
         limit: Duration = KeyCommand.limit
     ) throws(KeySourceError) -> KeyRing {
-        // C strings end at a zero byte, so such an argument would be cut there.
+        // C strings end at a zero byte, so such an argument would be truncated there.
         guard let command = words.first, !command.isEmpty,
             !words.contains(where: { $0.utf8.contains(0) })
         else { throw .noCommand }

@@ -21,7 +21,7 @@ package enum KeyFile {
             }
         }
         defer { Glibc.close(file) }
-        // Checks the open file: the path may name another one by now.
+        // Checks the open file: the path may name a different file by now.
         var status = stat()
         guard fstat(file, &status) == 0 else { throw .systemError("fstat", path) }
         try check(status, path)
@@ -55,8 +55,8 @@ package enum KeyFile {
         }
     }
 
-    /// Writes the ring, and returns when it is durable. Only the owner can read the file, and the
-    /// group that could read it before.
+    /// Writes the ring, and returns when it is durable. The file is readable only by its owner and
+    /// by the group, if any, that could read the old file.
     package static func write(_ ring: KeyRing, to path: String) throws(KeySourceError) {
         // The new file belongs to this user and replaces the old one, so a link or another user's
         // file would be lost.
@@ -65,7 +65,7 @@ package enum KeyFile {
         if lstat(path, &status) == 0 {
             try check(status, path)
             let isForGroup = status.st_mode & 0o077 == KeyFileAccess.groupRead
-            if isForGroup, KeyFileAccess.ofThisProcess.canGive(to: status.st_gid) {
+            if isForGroup, KeyFileAccess.ofThisProcess.canAssignFile(to: status.st_gid) {
                 group = status.st_gid
             }
         } else if errno != ENOENT {
@@ -92,8 +92,7 @@ package enum KeyFile {
         }
     }
 
-    /// Returns the file's bytes. Of a file that is too long for a ring, it reads just enough to
-    /// detect that.
+    /// Returns the file's bytes. Stops reading once they exceed the maximum size of a ring.
     private static func readAll(_ file: CInt, _ path: String) throws(KeySourceError) -> [UInt8] {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: Limits.ringBytesMax)

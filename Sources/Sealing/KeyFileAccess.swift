@@ -1,8 +1,8 @@
 // Decides whether a keys file is private enough. Its owner may have any access. One group may read
-// it, because secrets are mounted that way: Kubernetes gives them to root and a group of the
-// process; systemd gives them to root and lets one user read them, which looks like access for
-// root's group. Root manages the files of services, whose groups are not its own. No other access
-// is allowed.
+// it, because secrets are mounted that way: under Kubernetes they belong to root and one of the
+// process's groups; under systemd they belong to root, and an ACL lets one user read them, which
+// looks like access for root's group. A process running as root accepts any group, because it
+// manages the files of services. No other access is allowed.
 
 import Glibc
 
@@ -26,11 +26,11 @@ struct KeyFileAccess {
     func allows(_ file: stat) -> Bool {
         switch file.st_mode & 0o077 {
         case 0: true
-        case Self.groupRead: file.st_gid == 0 || canGive(to: file.st_gid)
+        case Self.groupRead: file.st_gid == 0 || canAssignFile(to: file.st_gid)
         default: false
         }
     }
 
-    /// Whether the process can create files of that group.
-    func canGive(to group: gid_t) -> Bool { isRoot || groups.contains(group) }
+    /// Whether the process can assign a file to `group`.
+    func canAssignFile(to group: gid_t) -> Bool { isRoot || groups.contains(group) }
 }

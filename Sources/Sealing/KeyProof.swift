@@ -1,5 +1,5 @@
-// Proves that a process has the cluster's keys, without revealing any: HMAC-SHA256 of a random
-// number from the other side, with a key that is derived from a master key only for this purpose.
+// Proves that a process has the cluster's keys, without revealing any: HMAC-SHA256 of a nonce from
+// the peer, with a key that is derived from a master key only for this purpose.
 
 import Bytes
 import Crypto
@@ -14,7 +14,7 @@ extension KeyRing {
     /// have different active keys.
     package func isProven(_ nonce: [UInt8], _ proof: [UInt8], cluster: [UInt8]) -> Bool {
         entries.reduce(false) { found, entry in
-            // Compares all keys, so that the time reveals nothing.
+            // Compares all keys, so that timing reveals nothing.
             let isEqual = Array(entry.secret.proof(of: nonce, cluster).utf8)
                 .equalsInConstantTime(proof)
             return found || isEqual

@@ -7,9 +7,9 @@
 //     crc32c 5f0a91c2        (of the lines above)
 //
 // The keys are in the order in which they were added. Line ends, blanks and empty lines are
-// ignored, because vaults, editors and copying change them. The input is untrusted: it never traps,
-// and errors never repeat a line with a key. The bytes of a key are read directly from the input;
-// only other words become strings.
+// ignored, because vaults, editors and copying change them. The input is untrusted: parsing never
+// traps, and errors never quote a line with a key. The bytes of a key are read directly from the
+// input; only other words become strings.
 
 import Bytes
 
@@ -35,8 +35,8 @@ extension KeyRing {
         return bytes
     }
 
-    /// Decodes a ring, however its text was saved. Parsing is lenient, but the result must encode
-    /// to the same words.
+    /// Decodes a ring in any encoding that `UserText` accepts. Parsing is lenient, but the result
+    /// must encode to the same words.
     package init(decoding bytes: [UInt8]) throws(KeyRingError) {
         guard bytes.count <= Limits.ringBytesMax else { throw .tooLong }
         var bytes = bytes

@@ -60,7 +60,7 @@ package struct KeyRing: Equatable, Sendable {
 
     package func contains(_ id: KeyID) -> Bool { entries.contains { $0.id == id } }
 
-    /// Keeps all keys out of swap. Returns the system's reason if it refuses.
+    /// Keeps all keys out of swap. Returns the system's error message on failure.
     package func lockInMemory() -> String? {
         entries.allSatisfy { $0.secret.lockInMemory() } ? nil : String(cString: strerror(errno))
     }
@@ -86,7 +86,7 @@ extension KeyRing {
     /// Returns the ring with an additional, inactive key.
     func adding(_ entry: Entry) throws(KeyRingError) -> KeyRing {
         guard entries.count < Limits.keysMax else { throw .full }
-        // Happens by chance for one ring in 2^58, and always if a key is added twice.
+        // An id collides by chance in one of 2^58 rings; otherwise the same key was added twice.
         guard !contains(entry.id) else { throw .alreadyThere(entry.id) }
         return KeyRing(unchecked: entries + [entry], active: active)
     }
@@ -98,7 +98,8 @@ extension KeyRing {
         return KeyRing(unchecked: entries, active: id)
     }
 
-    /// Returns the ring without a key. Objects that were sealed with it can never be read again.
+    /// Returns the ring without the key `id`. Objects that were sealed with it can never be read
+    /// again.
     package func removing(_ id: KeyID) throws(KeyRingError) -> KeyRing {
         guard contains(id) else { throw .unknownKey(id) }
         guard id != active else { throw .isActive(id) }

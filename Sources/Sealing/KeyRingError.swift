@@ -1,20 +1,20 @@
 // Errors in the text of a key ring, or in a requested change. Each description says what to do
-// next. None repeats anything of a key's line except its number and id, because error texts end in
-// logs. None suggests creating new keys, because data may be sealed with the old ones.
+// next. None quotes anything from a key's line except its number and id, because error texts end up
+// in logs. None suggests creating new keys, because data may be sealed with the old ones.
 
 package import Bytes
 
-/// Why a ring cannot be read, or not be changed as requested.
+/// Why a ring cannot be parsed or modified.
 package enum KeyRingError: Error, Hashable, Sendable {
-    // In a text.
+    // Parsing errors.
 
     /// The bytes are not text.
     case notText(UserTextError)
-    /// The first line is not that of a ring.
+    /// The first line is not the header of a keys file.
     case notKeys
     /// This build does not know the format.
     case unknownFormat(UInt32)
-    /// Longer than any ring.
+    /// The text exceeds the maximum size of a ring.
     case tooLong
     /// The line is invalid.
     case line(Int)
@@ -31,7 +31,7 @@ package enum KeyRingError: Error, Hashable, Sendable {
     /// The checksum does not match the lines.
     case changed
 
-    // In a change.
+    // Modification errors.
 
     /// The ring has no key with this id.
     case unknownKey(KeyID)

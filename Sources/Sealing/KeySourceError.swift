@@ -1,4 +1,4 @@
-// Errors of reading keys from a file or a command. Each description says what to do next. It
+// Errors from reading keys from a file or a command. Each description says what to do next. It
 // contains neither the command's arguments nor its standard output, because both may contain
 // secrets: only the program's name, and the end of standard error (`ErrorOutput`).
 
@@ -8,7 +8,7 @@ import Glibc
 package enum CommandEnding: Hashable, Sendable {
     case exitCode(CInt)
     case signal(CInt)
-    /// Other code in this process has reaped it.
+    /// Other code in this process has reaped the child.
     case unknown
 
     /// Decodes the status that `waitpid` returns for an ended process.
@@ -28,7 +28,7 @@ package enum KeySourceError: Error, Hashable, Sendable {
     case notAFile(String)
     /// The owner is neither this process's user nor root.
     case otherOwner(String, owner: UInt32)
-    /// Other users than its owner or an allowed group have access.
+    /// Users other than the owner or an allowed group have access.
     case openToOthers(String, mode: UInt32)
     /// This process's user has no read access.
     case notReadable(String, user: UInt32)
@@ -50,7 +50,7 @@ package enum KeySourceError: Error, Hashable, Sendable {
     /// The command printed too much and was killed.
     case tooMuchOutput(command: String, errorOutput: String)
 
-    /// Creates an error for the latest call to the operating system.
+    /// Creates an error from `errno` for a failed system call.
     static func systemError(_ call: String, _ path: String) -> KeySourceError {
         .io(call: call, path: path, reason: String(cString: strerror(errno)))
     }
@@ -79,7 +79,7 @@ extension KeySourceError: CustomStringConvertible {
             "\(path) belongs to user \(owner). Run this as that user, or give the file to the user "
                 + "who runs this: chown USER \(path.shellWord)"
         case .openToOthers(let path, let mode):
-            "\(path) is open to other users than its owner (mode \(String(mode, radix: 8))), and "
+            "\(path) is open to users other than its owner (mode \(String(mode, radix: 8))), and "
                 + "everyone who has read it has the keys. Run: chmod 600 \(path.shellWord)"
                 + Self.mountedSecretHint
         case .notReadable(let path, let user):

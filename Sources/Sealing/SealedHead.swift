@@ -1,6 +1,6 @@
-// The unencrypted head of a sealed object: which master key, and the salt from which the object's
-// own key is derived. 40 bytes: the key's id as a little-endian word, then the salt. A changed head
-// leads to another key, or none, so it needs no protection of its own.
+// The unencrypted header of a sealed object: the master key's id and the salt from which the
+// object's own key is derived. 40 bytes: the key's id as a little-endian word, then the salt. A
+// modified header yields a wrong or missing key, so it needs no protection of its own.
 
 package import Bytes
 
@@ -8,7 +8,7 @@ package import Bytes
 package struct SealedHead: Hashable, Sendable {
     /// The size of an encoded head.
     package static let byteCount = 8 + saltByteCount
-    /// The length of the hash that derives the key: no two objects will ever draw the same salt.
+    /// The salt is as long as a SHA-256 hash, so random salts never collide in practice.
     package static let saltByteCount = 32
 
     package let key: KeyID

@@ -1,7 +1,7 @@
 // Seals data at rest: AES-256-GCM with a key that is derived for each object.
 //
 // In: a ring of master keys, a purpose, plaintext, a number, and associated data to authenticate.
-// Out: the ciphertext followed by a tag of 16 bytes; and back.
+// Out: a "box", which is the ciphertext followed by a 16-byte tag. Opening reverses this.
 //
 //     master key, salt, purpose --HKDF-SHA256--> key of the object
 //     0 0 0 0, number (8 bytes, big-endian)      nonce of one box in it
@@ -9,9 +9,9 @@
 // All security depends on this rule: a context is used for one object (a row, a snapshot's file, a
 // backup), whose salt is drawn at random when the object is created, and no number is used twice in
 // it. Two boxes with the same key and nonce reveal both plaintexts and allow forgeries. So a nonce
-// must never be derived from a term and an index, or from anything else that returns when a disk
+// must never be derived from a term and an index, or from anything else that repeats when a disk
 // image is restored: then the same term and index are written again, with different data. Nor may a
-// process continue an object after a restart with `resume`, which is only for reading. The purpose
+// process append to an object after a restart with `resume`, which is only for reading. The purpose
 // separates the keys of different kinds of objects; change it whenever the meaning of the sealed
 // data changes.
 //
@@ -30,7 +30,8 @@ package enum Sealer {
         return begin(ring, purpose: purpose, using: &random)
     }
 
-    /// Does the same with a salt from `random`, which must never repeat except in tests.
+    /// Like `begin(_:purpose:)`, but takes the salt from `random`, which must never repeat except
+    /// in tests.
     package static func begin(
         _ ring: KeyRing,
         purpose: String,
@@ -55,7 +56,7 @@ package enum Sealer {
         var salt: [UInt8] = []
         salt.reserveCapacity(SealedHead.saltByteCount)
         while salt.count < SealedHead.saltByteCount {
-            // Four words fill it, each in little-endian order.
+            // Four words fill the salt, each in little-endian order.
             let word = random.next()
             for index in 0..<8 {
                 salt.append(UInt8(truncatingIfNeeded: word >> UInt64(8 * index)))
@@ -67,7 +68,7 @@ package enum Sealer {
 
 /// The key of one object. See the rule at the top of this file.
 package struct SealingContext: Sendable {
-    /// The size of a box without its plaintext.
+    /// The size of the authentication tag that sealing appends.
     package static let tagByteCount = 16
 
     private let secret: SecretKey
@@ -82,7 +83,7 @@ package struct SealingContext: Sendable {
     }
 
     /// Encrypts `plaintext`. Returns the ciphertext followed by the tag, which also authenticates
-    /// `associated` and `number`. `number` must be new in this context.
+    /// `associated` and `number`. `number` must never be reused in this context.
     package func seal(
         _ plaintext: ArraySlice<UInt8>,
         number: UInt64,
@@ -102,7 +103,7 @@ package struct SealingContext: Sendable {
             box.append(contentsOf: sealed.tag)
             return box
         } catch {
-            // It only rejects keys of other sizes, and plaintexts that are too long: see above.
+            // AES-GCM only rejects a wrong key size or an oversized plaintext; both are ruled out.
             preconditionFailure("a key of 32 bytes seals: \(error)")
         }
     }

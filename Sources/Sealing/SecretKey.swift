@@ -1,5 +1,5 @@
-// A key. Only this type holds keys, and printing, dumping or reflecting it, or a value that
-// contains it, reveals nothing: a key in a log is compromised.
+// A 256-bit secret key. Only this type holds keys, and printing, dumping or reflecting it, or a
+// value that contains it, reveals nothing: a key in a log is compromised.
 //
 // In: random bytes of the system, or 32 bytes of a ring's text. Out: the key's id, derived keys,
 // and its digits for the ring's text. swift-crypto wipes the key's bytes when the last copy is
@@ -39,7 +39,7 @@ struct SecretKey: Equatable, Sendable {
     /// `errno`, if the system refuses.
     func lockInMemory() -> Bool { key.withUnsafeBytes { mlock($0.baseAddress, $0.count) == 0 } }
 
-    /// Only for the ring's text.
+    /// The key in hexadecimal. Use only to encode the ring.
     var digits: [UInt8] { key.withUnsafeBytes { Hex.digits($0) } }
 
     /// Derives a key of 32 bytes with HKDF-SHA256 (RFC 5869).
