@@ -23,7 +23,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
     /// `nil` if the file has no such section; connections are then unencrypted.
     package var transport: Transport?
     package var gateway: Gateway
-    /// Event loops of a node; `nil` for one per core.
+    /// The number of event loops per node; `nil` for one per core.
     package var reactors: Int?
 
     package func node(named name: String) -> NodeConfiguration? {
@@ -46,7 +46,7 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var number: UInt64 { id.rawValue }
     /// The host name or address that clients and peers connect to.
     package var host: String
-    /// The host name or address to listen on; `nil` for that of `host`.
+    /// The host name or address to listen on; `nil` to use `host`.
     package var listen: String?
     /// RESP; replies `MOVED` for keys that another node leads.
     package var clusterPort: Int
@@ -107,9 +107,9 @@ package struct Timing: Hashable, Sendable {
     package var commitTicks: Int { max(1, commit / tick) }
     package var diskStallTicks: Int { max(1, diskStall / tick) }
     package var diskStopTicks: Int { max(diskStallTicks + 1, diskStop / tick) }
-    /// How long a node withholds its vote from others after a leader's message, in nanoseconds: the
-    /// shortest time after which a follower campaigns. It is the same with and without leases, so
-    /// that a cluster can switch between them node by node.
+    /// How long a node withholds its vote from other candidates after a message from the leader, in
+    /// nanoseconds: the shortest time after which a follower campaigns. It is the same with and
+    /// without leases, so that a cluster can switch read modes node by node.
     package var votesWithheldFor: UInt64 { UInt64(electionTicks * tick) * 1_000_000 }
 }
 
@@ -124,9 +124,9 @@ package enum Reads: Hashable, Sendable {
 
 /// When a snapshot replaces a group's log.
 package struct SnapshotSettings: Hashable, Sendable {
-    /// After this many entries,
+    /// The number of entries that triggers a snapshot.
     package var entries = 100_000
-    /// or this many bytes of entries.
+    /// The total size of entries that triggers a snapshot.
     package var bytes = 64 * 1024 * 1024
     /// Entries before the snapshot that are kept, for nodes that were offline briefly.
     package var trailing = 4_096
@@ -151,29 +151,30 @@ package struct AtRest: Hashable, Sendable {
     }
 }
 
-/// Limits of a node for its clients.
+/// Limits that a node imposes on its clients.
 package struct ServerLimits: Hashable, Sendable {
-    /// Bytes of a value.
+    /// Maximum size of a value, in bytes.
     package var valueBytesMax = 1024 * 1024
-    /// Client connections on both RESP ports together.
+    /// Maximum client connections across both RESP ports.
     package var clientsMax = 10_000
-    /// Unanswered requests of a connection; at this number the node stops reading from it.
+    /// Maximum unanswered requests per connection. At this limit the node stops reading from the
+    /// connection.
     package var requestsPerClientMax = 1_024
-    /// Bytes that a node's sessions and values may use. Beyond this, commands that add data are
-    /// refused; 0 for no limit.
+    /// Maximum bytes that a node's sessions and values may use. Beyond this, commands that add data
+    /// are refused; 0 for no limit.
     package var memoryBytesMax = 0
 }
 
 /// How much of a disk must be free, in bytes.
 package struct SpaceMarks: Hashable, Sendable {
     package var low: UInt64
-    /// Less than `low`. It must have space for one write to the log, including SQLite's pages and a
-    /// checkpoint, and for all that is written between two checks.
+    /// Less than `low`. It must cover one write to the log, including SQLite's pages and a
+    /// checkpoint, and everything written between free-space checks.
     package var reserve: UInt64
     /// Size of the ballast file; 0 for none.
     package var ballast: UInt64
 
-    /// Returns the free space that is required if `reusable` bytes in the log's file can be reused,
+    /// Returns the free space that is required if `reusable` bytes in the log file can be reused,
     /// and a snapshot of `snapshot` bytes may have to be written.
     package func low(reusable: UInt64, snapshot: UInt64) -> UInt64 {
         max(low - min(low, reusable), reserve, snapshot)

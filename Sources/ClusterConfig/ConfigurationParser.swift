@@ -19,8 +19,8 @@ extension ClusterConfiguration {
         try self.init(yaml: text, file: path)
     }
 
-    /// A cluster of seven nodes takes less than 4 KiB. A wrong file, such as a log, is rejected
-    /// early.
+    /// Maximum file size. A cluster of seven nodes takes less than 4 KiB. A wrong file, such as a
+    /// log, is rejected early.
     private static let fileBytesMax = 1024 * 1024
 
     /// Parses the text of a configuration file; `file` is its name, for messages.
@@ -140,7 +140,7 @@ extension ClusterConfiguration {
             }
             return .quorum
         // Linux lets a time service change a clock's speed by at most 10.05 % (adjtimex), and
-        // chrony uses up to 8.3 %. The rest is for the hardware.
+        // chrony uses up to 8.3 %. The rest of the 11 % default allows for hardware drift.
         case "lease": return .lease(maxClockDriftPermille: drift ?? 110)
         default: throw top.error("reads", "must be 'quorum' or 'lease', not '\(rule)'")
         }
@@ -297,7 +297,7 @@ extension ClusterConfiguration {
         return mode
     }
 
-    /// Resolves a relative path from the directory of the configuration file.
+    /// Resolves a relative path against the directory of the configuration file.
     private static func path(_ path: String, beside file: String) -> String {
         guard !path.hasPrefix("/"), let slash = file.lastIndex(of: "/") else { return path }
         return file[...slash] + path

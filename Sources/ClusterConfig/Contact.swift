@@ -7,9 +7,8 @@ package import NIOCore
 package import RaftCore
 
 extension NodeConfiguration {
-    /// Returns the node with a host that a client can reach, if the client has reached this host at
-    /// `address`. A wildcard such as 0.0.0.0 is replaced by that address; all such nodes run on
-    /// this host.
+    /// Returns the node with a wildcard host, such as 0.0.0.0, replaced by `address`, the local
+    /// address that the client connected to. All nodes with a wildcard host run on this host.
     package func reachable(from address: SocketAddress?) -> NodeConfiguration {
         guard HostName.isWildcard(host), let address = address?.host else { return self }
         var node = self
@@ -55,7 +54,8 @@ extension NodeConfiguration {
 }
 
 extension SocketAddress {
-    /// The address without its port. A dual-stack socket has IPv4 addresses as `::ffff:10.0.0.1`.
+    /// The address without its port. A dual-stack socket reports IPv4 addresses as
+    /// `::ffff:10.0.0.1`; that prefix is removed.
     package var host: String? {
         let mapped = "::ffff:"
         return ipAddress.map { $0.hasPrefix(mapped) ? String($0.dropFirst(mapped.count)) : $0 }

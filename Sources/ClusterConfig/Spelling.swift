@@ -6,8 +6,8 @@ enum Spelling {
         let letters = letters(of: word)
         let near = words.map { ($0, errors(between: letters, and: self.letters(of: $0))) }
         let best = near.min { $0.1 < $1.1 }
-        // One error in a short word, two in a longer one. None in a word such as "id", which would
-        // match almost anything.
+        // Allow one error in a short word, two in a longer one. Allow none in a word such as "id",
+        // which would match almost anything.
         guard let best, best.1 <= min(2, letters.count / 4) else { return nil }
         return best.0
     }

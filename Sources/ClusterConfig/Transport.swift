@@ -19,12 +19,12 @@ package struct Transport: Hashable, Sendable {
         package var privateKey: String
     }
 
-    /// For connections between nodes.
+    /// The mode of connections between nodes.
     package var peers = Mode.tls
-    /// For client ports; `nil`: `both` if the node can be reached only from its own machine, else
-    /// `tls`.
+    /// The mode of the client ports. `nil` means `both` if the node can be reached only from its
+    /// own machine, else `tls`.
     package var clients: Mode?
-    /// Keys from which the nodes derive their certificates; `nil` for those of `at-rest`.
+    /// Keys from which the nodes derive their certificates; `nil` to use the `at-rest` keys.
     package var keys: KeySource?
     /// The certificate for clients; `nil` for one that the node creates.
     package var files: Files?

@@ -51,23 +51,23 @@ struct YAMLMapping {
 
     // MARK: Values
 
-    /// Reads a text; `nil` if the key is absent.
+    /// Reads a string; `nil` if the key is absent.
     mutating func text(_ key: String) throws(ConfigurationError) -> String? {
         read.insert(key)
         guard let node = values[key] else { return nil }
         guard case .scalar(let scalar) = node, !scalar.string.isEmpty else {
-            throw error(key, "must be a non-empty text")
+            throw error(key, "must be a non-empty string")
         }
         return scalar.string
     }
 
-    /// Reads a list of texts, the first of which must not be empty; `nil` if the key is absent.
+    /// Reads a list of strings, the first of which must not be empty; `nil` if the key is absent.
     mutating func texts(_ key: String) throws(ConfigurationError) -> [String]? {
         read.insert(key)
         guard let node = values[key] else { return nil }
         let texts = node.sequence?.compactMap(\.scalar?.string) ?? []
         guard let first = texts.first, !first.isEmpty, texts.count == node.sequence?.count else {
-            throw error(key, "must be a list of texts, such as '[program, argument]'")
+            throw error(key, "must be a list of strings, such as '[program, argument]'")
         }
         return texts
     }
@@ -95,13 +95,13 @@ struct YAMLMapping {
         )
     }
 
-    /// Reads a text without spaces, of at most 255 bytes: a name or a host.
+    /// Reads a string without spaces, of at most 255 bytes: a name or a host.
     mutating func requiredWord(_ key: String) throws(ConfigurationError) -> String {
         guard let word = try word(key) else { throw missing(key) }
         return word
     }
 
-    /// Reads a text without spaces; `nil` if the key is absent.
+    /// Reads a string without spaces; `nil` if the key is absent.
     private mutating func word(_ key: String) throws(ConfigurationError) -> String? {
         guard let text = try text(key) else { return nil }
         guard text.utf8.count <= 255, text.utf8.allSatisfy({ $0 > 0x20 && $0 != 0x7f }) else {
@@ -149,7 +149,7 @@ struct YAMLMapping {
         return number
     }
 
-    /// Reads a time such as `50ms` or `5s`, in milliseconds; `nil` if the key is absent.
+    /// Reads a duration such as `50ms` or `5s`, in milliseconds; `nil` if the key is absent.
     mutating func duration(
         _ key: String,
         in range: ClosedRange<Int>

@@ -176,7 +176,7 @@ struct ConfigurationTests {
             ("reactors: 2", "groups: 2", "c.yaml:2: 'groups' appears here more than once"),
             (
                 "host: 127.0.0.1", "host: [1]",
-                "c.yaml:15: 'nodes[0].host' must be a non-empty text"
+                "c.yaml:15: 'nodes[0].host' must be a non-empty string"
             ),
             (
                 "host: 127.0.0.1", "host: my host",
