@@ -1,159 +1,168 @@
-// Limits on the resources that one client or one peer can use on a node, and time limits.
+// Resource limits and timeouts of a node.
+//
+// A turn is one pass of a reactor over its pending work: it starts client requests, advances its
+// groups, and writes replies (`Reactor+Turn`). A tick is the period of the Raft timer.
 
 import NIOCore
 import SessionMachine
 
 enum Limits {
-    /// Nanoseconds of a turn for reading and starting clients' requests, for ending the turns of
-    /// groups, and for writing replies. A turn that uses all three takes a tenth of the heartbeat
-    /// interval.
+    /// Maximum nanoseconds per turn for parsing and starting client requests. This limit and the
+    /// next two add up to a tenth of the heartbeat interval.
     static let servingTime: UInt64 = 2_000_000
+    /// Maximum nanoseconds per turn for advancing groups.
     static let groupTime: UInt64 = 4_000_000
+    /// Maximum nanoseconds per turn for writing replies.
     static let answerTime: UInt64 = 4_000_000
-    /// The pause between two turns in a row: long enough that the event loop does not run the
-    /// second one at once, but short compared to a turn.
+    /// The pause between consecutive turns: long enough for the event loop to poll its sockets, but
+    /// short compared to a turn.
     static let turnPause = TimeAmount.microseconds(50)
-    /// Steps of one connection, reading or starting a request, before the next one is served: 200
-    /// busy clients delay a new one by some milliseconds.
+    /// Maximum steps (parsing or starting a request) for one connection before the next is served:
+    /// 200 busy clients delay a new client by a few milliseconds.
     static let servingShare = 16
-    /// Nanoseconds for these steps. The last step may take longer.
+    /// Maximum nanoseconds for the steps of one `servingShare`. The last step may overrun.
     static let servingShareTime: UInt64 = 200_000
-    /// Requests of one connection that run at a time: limits the replies that can arrive while the
-    /// client does not read.
+    /// Maximum concurrent requests per connection. Bounds the replies that can pile up while the
+    /// client is not reading.
     static let runningMax = 128
-    /// A connection that waits for its turn reads on while it has fewer unparsed bytes than this.
+    /// Maximum unparsed bytes that a connection reads ahead while it waits to be served.
     static let readAheadMax = 4 * 1024
-    /// User passwords that are checked or wait for a check, on the whole node; and for names that
-    /// do not exist.
+    /// Maximum password checks that are running or queued on the node.
     static let passwordChecksMax = 16
+    /// The lower maximum that applies if the user does not exist.
     static let unknownUserChecksMax = 4
-    /// Connections of nodes and operators that one reactor accepts beyond the limit of clients:
-    /// each reactor of six other nodes has two, and each command of an operator has one.
+    /// Maximum connections per reactor that nodes and operators may open beyond the client limit.
+    /// Sized for six other nodes with two per reactor, plus one per operator command.
     static let reservedConnections = 64
-    /// Connections of one reactor that may wait to identify themselves for such a place, and for
-    /// how many ticks.
+    /// Maximum connections per reactor that are on trial: beyond the client limit, and not yet
+    /// identified as a node or an operator.
     static let trialsMax = 32
+    /// Maximum ticks that a connection may stay on trial.
     static let trialTicks = 20
-    /// Bytes of requests that a connection holds before it stops reading: enough for the longest
-    /// request that the parser accepts, and one more.
+    /// Maximum bytes of requests that a connection buffers before it stops reading: enough for the
+    /// largest valid request, and one more.
     static let heldBytesMax = 64 * 1024 * 1024
-    /// Bytes of a connection's replies that the socket has not taken yet: beyond it no further
-    /// request is started. The socket's own limit is the same.
+    /// Maximum bytes of unsent replies per connection; beyond this, no further request starts. The
+    /// socket has the same limit.
     static let unsentReplyBytesMax = 1024 * 1024
-    /// The capacity that a connection keeps for its next replies.
+    /// The capacity of the reply buffer that a connection retains between writes.
     static let replyBytesKept = 1024
-    /// The first capacity for a single reply: enough for a usual session.
+    /// The initial buffer capacity for a single reply: enough for a typical session.
     static let replyBytesExpected = 512
-    /// Bytes passed to a peer's socket and not written yet: above this the peer is too slow, and
-    /// messages are dropped until it has caught up. Two full windows of appends.
+    /// Maximum unsent bytes on a peer's socket: two full windows of appends. Beyond this, messages
+    /// are dropped until the peer catches up.
     static let peerOutstandingBytesMax = 16 * 1024 * 1024
-    /// The capacity that a link keeps for its next messages.
+    /// Maximum buffer capacity that a peer link retains between writes.
     static let peerBytesKept = 64 * 1024
-    /// Forwarded requests that wait for replies on one connection: enough to keep a peer busy, and
-    /// few enough for the next client's request to be answered soon.
+    /// Maximum forwarded requests in flight per connection: enough to keep a peer busy, but few
+    /// enough that another client's request is answered promptly.
     static let forwardedMax = 64
-    /// Bytes of forwarded requests that wait to be sent: above it, new ones are returned as not
-    /// done.
+    /// Maximum bytes of requests queued for forwarding. Beyond this, new requests are returned to
+    /// the caller unsent.
     static let forwardedBytesMax = 16 * 1024 * 1024
-    /// Bytes of forwarded requests that are written at once.
+    /// The size up to which forwarded requests are combined into one write.
     static let forwardedWriteBytes = 64 * 1024
-    /// Snapshots that the node sends at a time, over all its groups. Two keep a disk and a gigabit
-    /// link busy; each further one slows all of them down, and the clients too.
+    /// Maximum snapshots that the node sends at once, across all groups. Two saturate a disk and a
+    /// gigabit link; more would slow down both the transfers and the clients.
     static let snapshotStreamsMax = 2
-    /// Nanoseconds for which a stalled stream may keep its place: far longer than a healthy
-    /// follower takes to store a piece.
+    /// Nanoseconds after which a stalled snapshot stream is closed: far longer than a healthy
+    /// follower takes to store a chunk.
     static let snapshotStreamTimeout: UInt64 = 5_000_000_000
-    /// Ticks between two checks for such streams: some seconds.
+    /// Ticks between checks for stalled snapshot streams: a few seconds.
     static let snapshotSweepTicks = 64
-    /// Ticks between two log messages about the nodes that a new cluster waits for.
+    /// Ticks between log messages that list the nodes a new cluster is waiting for.
     static let bootstrapReminderTicks = 200
-    /// Payload of the batches in one store; the last one may exceed it. After a while on a full
-    /// disk all groups may have much to store, and it must fit into the reserve of the disk.
+    /// Maximum payload bytes per log write; the last batch may exceed the limit. A full disk builds
+    /// up a backlog in every group, and each write must fit into the disk's reserve.
     static let storeBytesMax = 8 * 1024 * 1024
-    /// Ticks between two checks of the free space while nothing is written: batches that wait for
-    /// space continue soon after there is some.
+    /// Ticks between checks of free space while the disk is idle, so that blocked batches resume
+    /// soon after space is freed.
     static let spaceCheckTicks = 4
-    /// Nanoseconds between two checks while something is written: a disk of 1 GB/s fills by 10 MB,
-    /// a third of the usual reserve.
+    /// Nanoseconds between checks of free space during writes. At 1 GB/s this is 10 MB, a third of
+    /// the default reserve.
     static let spaceCheckInterval: UInt64 = 10_000_000
-    /// Nanoseconds between two counts of the unused bytes in the log's file, while the disk has
-    /// enough free space.
+    /// Nanoseconds between counts of the unused bytes in the log file, while free space is ample.
     static let reusableCountInterval: UInt64 = 1_000_000_000
     /// Nanoseconds before a snapshot that could not be stored is requested again.
     static let snapshotRetryPause: Int64 = 5_000_000_000
-    /// Nanoseconds between two slices of cleaning while something is stored, unless the cleaner
-    /// would fall behind. Commits that arrive during a slice wait for it, some 2 ms.
+    /// Nanoseconds between slices of log cleaning during writes, unless the cleaner would fall
+    /// behind. A slice delays commits by about 2 ms.
     static let cleaningInterval: UInt64 = 50_000_000
-    /// Nanoseconds for which an incomplete snapshot of a leader is kept without a new piece: longer
-    /// than a transfer waits for its turn. It takes space, and may need an old key.
+    /// Nanoseconds without a new chunk after which a partly received snapshot is discarded, since
+    /// it takes space and may need an old key. Longer than a transfer waits in the leader's queue.
     static let snapshotReceivingTimeout: UInt64 = 600_000_000_000
     /// The niceness of the thread that writes snapshots.
     static let snapshotNice: CInt = 10
-    /// Bytes of a snapshot's file in one reply to a backup: as much as a connection may have
-    /// unsent.
-    static let backupPieceBytes = 1024 * 1024
-    /// Logged events of peers that are remembered: two kinds for more peers than a cluster has.
+    /// Maximum snapshot bytes per reply to a backup; equal to `unsentReplyBytesMax`.
+    static let backupChunkBytes = 1024 * 1024
+    /// Maximum peer events that are remembered to suppress repeated log messages: two kinds per
+    /// peer, with room to spare.
     static let reportsMax = 64
-    /// Nanoseconds between two log messages about the same repeated event of a peer.
+    /// Minimum nanoseconds between log messages about the same peer event.
     static let reportInterval: UInt64 = 60_000_000_000
 
-    /// Ticks between two notices to a peer: some seconds.
+    /// Ticks between periodic `Notice` frames to a peer: a few seconds.
     static let noticeTicks = 100
-    /// Microseconds before startup repeats a failed read: a disk that is reached through a network
-    /// may be unavailable for a moment.
+    /// Microseconds before startup retries a failed read: a network disk may be briefly
+    /// unavailable.
     static let rereadDelay: UInt32 = 1_000_000
-    /// Open files that are reserved for the node: its own, the links to peers, and HTTP.
+    /// File descriptors reserved for the node's own files, peer links and HTTP.
     static let filesReserved = 768
 
-    /// Addresses for which unknown ids are counted, in each minute.
+    /// Maximum client addresses per minute for which refused attempts are counted.
     static let guessSourcesMax = 4_096
-    /// How many of these addresses INFO reports.
+    /// Maximum addresses with refused attempts that INFO lists.
     static let guessSourcesReported = 10
-    /// Unknown ids from one address in a minute that cause a warning: a browser with an old cookie
-    /// sends one.
+    /// The number of unknown session ids per address and minute that triggers a warning. A browser
+    /// with a stale cookie sends only one.
     static let guessesToWarn = 100
 
-    /// Unknown ids from one address in a minute that cause an event: fewer are old cookies.
+    /// The number of unknown session ids per address and minute that triggers an event. Fewer are
+    /// assumed to be stale cookies.
     static let guessesToReport = 10
-    /// Sources of refused attempts that a node reports individually, once a minute. Three nodes use
-    /// less than 5 KB a minute of the event log for them, so it takes most of a day to push out
-    /// events that no reader has fetched yet.
+    /// Maximum sources of refused attempts that a node reports individually each minute. Three
+    /// nodes then add less than 5 KB per minute to the event log, so it takes most of a day to
+    /// evict unread events.
     static let refusalSourcesReported = 16
-    /// Other events of a node that wait for the same report.
+    /// Maximum other events, such as key changes, that are queued for the node's next report.
     static let ownEventsMax = 16
 
-    /// Errors are counted by their first word, up to this many words.
+    /// Maximum distinct error codes (the first word of an error reply) that are counted.
     static let errorWordsMax = 64
+    /// Maximum length of a counted error code.
     static let errorWordBytesMax = 32
-    /// Microseconds from which a request is slow, and how many of them SLOWLOG keeps: the defaults
-    /// of Redis.
+    /// The SLOWLOG threshold in microseconds; the default of Redis.
     static let slowTime: UInt64 = 10_000
+    /// Maximum SLOWLOG entries; the default of Redis.
     static let slowRequestsKept = 128
 
-    /// Connections to the HTTP port: some monitors and browsers, with a few each.
+    /// Maximum connections to the HTTP port: enough for several monitors and browsers.
     static let httpConnectionsMax = 128
-    /// The time limit for a request and its reply, and for the pause between two requests.
+    /// The timeout for an HTTP request and its reply, and for an idle HTTP connection.
     static let httpTimeout = TimeAmount.seconds(15)
+    /// Maximum size of an HTTP request body.
     static let httpBodyBytesMax = 16 * 1024
+    /// Maximum size of one HTTP header field. All fields together may be twice as large.
     static let httpHeaderBytesMax = 16 * 1024
-    /// The time limit for connecting to a node, and again for its answer, if the HTTP port has to
-    /// answer within a second.
+    /// The timeout for connecting to a node, and again for its reply, so that the HTTP port answers
+    /// within a second.
     static let probeTimeout = Duration.milliseconds(450)
-    /// The time limit for requests of a reverse proxy: each page waits for them.
+    /// The timeout for a reverse proxy's session check, which delays every page load.
     static let gatewayMilliseconds: UInt64 = 140
+    /// `gatewayMilliseconds` as a duration.
     static let gatewayTime = Duration.milliseconds(gatewayMilliseconds)
-    /// Requests of reverse proxies that run at a time.
+    /// Maximum concurrent session checks for reverse proxies.
     static let gatewayRequestsMax = 128
     /// An event loop without a tick for this long counts as stuck.
     static let stuckMilliseconds: UInt64 = 10_000
 
-    /// Bytes of log lines that wait to be written to standard error: some thousand lines. The
-    /// thread that writes them may hold the same amount again.
+    /// Maximum bytes of log lines queued for standard error: a few thousand lines. The writer
+    /// thread may hold the same amount again.
     static let logBytesMax = 512 * 1024
-    /// What a line in the queue takes besides its text.
+    /// The memory that a queued log line uses in addition to its text.
     static let logLineOverheadBytes = 64
-    /// Nanoseconds for which the end of the process waits until the log is written: enough for a
-    /// slow reader, and short compared to what a supervisor allows. After a fatal error, other
-    /// threads may continue for as long.
+    /// Maximum nanoseconds that an exiting process waits to flush its log lines: enough for a slow
+    /// reader, but well below a supervisor's timeout. After a fatal error, other threads may keep
+    /// running during this time.
     static let logFlushTimeout: UInt64 = 1_000_000_000
 }

@@ -1,5 +1,5 @@
-// Adds to an administrative change who requested it. Only the node that the client is connected to
-// knows that, so it sends it with the change to the first group, which records both as one event.
+// Attaches the requester to an administrative change. Only the node that the client is connected to
+// knows the requester, so it sends both to the first group, which records them as one event.
 
 import Bytes
 import Commands
@@ -34,8 +34,8 @@ extension ClientConnection {
             HashSlot.group(of: part.slot, groupCount: groupCount) == 0
         else { return part }
         var part = part
-        // HOLDFAST POLICY SET name ... SLOT n. The arguments of other changes contain password
-        // verifiers, or nothing that the event does not have.
+        // HOLDFAST POLICY SET name ... SLOT n. The arguments of other changes are omitted: they
+        // either contain password verifiers or add nothing to the event.
         var words: [String] = []
         if case .setPolicy = change {
             words = (4..<max(4, part.frame.count - 2)).map(part.frame.string)

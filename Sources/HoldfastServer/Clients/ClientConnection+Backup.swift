@@ -1,5 +1,5 @@
 // Serves `HOLDFAST BACKUP`: the group's leader provides a recent snapshot, and the snapshot thread
-// reads its pieces.
+// reads its chunks.
 
 import ClusterConfig
 import Commands
@@ -25,7 +25,12 @@ extension ClientConnection {
         case .read(let number, let term, let index, let offset, let tag):
             guard let group = existing(number) else { return false }
             let position = LogPosition(term: Term(term), index: LogIndex(index))
-            let wanted = BackupPiece(group: group, position: position, offset: offset, tag: tag)
+            let wanted = BackupChunkRequest(
+                group: group,
+                position: position,
+                offset: offset,
+                tag: tag
+            )
             reactor.read(wanted, for: target(of: pipeline.front))
         }
         return true

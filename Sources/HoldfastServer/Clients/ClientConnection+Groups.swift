@@ -62,17 +62,17 @@ extension ClientConnection {
         beginAll(.single, groups: 0..<1) { _ in (request.action, arguments) }
     }
 
-    /// Sends each group its part. If it is forwarded, a slot in the arguments names the group.
+    /// Sends each group its part. A `SLOT` argument identifies the group if the part is forwarded.
     private func beginAll(
         _ kind: Join.Kind,
         groups: Range<Int>? = nil,
-        _ question: (Int) -> (Action, [[UInt8]])
+        _ makeRequest: (Int) -> (Action, [[UInt8]])
     ) {
         begin(
             kind,
             (groups ?? 0..<groupCount).map { group in
                 let slot = HashSlot.range(ofGroup: group, groupCount: groupCount).lowerBound
-                let (action, arguments) = question(group)
+                let (action, arguments) = makeRequest(group)
                 let whole = arguments + [Array("SLOT".utf8), Array("\(slot)".utf8)]
                 return withAsker(
                     Part(slot: slot, action: action, frame: RequestFrame(arguments: whole))

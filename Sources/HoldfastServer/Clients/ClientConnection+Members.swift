@@ -40,7 +40,7 @@ extension ClientConnection {
 
     private func begin(_ change: MembershipChange, of group: UInt16) -> Bool {
         guard let group = existing(group) else { return false }
-        // Groups are changed one by one: the event of the first group stands for all.
+        // Groups are changed one by one: only the first group records an event.
         let event = group.rawValue == 0 ? event(of: change) : nil
         reactor.submit(
             ChangeRequest(

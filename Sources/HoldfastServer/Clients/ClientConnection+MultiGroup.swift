@@ -1,6 +1,9 @@
-// Serves requests that several groups answer: each group gets its part, and `Join` combines the
-// replies. A connection runs one at a time, since it waits for all requests before it. Atomic for
-// each key, not across keys (as documented for MGET and DEL).
+// Serves requests that span several groups: each group gets its part, and `Join` combines the
+// replies. Such a request waits for all earlier requests, so a connection runs only one at a time.
+// It is atomic per key, not across keys (as documented for MGET and DEL).
+//
+// Even the reply of a local group is rendered as RESP and parsed again: replies from other nodes
+// and reactors arrive as RESP, so all parts take one path.
 
 import ClusterConfig
 import Commands
@@ -29,7 +32,7 @@ struct Join {
 
         /// Whether this node asks all groups, even on the cluster port and if other nodes lead
         /// them.
-        var isOfAllGroups: Bool {
+        var spansAllGroups: Bool {
             switch self {
             case .sum, .count, .positions, .scan: false
             case .done, .policies, .events, .single: true
@@ -49,7 +52,7 @@ struct Join {
     var isWrite: Bool { parts.first?.isWrite == true }
 
     /// Stores a part's reply. Returns `false` if there already is one.
-    mutating func take(_ value: RESPValue, _ byteCount: Int, at index: Int) -> Bool {
+    mutating func record(_ value: RESPValue, _ byteCount: Int, at index: Int) -> Bool {
         guard index < values.count, values[index] == nil else { return false }
         bytes += byteCount
         missing -= 1
@@ -84,7 +87,7 @@ extension ClientConnection {
         }
     }
 
-    /// Ends the request in front with an error.
+    /// Fails the request at the front of the pipeline.
     func fail(_ text: String) {
         join = nil
         writer.error(text)
@@ -207,10 +210,10 @@ extension ClientConnection {
 
     // MARK: Joining
 
-    /// Takes the reply to one part, in RESP3.
+    /// Records the RESP3 reply to one part.
     func complete(part index: Int, with bytes: ByteBuffer) {
         // Changed in place: a copy of the join would copy all values for each part.
-        guard join?.take(RESPValue(encoded: bytes), bytes.readableBytes, at: index) == true,
+        guard join?.record(RESPValue(encoded: bytes), bytes.readableBytes, at: index) == true,
             join?.missing == 0, let done = join
         else { return }
         finish(done)

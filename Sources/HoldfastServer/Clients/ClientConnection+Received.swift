@@ -11,9 +11,9 @@ extension ClientConnection {
         /// The frame as received, for forwarding.
         let frame: RequestFrame
         let access: Access
-        /// The number of its command.
+        /// The command's index in the command table.
         let command: Int
-        /// The tick at which it arrived, from which its time limits count.
+        /// The tick at which the request arrived. Timeouts count from here.
         let tick: Int
         /// The exact time at which it arrived.
         let arrival = MonotonicClock.now()

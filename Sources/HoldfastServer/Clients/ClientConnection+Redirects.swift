@@ -8,7 +8,7 @@ import HoldfastWire
 import NIOCore
 import RaftCore
 
-/// The request to one group, and the frame that asks another node the same.
+/// A request to one group, with the frame to forward if another node leads the group.
 struct Part {
     var slot: UInt16
     var action: Action
@@ -22,7 +22,7 @@ enum ForwardResult {
     case reply(RESPValue)
     /// The request was certainly not executed.
     case notDone
-    /// The same, because the leader has too many others.
+    /// The request was not executed, because too many requests are queued for the leader.
     case busy
     /// The connection broke after the request was sent.
     case lost
@@ -33,8 +33,8 @@ extension ClientConnection {
         guard let part = part(target) else { return }
         if isCount(target) { return failCount(target) }
         guard let address = reactor.address(of: leader) else { return retry(target) }
-        let isOfAllGroups = target.part != nil && join?.kind.isOfAllGroups == true
-        guard port == .cluster, !isOfAllGroups else {
+        let spansAllGroups = target.part != nil && join?.kind.spansAllGroups == true
+        guard port == .cluster, !spansAllGroups else {
             return forward(part.frame, target, .init(peer: leader, isForWrites: part.isWrite))
         }
         let host = reactor.node.members.shown(address, to: channel.localAddress).host
@@ -81,7 +81,7 @@ extension ClientConnection {
     }
 
     /// Whether this is a part of DBSIZE. Its result depends on the node that counts, so it is never
-    /// sent to another one.
+    /// sent to another node.
     private func isCount(_ target: ReplyTarget) -> Bool {
         guard target.part != nil, case .count? = join?.kind else { return false }
         return true
@@ -109,7 +109,7 @@ extension ClientConnection {
     /// Submits postponed requests again until they time out. Called each tick.
     func tick() {
         if reactor.loginRule == .unknown { serveLater() }
-        // In the order of the requests: they may have been postponed in another one.
+        // Restore request order: they may have been postponed out of order.
         let postponed = pipeline.takePostponed().sorted { $0.sequence < $1.sequence }
         guard !postponed.isEmpty else { return }
         let numbers = Set(postponed.map(\.sequence))
@@ -130,8 +130,8 @@ extension ClientConnection {
         continueServing()
     }
 
-    /// Whether a later write to the same slot was started, other than `again`, and still runs or,
-    /// if `isRunning` is false, has ended.
+    /// Whether a later write to the same slot is running or, if `isRunning` is false, has finished.
+    /// Ignores the sequence numbers in `again`.
     private func hasLaterWrite(
         _ target: ReplyTarget,
         notOf again: Set<UInt64>,

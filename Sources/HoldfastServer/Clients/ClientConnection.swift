@@ -51,7 +51,8 @@ final class ClientConnection {
         channel.localAddress?.ipAddress ?? "",
         channel.remoteAddress?.ipAddress ?? "?"
     )
-    /// The nonce for a proof that the client has the cluster's keys; empty until it asks for one.
+    /// The nonce with which the client proves that it has the cluster's keys; empty until
+    /// requested.
     var nonce: [UInt8] = []
     /// Whether a password is being checked.
     var isLoggingIn = false
@@ -66,7 +67,7 @@ final class ClientConnection {
     /// Whether the channel is closed.
     private var isClosed = false
     private var isFlushPending = false
-    /// Whether the connection waits for its turn at the reactor.
+    /// Whether the connection is queued in the reactor's rotation.
     private var isQueued = false
     /// Whether the last read has ended and the next one has not been requested.
     private var isReadWanted = true
@@ -103,7 +104,7 @@ final class ClientConnection {
     /// Handles the end of a read.
     func readComplete() {
         isReadWanted = true
-        // Reading on at once saves two system calls for each request.
+        // Requesting the next read immediately saves two system calls per request.
         if !isQueued || parser.bufferedBytes < Limits.readAheadMax { readIfWanted() }
     }
 
@@ -130,13 +131,13 @@ final class ClientConnection {
         reactor.serveLater(self, isBusy: !pipeline.isEmpty)
     }
 
-    /// Reads and starts requests, at most `steps` times and until `end`. Returns whether more could
-    /// be done now: then the reactor queues the connection again.
+    /// Parses and starts requests, for at most `steps` steps and until `end`. Returns `true` if
+    /// work may remain, so that the reactor queues the connection again.
     func serve(steps: Int, until end: Instant) -> Bool {
         var left = steps
         while left > 0, !isClosed, step() {
             left -= 1
-            // A reply of the node itself, such as INFO, takes as long as hundreds of others.
+            // A local command such as INFO can take as long as hundreds of other requests.
             if MonotonicClock.now() >= end { left = 0 }
         }
         guard left > 0 else { return true }
@@ -147,8 +148,8 @@ final class ClientConnection {
         return false
     }
 
-    /// Whether no request is read or started: while a password is checked, or while the next
-    /// request waits for the list of users.
+    /// Whether serving is paused, for a password check or because the next request waits for the
+    /// list of users.
     private var isHeld: Bool {
         if isLoggingIn { return true }
         guard reactor.loginRule == .unknown, let next = pipeline.nextWaiting else { return false }
@@ -167,7 +168,7 @@ final class ClientConnection {
         }
         guard !isClosing, pipeline.hasRoom, let parsed = parser.next() else { return false }
         switch parsed {
-        case .request(let frame): take(frame)
+        case .request(let frame): process(frame)
         case .tooLarge(let text): refuse(text)
         case .protocolError(let text):
             refuse(text)
@@ -180,7 +181,7 @@ final class ClientConnection {
         return true
     }
 
-    private func take(_ frame: RequestFrame) {
+    private func process(_ frame: RequestFrame) {
         do throws(RequestError) {
             try transaction.check(frame)
             let command = try reactor.reader.command(frame)
@@ -188,7 +189,7 @@ final class ClientConnection {
                 return refuse("ERR this command is for operators; send it to the cluster port")
             }
             let operation = try reactor.reader.read(frame, of: command)
-            guard mayAsk(operation, command.access) else { return refuseConnection() }
+            guard maySend(operation, command.access) else { return refuseConnection() }
             served += 1
             pipeline.append(
                 Received(operation, frame, command, tick: reactor.ticks),
@@ -201,8 +202,8 @@ final class ClientConnection {
     }
 
     /// Returns whether the connection may send this request. Reserves the connection if needed.
-    private func mayAsk(_ operation: Operation, _ access: Access) -> Bool {
-        // A login precedes the request that decides, so the connection stays on trial.
+    private func maySend(_ operation: Operation, _ access: Access) -> Bool {
+        // A login does not identify the kind of connection, so the connection stays on trial.
         if access == .anyone, !operation.greetsAsNode { return true }
         switch standing {
         case .client, .node: return true
@@ -217,7 +218,7 @@ final class ClientConnection {
     }
 
     /// Withdraws the reservation of a connection that has no right to it.
-    func withdrawPlace() {
+    func withdrawReservation() {
         guard standing == .operators || standing == .node else { return }
         reactor.reserve.withdraw(id, at: reactor.ticks)
         standing = .onTrial
@@ -267,7 +268,7 @@ final class ClientConnection {
             connection: id,
             sequence: sequence,
             part: part,
-            // The client's version may lack types that a part has.
+            // Parts use RESP3: the client's protocol version may lack types that they need.
             version: part == nil ? writer.version : .three
         )
     }
@@ -347,8 +348,8 @@ final class ClientConnection {
         return .written
     }
 
-    /// Whether the lease has ended. Called after the lookup: if the lease is valid now, it was
-    /// then.
+    /// Whether the lease has expired. Called after the lookup: a lease that is valid now was also
+    /// valid during the lookup.
     private static func isLate(_ validUntil: Instant?) -> Bool {
         guard let validUntil else { return false }
         return MonotonicClock.now() >= validUntil
@@ -392,19 +393,17 @@ final class ClientConnection {
         if writer.buffer.readableBytes > 0 {
             channel.writeAndFlush(writer.buffer, promise: nil)
             replyStart = 0
-            // The storage is reused if the socket has taken all bytes. An idle connection keeps
-            // little.
+            // Reuse only a small buffer, so that idle connections hold little memory.
             if writer.buffer.storageCapacity == Limits.replyBytesKept {
                 writer.buffer.clear()
             } else {
                 writer.buffer = channel.allocator.buffer(capacity: Limits.replyBytesKept)
             }
-            // The size of the replies may have delayed requests; they start unless the socket is
-            // full.
+            // Unsent replies may have blocked requests. Resume them unless the socket is full.
             if channel.isWritable, pipeline.hasWaiting { serveLater() }
         }
         guard isClosing, pipeline.isEmpty, !isClosed else { return }
-        // An empty write ends after all earlier writes; closing at once would drop them.
+        // An empty write completes after all earlier writes; closing immediately would drop them.
         channel.writeAndFlush(ByteBuffer()).whenComplete { [channel] _ in
             channel.close(promise: nil)
         }

@@ -53,7 +53,7 @@ final class ClientHandler: ChannelInboundHandler {
 }
 
 extension Reactor {
-    /// Takes a new connection, on trial if there are too many clients.
+    /// Registers a new connection, on trial if there are too many clients.
     func open(_ channel: any Channel, _ port: ClientPort) -> ClientConnection {
         lastConnection += 1
         let connection = ClientConnection(
@@ -72,7 +72,7 @@ extension Reactor {
         return connection
     }
 
-    /// Closes each connection when all that it has sent is answered. Returns how many are left.
+    /// Closes each connection once its requests are answered. Returns the number still open.
     func finishConnections() -> Int {
         for connection in connections.values { connection.inputEnded() }
         return connections.count

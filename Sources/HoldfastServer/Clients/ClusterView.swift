@@ -2,9 +2,9 @@
 // no replicas. Clients send reads and writes to shards only, and only the leader of a group can
 // serve reads.
 //
-// Every slot has a node, because some clients crash on a map with gaps. During an election, that is
-// the previous leader or, if this node has seen none since it started, this node, which holds
-// requests until there is a leader.
+// Every slot has a node, because some clients crash on a map with gaps. During an election, a slot
+// is assigned to the previous leader or, if this node has seen none since it started, this node,
+// which holds requests until there is a leader.
 
 import ClusterConfig
 import HoldfastWire

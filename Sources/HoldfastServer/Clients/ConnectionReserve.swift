@@ -1,6 +1,6 @@
 // Reserves connections beyond the limit of clients for other nodes and operators: an application
-// that leaks connections must not lock them out. Only the first request shows who connects: until
-// then a connection is on trial, for a short time.
+// that leaks connections must not lock them out. A connection is "on trial" for a short time, until
+// its first request identifies it.
 //
 //     on trial -> admitted, by a request of a node or an operator
 //              -> closed: by another request, by time, or by newcomers
@@ -11,8 +11,8 @@ struct ConnectionReserve {
     private var trials = CircularBuffer<(id: UInt64, tick: Int)>()
     private var admitted: Set<UInt64> = []
 
-    /// Takes a connection, opened at `tick`, on trial. Returns the connection that has to close for
-    /// it: the oldest on trial if there are too many.
+    /// Puts a connection opened at `tick` on trial. If too many are on trial, returns the oldest,
+    /// which the caller must close.
     mutating func open(_ id: UInt64, at tick: Int) -> UInt64? {
         trials.append((id, tick))
         return trials.count > Limits.trialsMax ? trials.popFirst()?.id : nil
@@ -27,7 +27,7 @@ struct ConnectionReserve {
         return true
     }
 
-    /// Takes an admitted connection on trial again.
+    /// Puts an admitted connection back on trial.
     mutating func withdraw(_ id: UInt64, at tick: Int) {
         if admitted.remove(id) != nil { trials.append((id, tick)) }
     }

@@ -1,5 +1,5 @@
 // Counts unknown session ids and refused logins by client address, to detect guessing. Each node
-// counts by itself, one minute at a time, and reports the last complete minute.
+// counts independently, one minute at a time, and reports the last complete minute.
 
 import Bytes
 import Links
@@ -26,7 +26,7 @@ struct GuessTally {
     mutating func note(_ address: String, at now: MachineTime) -> Bool {
         turn(at: now)
         total += 1
-        // A client with ever more addresses must not fill the memory.
+        // A client that keeps changing its address must not exhaust memory.
         guard counts[address] != nil || counts.count < Limits.guessSourcesMax else { return false }
         let count = counts[address, default: 0] + 1
         counts[address] = count
@@ -100,7 +100,7 @@ final class GuessWatch: Sendable {
         )
     }
 
-    /// Returns the name for INFO, which contains untrusted text only if it is an address.
+    /// Returns the label for INFO. Untrusted text is used only if it is a valid address.
     static func name(of address: ArraySlice<UInt8>) -> String {
         if address.isEmpty { return "not-given" }
         guard NetworkAddress(address) != nil else { return "invalid" }

@@ -18,7 +18,7 @@ struct NodeInfo {
 
     private let node: NodeContext
     private let port: ClientPort
-    /// Created only if a section needs it: monitors ask often, and for little.
+    /// Created only if a section needs it: monitors ask often, usually for few sections.
     private lazy var report = node.report()
 
     init(_ node: NodeContext, port: ClientPort) {

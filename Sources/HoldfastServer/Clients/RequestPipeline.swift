@@ -9,7 +9,7 @@
 //     write for the reads;
 //   - a request that several groups or the node itself answer waits for everything before it.
 //
-// It must never hold more than its bounds, however the client sends or does not read.
+// It must never exceed its bounds, even if the client floods it or stops reading.
 
 import NIOCore
 
@@ -22,12 +22,13 @@ struct RequestPipeline<Request> {
     }
 
     struct Bounds {
-        /// Requests that are held, answered ones included.
+        /// Maximum requests held, including answered ones.
         var requestsMax: Int
-        /// Bytes of the requests that are held.
+        /// Maximum bytes of the requests held.
         var requestBytesMax: Int
+        /// Maximum concurrent requests.
         var runningMax: Int
-        /// Bytes of replies that the client has not taken yet.
+        /// Maximum bytes of unsent replies.
         var replyBytesMax: Int
     }
 
@@ -61,13 +62,13 @@ struct RequestPipeline<Request> {
 
     var isEmpty: Bool { slots.isEmpty }
 
-    /// Whether the pipeline takes another request.
+    /// Whether the pipeline can accept another request.
     var hasRoom: Bool { slots.count < bounds.requestsMax && requestBytes < bounds.requestBytesMax }
 
-    /// Whether a request waits for its start.
+    /// Whether a request is waiting to start.
     var hasWaiting: Bool { next < slots.count }
 
-    /// The next request, if it waits for its start.
+    /// The next request, if it is waiting to start.
     var nextWaiting: Request? {
         guard next < slots.count, case .waiting = slots[offset: next].state else { return nil }
         return slots[offset: next].request
@@ -81,7 +82,7 @@ struct RequestPipeline<Request> {
         slots.append(Slot(request: request, rule: rule, byteCount: byteCount))
     }
 
-    /// Adds a request that needs no start: its reply leaves in its turn.
+    /// Adds a request that is already answered. Its reply is sent in request order.
     mutating func append(answered reply: ByteBuffer) {
         replyBytes += reply.readableBytes
         let rule = Rule(isWrite: false, isExclusive: false)
@@ -95,7 +96,8 @@ struct RequestPipeline<Request> {
         guard next < slots.count, let request = slots[offset: next].request,
             mayRun(slots[offset: next].rule),
             runningReads + runningWrites < bounds.runningMax,
-            // Replies behind the request in front leave only when that has its own.
+            // Buffered replies must not block the front request: they cannot be sent before its
+            // reply.
             (next == 0 ? 0 : replyBytes) + unsentBytes < bounds.replyBytesMax
         else { return nil }
         if slots[offset: next].rule.isWrite { runningWrites += 1 } else { runningReads += 1 }
@@ -161,7 +163,7 @@ struct RequestPipeline<Request> {
         return nil
     }
 
-    /// Keeps the reply to a running request until it is in front.
+    /// Buffers the reply to a running request until the request reaches the front.
     mutating func finish(_ sequence: UInt64, with reply: ByteBuffer) {
         guard let offset = offset(of: sequence), case .running = slots[offset: offset].state else {
             return
@@ -171,7 +173,7 @@ struct RequestPipeline<Request> {
         slots[offset: offset].state = .answered(reply)
     }
 
-    /// Removes the request in front if its reply is there, and returns the reply.
+    /// Removes the request in front if its reply is ready, and returns the reply.
     mutating func popReply() -> ByteBuffer? {
         guard let first = slots.first, case .answered(let reply) = first.state else { return nil }
         removeFront()

@@ -1,5 +1,5 @@
-// The files of the dashboard. They are part of the program, so that every node can serve them,
-// whatever else fails.
+// The files of the dashboard. They are embedded in the executable, so that every node can serve
+// them, whatever else fails.
 
 import NIOCore
 

@@ -2,9 +2,8 @@
 //
 //     200  valid      401  log in      403  log in at a higher level      503  retry later
 //
-// A proxy passes the headers of the reply to the application. So each reply has all of them:
-// headers of these names that a browser sends can never get through. Text in them is
-// percent-encoded.
+// A proxy passes the reply's `X-Session-*` headers to the application. Every reply sets all of
+// them, so that a browser cannot forge any. Their values are percent-encoded.
 
 import Bytes
 import ClusterConfig
@@ -27,10 +26,10 @@ struct GatewayCheck {
         settings.trusts(request.address)
     }
 
-    /// Answers a proxy that was identified, so that its headers about the browser's address count.
+    /// Answers a trusted or authenticated proxy, relying on its headers for the browser's address.
     func reply(to request: HttpRequest) async -> HttpReply {
         let ids = request.headers["Cookie"].flatMap { Self.values(of: settings.cookie, in: $0) }
-        // If there are two such cookies, nothing tells which one is the application's.
+        // With duplicate cookies, there is no way to tell which is the application's.
         guard let id = ids.first, ids.count == 1 else {
             return Self.reply(.unauthorized, ids.isEmpty ? "no session" : "several sessions")
         }
@@ -122,8 +121,8 @@ struct GatewayCheck {
         return reply
     }
 
-    /// Encodes all but visible ASCII, and `%`, as `%XX`. A missing text becomes `-`, and so the
-    /// text `-` is encoded too.
+    /// Percent-encodes `%` and all bytes other than visible ASCII. A missing value becomes `-`, so
+    /// a literal `-` is encoded too.
     static func encoded(_ value: RESPValue?) -> String {
         guard case .bulk(let bytes)? = value, !bytes.isEmpty else { return "-" }
         guard bytes != [UInt8(ascii: "-")] else { return "%2D" }

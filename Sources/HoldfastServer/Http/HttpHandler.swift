@@ -1,5 +1,5 @@
 // Handles one HTTP connection: collects a request, gets the reply and writes it. A request and its
-// reply have a few seconds, so a client that sends slowly or nothing loses its place.
+// reply must complete within a timeout, so slow or idle clients are disconnected.
 
 import ClusterConfig
 import NIOCore
@@ -145,6 +145,6 @@ final class HttpHandler: ChannelInboundHandler {
 }
 
 extension HTTPRequestHead {
-    /// Whether NIO reads no further request of the connection, as it expects another protocol.
+    /// Whether NIO stops parsing after this request because it expects a protocol switch.
     fileprivate var endsParsing: Bool { method == .CONNECT || headers.contains(name: "Upgrade") }
 }

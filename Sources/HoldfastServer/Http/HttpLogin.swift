@@ -1,5 +1,5 @@
 // Authorizes HTTP requests: the users of the cluster log in by basic authentication. A node without
-// a quorum uses the users that it knows, so that it can be inspected then too.
+// a quorum uses the users that it knows, so that it can still be inspected.
 
 import ClusterConfig
 import Commands
@@ -21,9 +21,9 @@ struct HttpLogin {
     init(_ node: NodeContext) { self.node = node }
 
     func check(_ request: HttpRequest, _ access: Access) async -> Answer {
-        // A removed node receives no changes.
+        // A removed node's list of users is no longer updated.
         let isUnknown = [.unknown, .removed].contains(node.users.rule)
-        // A change waits until the node has the latest users.
+        // Administrative requests are refused until the node has the latest users.
         if isUnknown, access == .admin || !node.users.isLoginRequired && !request.isLocal {
             return .refused(
                 HttpReply(.serviceUnavailable, "this node does not know the users yet; try later\n")

@@ -50,7 +50,7 @@ struct HttpRoutes {
 
     private func show(_ request: HttpRequest) async -> HttpReply {
         switch request.path {
-        // They are public: the project's source contains them.
+        // These files need no login: they are part of the published source.
         case "/dashboard.js": return Dashboard.script
         case "/dashboard.css": return Dashboard.style
         default: break
@@ -129,8 +129,8 @@ struct HttpRoutes {
 }
 
 extension JSON {
-    /// Converts a reply in RESP2, where a map is an array. An array that starts with a text is
-    /// taken for a map.
+    /// Converts a reply in RESP2, where a map is an array. An array that starts with a bulk string
+    /// is treated as a map.
     fileprivate init(_ value: RESPValue) {
         switch value {
         case .integer(let number): self = .integer(number)

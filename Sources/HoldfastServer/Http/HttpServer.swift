@@ -1,5 +1,5 @@
 // Serves the HTTP port of a node: health, metrics, the dashboard, and the gateway for reverse
-// proxies. It runs on other event loops than the reactors, so neither can delay the other. It
+// proxies. It does not share event loops with the reactors, so neither can delay the other. It
 // answers as soon as the ports are bound: while the node reads its data, and without a quorum.
 
 import ClusterConfig
@@ -62,7 +62,7 @@ final class HttpServer: Sendable {
         if case .stopping = stage { true } else { false }
     }
 
-    /// Marks the node as not ready. The server still answers, each client once.
+    /// Marks the node as not ready. The server still answers, but without keep-alive.
     func stop() {
         if case .running(let observed) = stage { stage = .stopping(observed) }
     }

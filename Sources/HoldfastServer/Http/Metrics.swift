@@ -22,7 +22,7 @@ struct Metrics {
         self.node = node
         report = node.report()
         writeNode()
-        writeRoom()
+        writeResources()
         writeRequests()
         writeSessions()
         writeGroups()
@@ -55,7 +55,7 @@ struct Metrics {
         }
     }
 
-    private mutating func writeRoom() {
+    private mutating func writeResources() {
         output.gauge("holdfast_memory_bytes", "Memory of sessions and values.", report.memoryBytes)
         output.gauge(
             "holdfast_memory_limit_bytes",
@@ -235,7 +235,7 @@ struct MetricsOutput {
 
     mutating func histogram(_ labels: KeyValuePairs<String, String>, _ histogram: Histogram) {
         let count = histogram.count
-        // Always writes the same buckets: a rate needs a bucket from before it was used.
+        // Always writes the same buckets: `rate()` needs a sample from before a bucket's first use.
         var below = histogram.belowPowersOfTwo
         var next = below.last?.microseconds ?? 1
         while next < 1 << 24 {

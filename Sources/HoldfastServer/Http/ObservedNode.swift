@@ -78,7 +78,7 @@ extension NodeContext {
     }
 }
 
-/// A value that takes a moment to compute. All callers within a second get the same one.
+/// A value that is expensive to compute, cached for one second.
 actor Recent<Value: Sendable> {
     private let find: @Sendable () async -> Value
     private var latest: (task: Task<Value, Never>, begun: Instant)?

@@ -1,4 +1,4 @@
-// Reads the kernel's figures about this process.
+// Reads the kernel's statistics about this process.
 
 import Glibc
 

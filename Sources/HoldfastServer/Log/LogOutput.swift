@@ -1,5 +1,5 @@
-// Writes log lines to standard error, on a thread of its own: a reader that stalls costs log lines,
-// never a request, a tick or the end of the process.
+// Writes log lines to standard error on a dedicated thread. A stalled reader causes dropped lines,
+// but never blocks a request, a tick or process exit.
 //
 // In: lines, from any thread, which never waits. Out: the same lines, each in one `write`. It must
 // never block a thread that logs, except in `flush`, and there for a limited time.
@@ -18,7 +18,7 @@ package final class LogOutput: TextOutputStream, Sendable {
     private struct State {
         var queue: LogQueue
         var isRunning = false
-        /// Lines that were ever queued, and those that the thread is done with.
+        /// The total numbers of lines queued and of lines processed.
         var queued: UInt64 = 0
         var done: UInt64 = 0
     }
@@ -29,13 +29,13 @@ package final class LogOutput: TextOutputStream, Sendable {
     /// Lines that are missing in the output and not reported yet. Used on the thread only.
     private let missing = NIOLockedValueBox(0)
 
-    /// Takes a file to write to, which may block.
+    /// Creates an output for a file descriptor, which may be blocking.
     init(_ file: CInt, bytesMax: Int = Limits.logBytesMax) {
         self.file = file
         state = NIOLockedValueBox(State(queue: LogQueue(bytesMax: bytesMax)))
         pool.start()
         pool.submit { _ in
-            // A reader that has gone away is an error of `write`, not the end of the process.
+            // If the reader is gone, `write` must fail instead of killing the process.
             var signals = sigset_t()
             sigemptyset(&signals)
             sigaddset(&signals, SIGPIPE)
@@ -55,7 +55,7 @@ package final class LogOutput: TextOutputStream, Sendable {
     /// Queues one line. Drops it if the queue is full.
     package func write(_ line: String) { enqueue { $0.queue.add(line) } }
 
-    /// Queues the reason of the process's end, for which there is always room.
+    /// Queues the exit reason, even if the queue is full.
     func writeLast(_ line: String) { enqueue { $0.queue.add(line, mustFit: true) } }
 
     /// Waits until all lines that are queued now are written. Returns `false` if that takes longer
@@ -69,7 +69,7 @@ package final class LogOutput: TextOutputStream, Sendable {
         let last = state.withLockedValue(\.queued)
         while state.withLockedValue({ $0.done < last }) {
             guard MonotonicClock.now() < end else { return false }
-            // Condition variables wait by the wall clock, which may be set back.
+            // Poll: timed waits on condition variables use the wall clock, which may be set back.
             usleep(500)
         }
         return true
@@ -131,7 +131,7 @@ package final class LogOutput: TextOutputStream, Sendable {
         func write(_ text: String) { value.withLockedValue { $0 += text } }
     }
 
-    /// Returns `false` if the line was not written, or not whole.
+    /// Returns `false` if the line was not written completely.
     private func writeNow(_ line: String) -> Bool {
         var rest = Array(line.utf8)[...]
         while !rest.isEmpty {
@@ -150,12 +150,12 @@ package final class LogOutput: TextOutputStream, Sendable {
     }
 }
 
-/// The process's standard error, which others write to as well: the Swift runtime and the C library
-/// say there why they end the process.
+/// The process's standard error, to which the Swift runtime and the C library also write their
+/// crash messages.
 private enum StandardError {
-    /// Returns standard error as it was, for the thread that may wait for its reader. If it is a
-    /// pipe, number 2 is one that never blocks from here on, so that a crash with a full pipe ends
-    /// the process. A pipe of another user cannot be opened again, and stays as it is.
+    /// Returns a duplicate of standard error for the log thread, which may block. If standard error
+    /// is a pipe, reopens descriptor 2 as non-blocking, so that a crashing process cannot hang on a
+    /// full pipe. A pipe owned by another user cannot be reopened and is left unchanged.
     static func takeOver() -> CInt {
         let file = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3)
         guard FileStatus(descriptor: STDERR_FILENO)?.isPipe == true else { return file }

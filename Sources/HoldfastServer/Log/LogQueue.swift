@@ -1,11 +1,11 @@
-// The log lines that wait to be written, in a bounded number of bytes. A line that does not fit is
-// dropped and counted, and the count stands in the queue where the lines are missing. Pure.
+// A size-limited queue of log lines. Lines that do not fit are dropped and replaced by a marker
+// with their count. Pure.
 
 struct LogQueue {
     enum Item: Equatable {
-        /// One line, with its line end.
+        /// One line, with its newline.
         case line(String)
-        /// So many lines are missing here.
+        /// The number of lines dropped at this position.
         case dropped(Int)
     }
 
@@ -15,8 +15,8 @@ struct LogQueue {
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// Adds one line, or counts it as dropped if the queue is full. A line that `mustFit` is added
-    /// in any case: the reason of the process's end.
+    /// Adds one line, or counts it as dropped if the queue is full. A line that `mustFit` is always
+    /// added; this is for the exit reason.
     mutating func add(_ text: String, mustFit: Bool = false) {
         let line = Self.line(text)
         let cost = line.utf8.count + Limits.logLineOverheadBytes
@@ -39,8 +39,8 @@ struct LogQueue {
         return items
     }
 
-    /// The text as one line. Whatever would end the line or steer a terminal is escaped, as in a
-    /// Swift literal: a log line may hold text of users.
+    /// Returns the text as one line. Escapes line breaks and control characters as in a Swift
+    /// literal, because the text may contain user input.
     private static func line(_ text: String) -> String {
         var scalars = text.unicodeScalars
         if scalars.last == "\n" { scalars.removeLast() }

@@ -1,15 +1,16 @@
 // Starts a new cluster only when all its nodes agree that it is new. A node that starts on an empty
 // directory cannot know whether the cluster is new or the node's disk was lost. So it takes part in
-// no election until each other node of the configuration has reported with which disk it has met
-// this node. Otherwise, two of three nodes that have lost their disks would be a majority, and
-// would start again without the data of the third one.
+// no election until each other node of the configuration has reported which incarnation (disk
+// identity) it has recorded for this node. Otherwise, two of three nodes that have lost their disks
+// would be a majority, and would start again without the data of the third one.
 //
 //     file `founding`    the node waits. The file is created before anything else marks the node as
 //                        a founder, and removed, durably, once all nodes have agreed
 //
-// A node agrees by a notice, which it sends after it has accepted this node's hello. The notice
-// contains the disk that it has met under this node's id. A node that knows another disk accepts no
-// hello: it sends no notice, or one with the other disk, and this node must never continue.
+// A peer agrees by sending a notice after it accepts this node's hello. The notice contains the
+// incarnation recorded for this node's id. A peer that has recorded a different incarnation rejects
+// the hello, and sends either no notice or a notice with that incarnation. In both cases this node
+// must never proceed.
 
 import LogStore
 import NIOConcurrencyHelpers
@@ -27,12 +28,11 @@ final class BootstrapAgreement: Sendable {
         case nothing
         /// The last node has agreed: call `finish` next.
         case allAgree
-        /// The peer has met this node with another disk.
+        /// The peer has recorded a different incarnation for this node.
         case isKnown(by: NodeID)
     }
 
-    /// Returns `nil` if the directory does not wait. `others` are the other nodes of the new
-    /// cluster.
+    /// Returns `nil` if no bootstrap is pending. `others` are the other nodes of the new cluster.
     init?(directory: String, own: Incarnation?, others: [NodeID]) {
         mark = FoundingMark(directory: directory)
         guard mark.exists else { return nil }
@@ -52,6 +52,6 @@ final class BootstrapAgreement: Sendable {
         }
     }
 
-    /// Makes durable that the cluster has started. Blocks.
+    /// Durably records that the cluster has started. Blocks.
     func finish() throws(LogStoreError) { try mark.remove() }
 }

@@ -1,4 +1,4 @@
-// Keeps the addresses of all nodes. A link tries these in turn, and the first that works counts:
+// Keeps the addresses of all nodes. A link tries these in turn, and uses the first that works:
 //
 //     configured    the one in this node's configuration, also if all nodes have moved at once
 //     added         the one with which the node became a member, which its groups store
@@ -39,7 +39,7 @@ final class MemberDirectory: Sendable {
     }
 
     enum Update: Hashable, Sendable {
-        /// The members of all groups together have changed, or the address of one.
+        /// The set of members across all groups, or a member's address, has changed.
         case changed
         case same
     }

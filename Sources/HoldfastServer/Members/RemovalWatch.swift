@@ -1,6 +1,6 @@
-// Detects that this node was removed from a group. The group sends it nothing any more and rejects
-// its pre-votes; that does no harm, but the operator should know. So if this node has known no
-// leader of a group for a while, it asks the leader, which it finds through the other nodes,
+// Detects that this node was removed from a group. The group stops sending to a removed node and
+// rejects its pre-votes; that does no harm, but the operator should know. So if this node has known
+// no leader of a group for a while, it asks the leader, which it finds through the other nodes,
 // whether it is still a member.
 
 import HoldfastWire
@@ -30,8 +30,8 @@ struct RemovalWatch {
             silent = now
             guard !asked.isEmpty else { continue }
             let removed = await removals(among: asked)
-            // The removal may not be committed yet, and may be undone: it must last until the next
-            // check.
+            // The removal may not be committed yet, and may be undone: report it only if two
+            // consecutive checks find it.
             for group in removed.intersection(doubted) { report(group) }
             doubted = removed
         }

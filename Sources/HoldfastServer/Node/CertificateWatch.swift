@@ -22,8 +22,8 @@ struct CertificateWatch {
         var seen: [FileStatus?] = []
         // Replaced links and mounts cause no event on the file, so its status is polled.
         while (try? await Task.sleep(for: Self.interval)) != nil {
-            // The status of the file that a path leads to: it changes too if a link on the way
-            // changes.
+            // The status follows symbolic links, so it also changes if a link in the path is
+            // replaced.
             let stamps = paths.map { FileStatus($0) }
             guard stamps != seen || context.encryption.isRenewalDue else { continue }
             // This fails only when the process ends.

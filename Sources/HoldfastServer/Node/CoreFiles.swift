@@ -4,8 +4,8 @@
 import Glibc
 
 package enum CoreFiles {
-    /// Leaves the memory of this process and its children out of core dumps, wherever these go.
-    /// Must be called before any key is read.
+    /// Excludes the memory of this process and its children from core dumps, whatever their
+    /// destination. Must be called before any key is read.
     package static func leaveOutMemory() {
         // A bit for each kind of memory (core(5)). Without this file, the kernel writes no core
         // dumps.

@@ -1,5 +1,5 @@
-// Measures the free space on a node's disk and manages the ballast: an empty file that is removed
-// to gain space when the disk is full. `SpaceWatch` decides what the numbers mean.
+// Measures the free space on a node's disk and manages the ballast: a preallocated file that is
+// removed to gain space when the disk is full. `SpaceWatch` decides what the numbers mean.
 //
 // In: `check`, from startup and the disk thread. Out: `room`, for any thread. It must never touch a
 // directory before it is known to be the node's, nor make a reactor wait for the disk.
@@ -20,7 +20,7 @@ final class DiskSpace: Sendable {
         var largestGroup: UInt64 = 0
         /// Unused bytes in the log's file.
         var reusable: UInt64 = 0
-        /// `nil` before the first check that may touch it.
+        /// `nil` before the first check that may touch the ballast.
         var hasBallast: Bool?
         /// The problems that were logged: each is logged once.
         var reported: Set<Problem> = []
@@ -71,18 +71,18 @@ final class DiskSpace: Sendable {
     }
 
     /// Checks the disk, and creates or removes the ballast if necessary. The disk may hang, so call
-    /// this only where a write may wait too. `reusable` counts the unused bytes in the log's file.
+    /// this only on a thread that may block. `reusable` counts the unused bytes in the log's file.
     @discardableResult
     func check(reusable: Int) -> SpaceLevel {
         state.withLockedValue { $0.reusable = UInt64(clamping: reusable) }
         findBallast()
-        switch take() {
+        switch updateLevel() {
         case nil: break
         case .makeBallast: makeBallast()
         case .giveUpBallast:
             giveUpBallast()
             // That may not have been enough.
-            _ = take()
+            _ = updateLevel()
         }
         return room
     }
@@ -95,7 +95,7 @@ final class DiskSpace: Sendable {
         let isThere = FileStatus(ballastPath) != nil
         while true {
             state.withLockedValue { $0.hasBallast = isThere }
-            _ = take(besides: LogStore.unfinishedBytes(directory: directory))
+            _ = updateLevel(adding: LogStore.unfinishedBytes(directory: directory))
             guard room == .exhausted else { break }
             if count.isMultiple(of: 10) {
                 logger.error(
@@ -112,7 +112,7 @@ final class DiskSpace: Sendable {
 
     /// Measures the free space, adding the `removable` bytes, and returns what to do about the
     /// ballast.
-    private func take(besides removable: UInt64 = 0) -> SpaceWatch.Step? {
+    private func updateLevel(adding removable: UInt64 = 0) -> SpaceWatch.Step? {
         guard let measured = measure(directory) else {
             reportOnce(.unknown, "cannot read the free space of the disk", "statvfs")
             return nil
@@ -171,8 +171,8 @@ final class DiskSpace: Sendable {
 
     // MARK: The ballast
 
-    /// Looks for the ballast once. Removes a file of another size, which another configuration or a
-    /// crash has left.
+    /// Looks for the ballast once. Removes a file of the wrong size, left by an earlier
+    /// configuration or a crash.
     private func findBallast() {
         guard state.withLockedValue({ $0.hasBallast == nil }) else { return }
         let size = FileStatus(ballastPath)?.size
@@ -236,7 +236,7 @@ private func freeBytes(below directory: String) -> UInt64? {
             )
             return isOver ? .max : bytes
         }
-        // The directory does not exist yet. It will be on the same disk as the one above it.
+        // The directory does not exist yet. It will be on the same disk as its parent.
         guard errno == ENOENT, path != ".", path != "/" else { return nil }
         guard let slash = path.lastIndex(of: "/") else {
             path = "."

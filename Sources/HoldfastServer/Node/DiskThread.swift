@@ -1,9 +1,10 @@
-// Runs the thread that stores batches. While one store syncs, the batches of all reactors collect;
-// the next store writes them all, with one sync. No timers. The log is cleaned here too, in slices,
-// with pauses between them while something is stored, because a commit has to wait for a slice.
+// Runs the thread that writes batches to the log, with group commit and no timers: batches from all
+// reactors accumulate during one sync, and the next write (a "store") syncs them together. The
+// thread also cleans the log in short slices. A slice delays commits, so slices are spaced out
+// while there are writes.
 //
 // While the disk is full, the batches wait and nothing is acknowledged: a write that fails for lack
-// of space would end the node.
+// of space would be fatal.
 //
 // In: `submit`, from any reactor. Out: the reactor's `stored`, on its own loop, after the sync. It
 // must never report a batch before the sync, or continue after an error.
@@ -22,14 +23,14 @@ struct DiskBatch: Sendable {
     var batch: PersistBatch
 }
 
-/// Unchecked, because the compiler cannot see the confinement: what is not constant or locked is
-/// used only on the pool's single thread, until `close`, which runs there too.
+/// Confinement: mutable state outside the locks is accessed only on the pool's single thread,
+/// including in `close`.
 final class DiskThread: @unchecked Sendable {
     private struct State {
         var waiting: [DiskBatch] = []
         var isRunning = false
         var isClosing = false
-        /// Whether the store is closed: later batches come too late.
+        /// Whether the store is closed: later batches are not written.
         var isClosed = false
         /// Whether there may be something to clean.
         var isCleaningWanted = true
@@ -72,12 +73,12 @@ final class DiskThread: @unchecked Sendable {
     /// Checks the free space, and continues with the batches that waited for it. Called regularly.
     func checkSpace() { submit([]) }
 
-    /// Continues to clean if something is left and the thread is idle. Called each tick.
+    /// Resumes cleaning if work remains and the thread is idle. Called each tick.
     func continueCleaning() {
         if state.withLockedValue({ $0.isCleaningWanted && !$0.isRunning }) { submit([]) }
     }
 
-    /// Starts to clean, which seals old data with the new keys.
+    /// Starts cleaning, which re-encrypts old data with the new keys.
     func startCleaning() {
         state.withLockedValue { $0.isCleaningWanted = true }
         checkSpace()
@@ -90,7 +91,7 @@ final class DiskThread: @unchecked Sendable {
         state.withLockedValue { DiskWatch.Position(store: $0.stores, isBusy: $0.isRunning) }
     }
 
-    /// The next work of the thread.
+    /// The thread's next unit of work.
     private struct Work {
         var batches: [DiskBatch]
         var cleans: Bool
@@ -112,7 +113,8 @@ final class DiskThread: @unchecked Sendable {
                     times.withLockedValue { $0.add(microseconds: microseconds) }
                 }
                 if next.cleans { try clean() }
-                // The reactors know already that their batches are stored.
+                // The reactors were already notified, so the checkpoint does not delay these
+                // batches.
                 try store.checkpointIfDue()
             } catch {
                 fatal(FatalReason(error))
@@ -120,7 +122,7 @@ final class DiskThread: @unchecked Sendable {
         }
     }
 
-    /// Returns `nil` if there is no work now: then the thread rests.
+    /// Returns the next unit of work. If there is none, marks the thread idle and returns `nil`.
     private func nextWork() -> Work? {
         let mayClean = isSliceDue
         return state.withLockedValue { state in
@@ -136,9 +138,9 @@ final class DiskThread: @unchecked Sendable {
         }
     }
 
-    /// Whether a slice of cleaning may run. Slices follow each other only while nothing is stored.
-    /// It is not enough that no batch waits now: clients that wait for replies cause many such
-    /// moments.
+    /// Whether a slice of cleaning may run. Slices run back to back only if there were no recent
+    /// writes or cleaning is urgent. An empty queue is not enough: it is often briefly empty while
+    /// clients wait for replies.
     private var isSliceDue: Bool {
         let now = MonotonicClock.now()
         return now >= lastStore.advanced(by: Limits.cleaningInterval)
@@ -158,7 +160,7 @@ final class DiskThread: @unchecked Sendable {
         return space.check(reusable: reusable) != .exhausted
     }
 
-    /// Takes as many batches as one store may write: all of them, unless they are many and large.
+    /// Removes and returns the batches for one write, up to `Limits.storeBytesMax`.
     private static func takeFirst(of waiting: inout [DiskBatch]) -> [DiskBatch] {
         var bytes = 0
         let count = waiting.prefix { batch in

@@ -1,5 +1,5 @@
-// Detects when the disk thread stays at one store for too long. It counts ticks of a reactor, not
-// time: if the process was paused, the disk is not to blame.
+// Detects when the disk thread is stuck in one write. It counts ticks of a reactor, not time: if
+// the process was paused, the disk is not to blame.
 //
 //     fine -> stalled      after `stallTicks`: leaders step down (RaftCore), and the node reports
 //                          that it is unhealthy
@@ -18,7 +18,7 @@ struct DiskWatch {
 
     /// What the disk thread is doing.
     struct Position: Hashable {
-        /// The current store, counted from startup.
+        /// The sequence number of the current write, counted from startup.
         var store: UInt64
         /// Whether the thread is working; `false` if it waits for work.
         var isBusy: Bool
@@ -36,7 +36,7 @@ struct DiskWatch {
         self.stopTicks = stopTicks
     }
 
-    /// The reason to stop a node whose disk has not finished a store for so long.
+    /// Returns the fatal error for a write that has hung for `milliseconds`.
     static func death(after milliseconds: Int) -> FatalReason {
         .disk(
             """

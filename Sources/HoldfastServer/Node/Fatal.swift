@@ -1,4 +1,4 @@
-// Ends a node that must not continue.
+// Terminates a node after a fatal error.
 
 import Bytes
 import Glibc
@@ -11,7 +11,8 @@ private let ending = NIOLock()
 /// Logs the reason in one line and ends the process without running anything else, since its memory
 /// may be wrong. Earlier log lines are written first, within a time limit.
 package func fatal(_ reason: FatalReason) -> Never {
-    // The first reason counts. Other threads with one wait here for the end.
+    // Only the first fatal error is reported. Other failing threads block here until the process
+    // exits.
     ending.lock()
     // SQLite's errors repeat the statement, which may have several lines.
     let message = reason.message.split(whereSeparator: \.isWhitespace).joined(separator: " ")

@@ -168,7 +168,7 @@ package struct HoldfastNode: Service {
 
     // MARK: Running and stopping
 
-    /// Reads the keys and the certificates again. May take as long as a command that prints them.
+    /// Reloads the keys and certificates. May be slow if an external command supplies the keys.
     package func reloadKeys() async {
         do {
             let isNew = try await NIOThreadPool.singleton.runIfActive { [context] in
@@ -196,7 +196,7 @@ package struct HoldfastNode: Service {
             await users
             await reports
         }
-        // Throws if the task is cancelled, which also means to stop.
+        // Throws if the task is cancelled, which also stops the node.
         try? await gracefulShutdown()
         watch.cancel()
         await stop(watch)
@@ -208,10 +208,10 @@ package struct HoldfastNode: Service {
         for listener in listeners { listener.close(promise: nil) }
         await ReportWatch(context: context, reactors: reactors).sendRest()
         await drain()
-        // Proxies turn to another node at once. A reply with 503 would reach their users.
+        // Close the port so that proxies fail over immediately. A 503 would reach their users.
         http.close()
         await finishRequests()
-        // It ends at once, but must not use a reactor that has stopped.
+        // Wait for the cancelled watchers: they must not use a stopped reactor.
         await watch.value
         for reactor in reactors {
             let stopped = reactor.loop.submit { reactor.stop() }
@@ -228,8 +228,8 @@ package struct HoldfastNode: Service {
         context.logger.notice("stopped")
     }
 
-    /// Closes the disk's threads, with a time limit: the first reactor, which watches the disk, has
-    /// stopped.
+    /// Closes the disk and snapshot threads. This needs its own timeout, because the reactor that
+    /// watches for disk stalls has stopped.
     private func closeDisk() async throws {
         let timeout = context.configuration.timing.diskStop
         let alarm = reactors[0].loop.scheduleTask(in: .milliseconds(Int64(timeout))) {
@@ -250,8 +250,7 @@ package struct HoldfastNode: Service {
                 led += (try? await reactor.loop.submit { reactor.drain() }.get()) ?? 0
             }
             guard led > 0, context.members.members.count > 1 else { return }
-            // Other nodes take over in their own time, so ask the groups again, a limited number of
-            // times.
+            // Poll until the other nodes have taken over.
             try? await Task.sleep(for: .milliseconds(timing.tick))
         }
     }
@@ -262,12 +261,12 @@ package struct HoldfastNode: Service {
         for _ in 0..<max(1, 1_000 / timing.tick) {
             var running = 0
             for reactor in reactors {
-                // As above: such a loop runs no requests either.
+                // A loop that accepts no more tasks runs no requests.
                 running +=
                     (try? await reactor.loop.submit { reactor.finishConnections() }.get()) ?? 0
             }
             guard running > 0 else { return }
-            // Replies take their own time, so ask the reactors again, a limited number of times.
+            // Poll until the running requests are answered.
             try? await Task.sleep(for: .milliseconds(timing.tick))
         }
     }

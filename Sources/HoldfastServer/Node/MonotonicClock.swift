@@ -1,6 +1,6 @@
 // The clock for leases and withheld votes. CLOCK_BOOTTIME continues while the host is suspended: a
-// lease must have expired when a leader wakes up, since the others have elected a new leader long
-// before.
+// lease must have expired when a leader wakes up, since the other nodes may have elected a new
+// leader.
 
 import Glibc
 import RaftCore
@@ -9,7 +9,7 @@ enum MonotonicClock {
     /// Returns the nanoseconds since the host started.
     static func now() -> Instant {
         var time = timespec()
-        // It cannot fail: Linux has this clock since 2.6.39, and the pointer is valid.
+        // This cannot fail: Linux has had this clock since 2.6.39, and the pointer is valid.
         clock_gettime(CLOCK_BOOTTIME, &time)
         return Instant(UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
     }

@@ -1,4 +1,4 @@
-// Creates the report of a node about itself.
+// Builds a node's status report.
 
 import ClusterConfig
 import Links
@@ -31,7 +31,7 @@ extension NodeContext {
         report.sealingKeysInUse = keysInUse
         report.unknownIDs = guesses.report(at: now)
         report.denials = denials.report(at: now)
-        addRoom(to: &report)
+        addResources(to: &report)
         addMeters(to: &report)
         for status in board.snapshot() { report.add(status) }
         return report
@@ -46,7 +46,7 @@ extension NodeContext {
         return inUse.map { $0.map { "\($0)" } ?? "clear" }.sorted().joined(separator: ",")
     }
 
-    private func addRoom(to report: inout NodeReport) {
+    private func addResources(to report: inout NodeReport) {
         let counts = board.clientCounts
         report.clients.connected = counts.clients
         report.clients.max = configuration.limits.clientsMax
@@ -66,7 +66,7 @@ extension NodeContext {
             report.writes.add(counts.writes)
             report.turns.add(counts.turns)
             report.errors.merge(counts.errors, uniquingKeysWith: +)
-            // Each reactor has its own connection; the slowest one says most.
+            // Each reactor has its own connection; report the slowest.
             for (peer, time) in counts.roundTrips {
                 report.roundTrips[peer.rawValue] = max(
                     report.roundTrips[peer.rawValue] ?? 0,

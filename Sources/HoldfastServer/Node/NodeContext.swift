@@ -1,4 +1,4 @@
-// State that all parts of a node share. Constant after startup, or locked inside.
+// State that all parts of a node share. Each property is immutable or synchronizes itself.
 
 import ClusterConfig
 import Commands
@@ -91,7 +91,7 @@ final class NodeContext: Sendable {
         return hello
     }
 
-    /// Returns the current state of this node for `peer`.
+    /// Returns a notice with this node's current state, addressed to `peer`.
     func notice(to peer: NodeID, isShortOfRoom: Bool) -> Notice {
         Notice(
             from: id,
@@ -102,9 +102,8 @@ final class NodeContext: Sendable {
         )
     }
 
-    /// Logs that a message was dropped because the peer's version cannot express it. Raft allows
-    /// for lost messages, but one that is always lost blocks its group forever, and nothing else
-    /// shows it.
+    /// Logs that a message was dropped because the peer's version cannot express it. Raft tolerates
+    /// message loss, but a message that is always dropped would silently block its group forever.
     func reportInexpressible(
         to peer: NodeID,
         _ group: GroupID,

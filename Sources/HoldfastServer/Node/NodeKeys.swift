@@ -12,7 +12,7 @@ import NIOConcurrencyHelpers
 import Sealing
 
 final class NodeKeys: Sendable {
-    /// The keys with which the files are sealed. `nil` in a set: not encrypted; instead of a set:
+    /// The keys that encrypt the files. A `nil` element means unencrypted; a `nil` set means
     /// unknown.
     private struct Use {
         var journal: Set<KeyID?>?
@@ -91,10 +91,10 @@ final class NodeKeys: Sendable {
         }
     }
 
-    /// Returns the keys of `ring` that must stay: all of them, if not all uses are known.
+    /// Returns the keys of `ring` that are still needed; all of them if usage is unknown.
     private func needed(of ring: KeyRing) -> [KeyID] {
         guard let inUse else { return ring.ids.map(\.id) }
-        // Data that is stored at this moment uses the active key.
+        // Writes in progress use the active key.
         return inUse.union([ring.active]).compactMap { $0 }
     }
 
@@ -130,8 +130,8 @@ final class NodeKeys: Sendable {
         }
         lockInMemory(ring, logger)
         keys.replace(with: ring)
-        // This comes after the replacement: a thread that still seals with the old key started
-        // before it, and will report the key when it reports its files next.
+        // Mark the old key as in use only after replacing it. Any write that still uses the old key
+        // has started by now, so its thread will include the key in its next report.
         use.withLockedValue { use in
             use.journal?.insert(old.active)
             use.snapshots?.insert(old.active)

@@ -127,10 +127,9 @@ struct NodeRecovery {
         }
     }
 
-    /// Throws if the log of an only voter is too old. An only voter stores each entry before it
-    /// applies it. So if a snapshot is ahead of the log, it was not written beside this log, and no
-    /// other node has the missing entries. A repairing node knows that it lost its log, and has
-    /// other nodes to fetch it from.
+    /// Throws if a sole voter's snapshot is ahead of its log. A sole voter persists each entry
+    /// before applying it, so such a log is outdated, and no other node has the missing entries.
+    /// Repairing groups are exempt: they fetch the lost log from other nodes.
     private func requireLatestLog(of groups: [RecoveredGroup]) throws(LogStoreError) {
         for group in groups where !group.hardState.isRepairing {
             guard let snapshot = group.snapshot, snapshot.membership.voters == [own.id] else {
@@ -209,8 +208,8 @@ struct NodeRecovery {
             own: hello.incarnation,
             others: configuration.nodes.map(\.id).filter { $0 != own.id }
         )
-        // Only if this process has created the directory: an earlier release may have left the mark
-        // of an interrupted bootstrap, and the others have continued without this node.
+        // The cluster counts as new only if this process created the directory. The bootstrap mark
+        // is not enough: an earlier release may have left it while the other nodes continued.
         let isNewCluster = isNew && !founders.members.isEmpty
         var replicas: [Replica] = []
         for group in found.groups {
@@ -221,7 +220,8 @@ struct NodeRecovery {
                 found.store.snapshots
             )
             replica.isNewCluster = isNewCluster
-            // A configuration of the first release has no such section, and serves all clients.
+            // A configuration of the first release has no `transport` section, and serves all
+            // clients.
             replica.startsClosed =
                 configuration.transport.map { transport in
                     (transport.keys ?? configuration.atRest.source) != nil
@@ -360,7 +360,8 @@ struct NodeRecovery {
         return Replica(group: group.group, raft: raft, machine: machine, tuning: tuning)
     }
 
-    /// All replicas of a group must hash alike, but different clusters should not.
+    /// Returns a hash seed that is the same on all replicas of a group but differs between
+    /// clusters.
     private func seed(of group: GroupID) -> HashSeed {
         HashSeed(
             low: configuration.cluster.low ^ UInt64(group.rawValue),

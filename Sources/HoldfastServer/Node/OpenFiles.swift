@@ -1,5 +1,6 @@
-// Limits how many files and connections this process opens. Clients must not use up those that the
-// links to other nodes need: a cluster whose nodes cannot reach each other serves no client.
+// Limits how many files and connections this process opens. Clients must not use up the descriptors
+// that the links to other nodes need: a cluster whose nodes cannot reach each other serves no
+// client.
 
 import Glibc
 import Logging

@@ -7,12 +7,12 @@
 //                 rows, needs space itself
 //     exhausted   less than `reserve` is free, and there is no ballast: nothing is stored
 //
-// The log's file never shrinks. Its unused part can be used by the log alone, so the disk needs
-// that much less free space.
+// The log file never shrinks, but the log can reuse its free pages. They reduce the free space that
+// the disk needs.
 //
-// To return to a better level, more must be free than to leave it: an eighth more, or as much as a
-// snapshot needs while it is written. Otherwise a node at the limit would alternate. `ample` also
-// requires that the ballast exists again.
+// Hysteresis prevents flapping: returning to a better level takes an eighth more free space than
+// the threshold, or enough extra to write a snapshot. `ample` also requires that the ballast has
+// been recreated.
 
 import ClusterConfig
 import Replica

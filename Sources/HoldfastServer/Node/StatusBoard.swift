@@ -89,7 +89,7 @@ final class StatusBoard: Sendable {
         }
     }
 
-    /// Counts a connection that was refused because no place was free.
+    /// Counts a connection that was refused because of the client limit.
     func refuse() { counts.withLockedValue { $0.refused += 1 } }
 
     /// Notes that a counted connection has closed.

@@ -26,7 +26,7 @@ struct SwapSpace {
         return exposed
     }
 
-    /// Whether the process's control group, or one around it, may not swap.
+    /// Whether swap is disabled for the process's control group or one of its ancestors.
     private var isKeptOut: Bool {
         guard let own = lines("/proc/self/cgroup").first(where: { $0.hasPrefix("0::") }) else {
             return false
@@ -59,7 +59,7 @@ struct SwapSpace {
         return "\(major):\(minor)"
     }
 
-    /// Whether a device is compressed memory, or encrypted, or only on devices that are.
+    /// Whether a device is zram, is encrypted, or is backed only by such devices.
     private func isSafe(_ device: String) -> Bool {
         // Only zram has this file. It may have a disk behind it, for rarely used pages.
         if access("\(device)/mm_stat", F_OK) == 0 {

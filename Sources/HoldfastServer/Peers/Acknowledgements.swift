@@ -4,20 +4,20 @@
 
 import Glibc
 
-/// The kernel's figures about the acknowledgements on a connection.
+/// The kernel's statistics on TCP acknowledgements for a connection.
 struct Acknowledgements {
-    /// Probes in a row for space in the peer's buffer that got no answer.
+    /// The number of consecutive unanswered zero-window probes.
     var unansweredProbes: Int
     /// Milliseconds since the last acknowledgement of any kind.
     var sinceLast: Int
     /// Milliseconds since data was last sent or resent.
     var sinceData: Int
 
-    /// In milliseconds: longer than an acknowledgement takes.
+    /// Maximum expected round-trip time in milliseconds.
     private static let roundTripMax = 200
 
-    /// Whether the peer has acknowledged nothing for so many milliseconds, although there was
-    /// something to acknowledge.
+    /// Whether the peer has acknowledged nothing for `milliseconds`, although there was something
+    /// to acknowledge.
     func areMissing(for milliseconds: Int) -> Bool {
         guard sinceLast >= milliseconds else { return false }
         let isDataUnanswered = sinceData >= Self.roundTripMax && sinceData < sinceLast

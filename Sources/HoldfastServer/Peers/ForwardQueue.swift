@@ -1,8 +1,8 @@
 // Decides in which order requests are sent on a connection to another node, whose replies come back
 // in the same order. Pure.
 //
-// Clients share the connection, and one of them may have hundreds of requests for it. So only some
-// requests are sent at a time, and the waiting clients take turns. The requests of one client keep
+// Clients share the connection, and one client may queue hundreds of requests. So the number of
+// requests in flight is limited, and clients are served round-robin. Each client's requests keep
 // their order.
 
 import NIOCore
@@ -20,7 +20,7 @@ struct ForwardQueue {
         var sent = 0
     }
 
-    /// By connection; each has a request that waits or was sent.
+    /// The clients with queued or in-flight requests, by connection id.
     private var clients: [UInt64: Client] = [:]
     /// The connections with waiting requests.
     private var rotation = Rotation<UInt64>()

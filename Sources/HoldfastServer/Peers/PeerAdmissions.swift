@@ -2,8 +2,7 @@
 // rules of PeerWire. The known peers are in the file `peers` of the data directory: a peer that
 // returns with another disk must be detected after a restart too.
 //
-// In: hellos, from any reactor. Out: an admission, for a new peer only when it is stored on the
-// disk.
+// In: hellos, from any reactor. Out: admissions. A new peer is admitted only after it is persisted.
 
 import Bytes
 import LogStore
@@ -35,8 +34,8 @@ final class PeerAdmissions: Sendable {
     private let file: PeersFile
     private let state: NIOLockedValueBox<State>
 
-    /// Reads the file. Only a directory that `isNew` may have none: without it, no peer could be
-    /// refused.
+    /// Reads the `peers` file, which may be missing only if the directory `isNew`: without the
+    /// file, a peer that lost its disk would go undetected.
     init(directory: String, own hello: Hello, isNew: Bool) throws(StartError) {
         self.directory = directory
         file = PeersFile(directory: directory)
@@ -79,7 +78,7 @@ final class PeerAdmissions: Sendable {
         }
     }
 
-    /// Returns the disk with which a peer was met; `nil` if it never was.
+    /// Returns the incarnation (disk identity) recorded for a peer; `nil` if the peer is unknown.
     func incarnation(of node: NodeID) -> Incarnation? {
         state.withLockedValue { $0.known[node] }
     }
@@ -92,7 +91,7 @@ final class PeerAdmissions: Sendable {
         let admission = next.admit(hello)
         if case .refused = admission { return admission }
         guard next != known else { return .known }
-        // First the origin of the data, then the known peers.
+        // Persist the origin of the data before the known peers.
         let record = restored ?? RestoreRecord(addedTo: next.origin)
         if restored == nil, let record { try record.write(in: directory) }
         try file.write(next)
@@ -121,8 +120,8 @@ final class PeerAdmissions: Sendable {
         }
     }
 
-    /// Notes that a group of this node is at this cluster level, which decides who is admitted from
-    /// now on. Returns `false` if another group reached it before.
+    /// Notes that a group of this node is at this cluster level, which decides which peers are
+    /// admitted from now on. Returns `false` if another group reached it before.
     @discardableResult
     func reached(_ level: ClusterLevel) -> Bool {
         state.withLockedValue { state in
@@ -140,7 +139,7 @@ final class PeerAdmissions: Sendable {
     /// Notes that a link from the peer has closed.
     func closed(by node: NodeID) { state.withLockedValue { $0.versions.closed(by: node) } }
 
-    /// Returns the version to use for the peer. Ask for it at each use: it may change at any time.
+    /// Returns the version to use for the peer. Do not cache it: it may change at any time.
     func version(of node: NodeID) -> CodecVersion {
         state.withLockedValue { $0.versions[node] }
     }

@@ -1,8 +1,7 @@
-// Receives the frames of a peer and passes their messages to the reactors. The first frame must be
-// a hello of a node that is admitted; otherwise the connection is closed, as it is if its bytes
-// cannot be decoded. A peer that knows no address of this node answers on a connection that this
-// node has opened (`ReturnPaths`). There, invalid frames are ignored instead, since this node uses
-// the connection.
+// Receives a peer's frames and passes their messages to the reactors. Closes the connection if the
+// first frame is not a hello from an admitted node, or if a frame cannot be decoded. A peer that
+// does not know this node's address answers on a connection that this node opened (`ReturnPaths`).
+// Such a connection is still needed for sending, so invalid input is ignored instead.
 //
 //   waiting -> open                     a known peer
 //   waiting -> admitting -> open        a new peer: nothing is read until it is stored on the disk
@@ -66,7 +65,7 @@ final class PeerHandler: ChannelInboundHandler {
     private func readFrames(_ context: ChannelHandlerContext) {
         do {
             while mayRead, let frame = try decoder.next(from: &buffer) {
-                take(frame, context)
+                process(frame, context)
             }
             if buffer.readableBytes == 0 {
                 // The socket's next read can use the storage again.
@@ -103,7 +102,7 @@ final class PeerHandler: ChannelInboundHandler {
         context.close(promise: nil)
     }
 
-    private func take(_ frame: Frame, _ context: ChannelHandlerContext) {
+    private func process(_ frame: Frame, _ context: ChannelHandlerContext) {
         switch (frame, state) {
         case (.hello(let hello), .waiting):
             greet(hello, context)
@@ -238,8 +237,8 @@ final class PeerHandler: ChannelInboundHandler {
         refuse(refusal.reason, of: hello.node, context)
     }
 
-    /// Tells a peer that may not know that it has lost its disk (`BootstrapAgreement`). The notice
-    /// may not arrive, since the connection ends at once; but the peer tries again.
+    /// Notifies a peer that it has lost its disk, which it may not know (`BootstrapAgreement`). The
+    /// notice may be lost because the connection closes immediately, but the peer will reconnect.
     private func reportOldDisk(_ hello: Hello, _ context: ChannelHandlerContext) {
         let node = reactor.node
         var encoder = FrameEncoder(cluster: node.configuration.cluster, version: hello.version)

@@ -1,6 +1,5 @@
-// Connects a reactor to one peer, again whenever the connection breaks, and sends the messages of
-// the reactor's groups. The peer answers on its own link; it answers here only if it knows no other
-// way (`ReturnPaths`).
+// Sends the messages of a reactor's groups to one peer, and reconnects whenever the connection
+// breaks. The peer answers on its own link, unless it has no address for this node (`ReturnPaths`).
 //
 //   idle -> connecting -> open -> idle (broken; the next attempt waits)
 //
@@ -28,9 +27,10 @@ final class PeerLink {
         case closed
     }
 
-    /// Ticks between two attempts: a restarted peer is connected again within an election timeout.
+    /// Ticks between connection attempts: a restarted peer is connected again within an election
+    /// timeout.
     private static let retryTicks = 4
-    /// Connections in a row that end at once, before this is logged.
+    /// The number of consecutive, immediately closed connections that triggers a log message.
     private static let refusalsToReport = 5
 
     /// The peer, at the address that this link tries or has reached.
@@ -41,7 +41,7 @@ final class PeerLink {
     private var buffer = ByteBuffer()
     /// Sent before `buffer`: heartbeats and their responses.
     private var urgent = ByteBuffer()
-    /// Whether it was logged that the peer cannot be reached: it is logged once.
+    /// Whether the peer was already logged as unreachable.
     private var isReportedOffline = false
     /// Connections in a row that the peer has closed soon after the hello.
     private var refusals = 0
@@ -52,7 +52,7 @@ final class PeerLink {
     private var hasNewMessage = false
     /// Whether the peer is a member of any group of this node.
     var isMember = false
-    /// Whether the peer's disk is nearly full, by its latest notice.
+    /// Whether the peer's disk is nearly full, according to its latest notice.
     var isShortOfRoom = false
     /// The state of this node's disk that was last sent on this connection.
     private var sentShortOfRoom: Bool?
@@ -79,7 +79,7 @@ final class PeerLink {
 
     var isOpen: Bool { if case .open = state { true } else { false } }
 
-    /// Whether no message was sent to the peer for so long that the link can go.
+    /// Whether the link has been idle long enough to be closed.
     var isUnused: Bool { reactor.ticks - lastUsed > 10 * silenceTicks }
 
     // MARK: Liveness
@@ -141,12 +141,12 @@ final class PeerLink {
         reactor.scheduleTurn()
     }
 
-    /// Writes the messages that the turn has collected, in one call of the socket.
+    /// Writes the messages that the turn has collected, with a single flush.
     func flush() {
         guard case .open(let channel) = state else { return }
         encoder.finishTurn(into: &urgent)
         guard urgent.readableBytes > 0 || buffer.readableBytes > 0 else { return }
-        // With TLS each write becomes a record, which costs more than copying some kilobytes.
+        // With TLS each write becomes a record, which costs more than copying a few kilobytes.
         if urgent.readableBytes > 0, buffer.readableBytes <= Limits.peerBytesKept / 4 {
             urgent.writeBuffer(&buffer)
         }
@@ -157,7 +157,7 @@ final class PeerLink {
         Self.empty(&buffer)
     }
 
-    /// Keeps small storage for the next turn, unless the socket still uses it.
+    /// Empties a buffer. Retains its storage if it is small and the socket no longer uses it.
     private static func empty(_ bytes: inout ByteBuffer) {
         guard bytes.writerIndex > 0 else { return }
         let isSmall = bytes.storageCapacity <= Limits.peerBytesKept
@@ -178,8 +178,8 @@ final class PeerLink {
     }
 
     /// Closes the connection if the peer has acknowledged nothing for two election timeouts. A peer
-    /// that lost its power sends nothing, and TCP would wait for minutes while the peer is long
-    /// back.
+    /// that lost its power sends nothing, and TCP would wait for minutes even if the peer has
+    /// restarted.
     private func closeIfVanished(_ channel: any Channel) {
         let timing = reactor.node.configuration.timing
         let timeout = 2 * timing.electionTicks * timing.tick
@@ -213,8 +213,7 @@ final class PeerLink {
         broken()
     }
 
-    /// Switches to the next address. Returns `false` after the last one; the first one is then
-    /// next.
+    /// Switches to the next address. After the last address, wraps around and returns `false`.
     private func useNextAddress() -> Bool {
         let addresses = reactor.node.members.addresses(of: peer.id)
         let next = (addresses.firstIndex(of: peer) ?? -1) + 1

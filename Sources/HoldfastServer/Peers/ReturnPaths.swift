@@ -4,7 +4,7 @@
 // A node may get requests from a node that is not in its own log yet. If that node has the data
 // that a group needs, the answer decides whether the group ever has a leader again, so it must not
 // depend on an address. The first frame on such a connection is this node's hello, as on any other;
-// a connection without answers stays silent. If a peer has several connections, the one with its
+// the hello is sent only with the first answer. If a peer has several connections, the one with its
 // latest request is used.
 //
 // In: open connections, from their loops; answers, from any reactor. Out: frames. Like a link, it

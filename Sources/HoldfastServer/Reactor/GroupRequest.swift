@@ -12,7 +12,7 @@ struct ReplyTarget: Hashable, Sendable {
     var reactor: Int
     /// The connection's id on that reactor.
     var connection: UInt64
-    /// Counts the connection's requests.
+    /// The request's sequence number on its connection.
     var sequence: UInt64
     /// The part of the request, if several groups answer it.
     var part: Int?
@@ -25,7 +25,7 @@ struct GroupRequest: Sendable {
     var slot: UInt16
     var action: Action
     var target: ReplyTarget
-    /// Ticks since it arrived, which count against the time for which it may wait for a leader.
+    /// Ticks since the request arrived. They count against the timeout for finding a leader.
     var waited = 0
 }
 
@@ -42,37 +42,37 @@ enum GroupReply: Sendable {
 /// A token consists of an index in the table and the number of times that the index was used, so an
 /// answered token is never mistaken for a later one.
 struct RequestTable {
-    private struct Place {
+    private struct Cell {
         var generation: UInt32 = 0
         var request: GroupRequest?
     }
 
-    private var places: [Place] = []
+    private var cells: [Cell] = []
     private var free: [Int] = []
     private(set) var count = 0
 
     mutating func insert(_ request: GroupRequest) -> RequestToken {
         count += 1
-        let place: Int
+        let index: Int
         if let last = free.popLast() {
-            place = last
+            index = last
         } else {
-            place = places.count
-            places.append(Place())
+            index = cells.count
+            cells.append(Cell())
         }
-        places[place].request = request
-        return RequestToken(rawValue: UInt64(places[place].generation) << 32 | UInt64(place))
+        cells[index].request = request
+        return RequestToken(rawValue: UInt64(cells[index].generation) << 32 | UInt64(index))
     }
 
     /// Removes and returns the request of `token`; `nil` if it was answered already.
     mutating func take(_ token: RequestToken) -> GroupRequest? {
-        let place = Int(token.rawValue & 0xffff_ffff)
-        guard place < places.count,
-            places[place].generation == UInt32(token.rawValue >> 32),
-            let request = places[place].request.take()
+        let index = Int(token.rawValue & 0xffff_ffff)
+        guard index < cells.count,
+            cells[index].generation == UInt32(token.rawValue >> 32),
+            let request = cells[index].request.take()
         else { return nil }
-        places[place].generation &+= 1
-        free.append(place)
+        cells[index].generation &+= 1
+        free.append(index)
         count -= 1
         return request
     }

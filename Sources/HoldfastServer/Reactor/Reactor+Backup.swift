@@ -1,10 +1,9 @@
-// Serves `holdfast backup`: provides a snapshot of a group with everything that was acknowledged
-// before, and the pieces of its file.
+// Serves `holdfast backup`: provides a snapshot of a group that includes all acknowledged writes,
+// and reads its file in chunks.
 //
-// The request is treated as a read, so only a leader with a majority answers it, and the entries
-// that it has applied include everything that was acknowledged. The caller waits until a snapshot
-// of these is durable. No snapshot is kept for a backup: a caller that reads too slowly finds it
-// gone, and asks for another one.
+// The request is treated as a read, so only a leader with a quorum answers, after applying all
+// acknowledged entries. The caller waits until a snapshot of those entries is durable. Backups do
+// not pin snapshots: if the file is replaced during the copy, the caller starts again.
 
 import HoldfastWire
 import LogStore
@@ -21,9 +20,8 @@ struct BackupWaiter {
 }
 
 extension Reactor {
-    /// Starts a backup on a leader that may answer: it has applied everything that was
-    /// acknowledged. If the present snapshot covers that, it is read before it is offered: it may
-    /// be old, and the disk may have damaged it since.
+    /// Starts a backup on a leader that has applied all acknowledged entries. If the current
+    /// snapshot covers them, it is verified first: it may have been damaged since it was written.
     func beginBackup(_ target: ReplyTarget, _ group: LocalGroup) {
         let waiter = BackupWaiter(target: target, through: group.replica.applied)
         let snapshot = group.replica.raft.snapshot.position
@@ -46,7 +44,8 @@ extension Reactor {
         markDirty(group)
     }
 
-    /// Answers the backups whose snapshot is ready, and all of them if another node leads.
+    /// Answers the backups whose snapshot is ready, and refuses the rest if this node no longer
+    /// leads.
     func answerBackups(_ group: LocalGroup) {
         guard !group.backups.isEmpty else { return }
         let waiting = group.backups
@@ -79,23 +78,23 @@ extension Reactor {
         }
     }
 
-    /// Reads a piece on the snapshot thread, and answers on this reactor.
-    func read(_ piece: BackupPiece, for target: ReplyTarget) {
-        node.snapshots.read(piece) { result in
+    /// Reads a chunk on the snapshot thread, and answers on this reactor.
+    func read(_ request: BackupChunkRequest, for target: ReplyTarget) {
+        node.snapshots.read(request) { result in
             self.loop.execute { self.render(target) { Self.write(result, &$0) } }
         }
     }
 
     private static func write(
-        _ result: Result<SnapshotThread.Piece?, LogStoreError>,
+        _ result: Result<SnapshotThread.Chunk?, LogStoreError>,
         _ writer: inout ReplyWriter
     ) {
         switch result {
-        case .success(let piece?):
+        case .success(let chunk?):
             writer.array(3)
-            writer.integer(Int64(clamping: piece.total))
-            writer.integer(Int64(piece.tag))
-            writer.bulk(piece.bytes)
+            writer.integer(Int64(clamping: chunk.total))
+            writer.integer(Int64(chunk.tag))
+            writer.bulk(chunk.bytes)
         case .success(nil): writer.error("GONE this snapshot no longer exists")
         case .failure:
             writer.error("ERR the snapshot is damaged; run the backup again, which makes a new one")
@@ -103,11 +102,11 @@ extension Reactor {
     }
 }
 
-/// A request for a piece of a snapshot's file.
-struct BackupPiece: Sendable {
+/// A request for a chunk of a snapshot's file.
+struct BackupChunkRequest: Sendable {
     var group: GroupID
     var position: LogPosition
     var offset: UInt64
-    /// The tag of the file from which the earlier pieces came; `nil` for the first piece.
+    /// The tag of the file from which the earlier chunks came; `nil` for the first chunk.
     var tag: UInt64?
 }

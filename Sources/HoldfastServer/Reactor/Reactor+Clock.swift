@@ -1,5 +1,5 @@
-// Keeps the time of day that a reactor writes into the logs of the groups that it leads: compares
-// it with the other nodes' clocks, and warns the operator if this host's clock differs from it.
+// Maintains the time of day that a reactor writes into the logs of the groups it leads. Compares
+// this time with the other nodes' clocks, and warns the operator if the host's clock deviates.
 
 import Logging
 import RaftCore
@@ -33,7 +33,7 @@ extension Reactor {
         )
     }
 
-    /// Takes the time of a peer's clock, which arrived at `now`.
+    /// Records a peer's clock reading, which arrived at `now`.
     func receive(_ time: MachineTime, from peer: NodeID, at now: Instant) {
         clock.receive(time, from: peer, wall: WallClock.now(), at: now, nodes: members.count)
     }

@@ -1,8 +1,8 @@
 // Reports leadership changes and balances leaders across nodes. Each group has a preferred leader,
 // assigned round-robin over the voters. Any other leader transfers the group to it once the
 // preferred leader is steadily connected, has the whole log, and has free disk space. A leader
-// whose own disk is nearly full transfers its groups to any such voter. While members change,
-// leaders stay.
+// whose own disk is nearly full transfers its groups to any such voter. Balancing pauses during
+// membership changes.
 
 import Bytes
 import ClusterConfig
@@ -16,7 +16,7 @@ import SessionMachine
 struct LeaderBalance {
     /// Ticks until the next check.
     var wait = 40
-    /// Set at shutdown: all groups are transferred, and none comes back.
+    /// Set at shutdown: all groups are transferred, and none is kept.
     var isDraining = false
 }
 
@@ -105,7 +105,8 @@ extension Reactor {
         }
     }
 
-    /// Returns the node that should lead the group instead of this one; `nil` if it should stay.
+    /// Returns the node that should lead the group instead of this one; `nil` if no transfer is
+    /// due.
     private func successor(of group: LocalGroup) -> NodeID? {
         let raft = group.replica.raft
         let preferred = raft.membership.preferredLeader(of: group.id)
@@ -128,7 +129,8 @@ extension Reactor {
         return raft.log.last.index.distance(from: progress.match) <= 64
     }
 
-    /// Returns the preferred leader if it is alive, otherwise the peer that has most of the log.
+    /// Returns the preferred leader if it is alive, otherwise the peer with the highest match
+    /// index.
     private func drainTarget(of group: LocalGroup, preferred: NodeID?) -> NodeID? {
         let raft = group.replica.raft
         let alive = raft.progress.filter { progress in

@@ -1,9 +1,9 @@
 // Keeps the links to the members of this node's groups, and passes an operator's changes of members
 // to the groups.
 //
-// A link to a member of any group stays. A link to another node whose address is configured, such
-// as a removed node, is created when there is a message for it, and closed when no more are sent. A
-// node without a known address is answered on its own connection.
+// Links to members of any group are permanent. A link to another node whose address is configured,
+// such as a removed node, is created when there is a message for it, and closed when no more are
+// sent. A node without a known address is answered on its own connection.
 
 import ClusterConfig
 import HoldfastWire
@@ -79,7 +79,7 @@ extension Reactor {
         }
     }
 
-    /// Takes a peer's notice, which arrives on the connection of one reactor, for all reactors.
+    /// Passes a peer's notice, which only one reactor receives, to all reactors.
     func learned(_ notice: Notice) {
         let time = MachineTime(millisecondsSince1970: notice.time)
         let now = MonotonicClock.now()
@@ -92,11 +92,11 @@ extension Reactor {
         if isBootstrapping, let agreement = node.bootstrap {
             return checkAgreement(notice, agreement)
         }
-        // A joining node has no data yet. A node with data may have had another disk when the peer
-        // met it, and its old disk may have been put back since.
+        // Only a joining node, which has no data yet, exits. A node with data may have run on
+        // another disk when the peer first saw it, and had its original disk restored since.
         let isJoining = node.members.byID.isEmpty
         if isJoining, let met = notice.met, met != node.hello.incarnation {
-            endWithoutDisk(known: notice.from)
+            exitForLostDisk(known: notice.from)
         }
     }
 
@@ -107,7 +107,7 @@ extension Reactor {
     private func checkAgreement(_ notice: Notice, _ agreement: BootstrapAgreement) {
         switch agreement.receive(notice) {
         case .nothing: return
-        case .isKnown(let peer): endWithoutDisk(known: peer)
+        case .isKnown(let peer): exitForLostDisk(known: peer)
         case .allAgree:
             node.snapshots.perform {
                 do throws(LogStoreError) {
@@ -123,7 +123,7 @@ extension Reactor {
         }
     }
 
-    private func endWithoutDisk(known peer: NodeID) -> Never {
+    private func exitForLostDisk(known peer: NodeID) -> Never {
         fatal(
             .damage(
                 "this directory is new, but node \(peer.rawValue) has met this node with another "
@@ -133,7 +133,7 @@ extension Reactor {
         )
     }
 
-    /// Logs regularly which nodes are missing.
+    /// Logs which nodes a new cluster is still waiting for. Called periodically.
     func remindOfBootstrap() {
         guard isBootstrapping, let missing = node.bootstrap?.missing, !missing.isEmpty else {
             return
@@ -164,8 +164,8 @@ extension Reactor {
         for reactor in reactors { reactor.loop.execute { reactor.membersChanged() } }
     }
 
-    /// Applies the current members of all groups. It looks them up: a value from the reactor that
-    /// reported the change could be older than what this reactor already knows.
+    /// Updates the links to match the current members of all groups. The members are looked up here
+    /// because a list passed by another reactor could be stale.
     private func membersChanged() {
         let before = members
         members = node.members.byID

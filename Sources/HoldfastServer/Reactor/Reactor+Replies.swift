@@ -11,10 +11,10 @@ import RaftCore
 import Replica
 import SessionMachine
 
-/// The result of writing a reply that is valid only up to a moment.
+/// The result of writing a reply that may depend on a lease.
 enum Completion {
     case written
-    /// The moment had passed when the reply was complete, so the reply was removed.
+    /// The lease expired before the reply was complete, so the reply was discarded.
     case late
 }
 
@@ -84,7 +84,7 @@ extension Reactor {
         }
     }
 
-    /// Submits the reads again whose lease ended before the reply was complete.
+    /// Resubmits the reads whose lease expired before the reply was complete.
     func repeatLateReads(of group: LocalGroup) {
         guard !group.lateReads.isEmpty else { return }
         let reads = group.lateReads

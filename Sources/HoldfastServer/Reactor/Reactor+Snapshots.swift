@@ -1,4 +1,4 @@
-// Connects the groups with the snapshot thread: jobs are sent with the turn, and their results come
+// Connects the groups with the snapshot thread: jobs are sent during a turn, and their results come
 // back as inputs.
 
 import NIOCore
@@ -14,7 +14,7 @@ extension Reactor {
             node.snapshots.read(fetch, of: group.id, for: self)
         }
         for chunk in group.effects.chunks {
-            node.snapshots.keep(chunk, of: group.id, for: self)
+            node.snapshots.store(chunk, of: group.id, for: self)
         }
     }
 

@@ -1,11 +1,11 @@
-// Runs a reactor's turns. Each part of a turn has a time limit, and what is left waits for the next
-// one. Between two turns the loop reads from its sockets and runs ticks, so heartbeats are sent in
-// time however much clients send.
+// Runs a reactor's turns. Each phase of a turn has a time limit; leftover work waits for the next
+// turn. Between turns the loop polls its sockets and runs ticks, so heartbeats are sent on time
+// under any client load.
 //
 //     connections in rotation -> groups -> peers and disk -> answers -> clients
 //
-// Clients get only one share while groups or answers are behind: requests that have started are
-// finished first, and what waits in memory stays limited.
+// While groups or answers have a backlog, each turn serves only one connection. This finishes
+// started requests first and bounds memory use.
 
 import Commands
 import HoldfastWire
@@ -18,7 +18,7 @@ import RaftCore
 import Replica
 import SessionMachine
 
-/// An answer of a group's replica that has to become a reply.
+/// A replica's answer that has not been rendered as a reply yet.
 struct DueAnswer {
     var group: LocalGroup
     var token: RequestToken
@@ -33,22 +33,22 @@ extension Reactor {
         let start = MonotonicClock.now()
         clock.read(wall: WallClock.now(), at: start)
         serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
-        let isThrough = endTurns(at: clock.time)
+        let isComplete = endTurns(at: clock.time)
         sendToPeersAndDisk()
         writeAnswers(at: clock.time)
-        isBehind = !isThrough || !answers.isEmpty
+        isBehind = !isComplete || !answers.isEmpty
         sendToClients()
         isInTurn = false
         guard !rotation.isEmpty || !answers.isEmpty || !dirtyGroups.isEmpty else { return }
-        // A loop runs all executed tasks before it checks its sockets again: a turn that followed
-        // at once would block all messages of peers while clients are busy.
+        // The event loop drains its task queue before it polls sockets. Without a pause, busy
+        // clients would starve the messages from peers.
         isTurnScheduled = true
         loop.scheduleTask(in: Limits.turnPause) { self.turn() }
     }
 
     // MARK: Clients
 
-    /// Lets connections read and start requests, a share each.
+    /// Lets connections read and start requests, up to `Limits.servingShare` steps each.
     func serveConnections(until end: Instant) {
         var now = MonotonicClock.now()
         repeat {
@@ -63,8 +63,7 @@ extension Reactor {
 
     // MARK: Groups
 
-    /// Ends the turns of the groups that took an input. Returns `false` if there was no time for
-    /// some.
+    /// Calls `endTurn` on the groups that received input. Returns `false` if time ran out first.
     private func endTurns(at now: MachineTime) -> Bool {
         // An unfinished group is marked again while this runs: it waits for the next turn.
         let count = dirtyGroups.count
@@ -80,7 +79,7 @@ extension Reactor {
             if !clock.isSteady, group.replica.isLeader { clock.stamp() }
             group.replica.endTurn(at: now, clock: clockNow, into: &group.effects)
             clock.learn(group.replica.machine.time)
-            takeEffects(of: group)
+            executeEffects(of: group)
         }
         dirtyGroups.removeFirst(done)
         let microseconds = MonotonicClock.now().microseconds(since: start)
@@ -88,7 +87,7 @@ extension Reactor {
         return done == count
     }
 
-    private func takeEffects(of group: LocalGroup) {
+    private func executeEffects(of group: LocalGroup) {
         if let reason = group.effects.stop { stop(reason, group) }
         for message in group.effects.send { post(message, group.id) }
         if let batch = group.effects.persist {
@@ -113,8 +112,8 @@ extension Reactor {
 
     // MARK: Answers
 
-    /// Turns answers into replies. A read looks its value up now: what the replica has applied
-    /// since it allowed the read is committed, so the reply is as current or more so.
+    /// Renders answers as replies. A read looks up its value only now. This is safe: all entries
+    /// applied since the read was allowed are committed, so the value can only be newer.
     private func writeAnswers(at now: MachineTime) {
         let end = MonotonicClock.now().advanced(by: Limits.answerTime)
         while let due = answers.popFirst() {
@@ -138,7 +137,7 @@ extension Reactor {
     /// Sends replies to clients, forwarded requests to other nodes, and the rest to other reactors.
     private func sendToClients() {
         for forwarder in forwarders.values { forwarder.flush() }
-        // If the socket takes a reply at once, the connection may have another one.
+        // If the socket accepts a write immediately, the connection may queue another flush.
         while !unflushed.isEmpty {
             let count = unflushed.count
             for number in 0..<count { unflushed[number].flush() }
@@ -148,7 +147,7 @@ extension Reactor {
             let box = outgoing[number]
             outgoing[number] = Outbox()
             let other = reactors[number]
-            other.loop.execute { other.take(box) }
+            other.loop.execute { other.process(box) }
         }
     }
 

@@ -1,5 +1,5 @@
 // One event loop with the shard groups and the client connections that it owns. All of a node's
-// work happens in the turns of its reactors; a turn takes everything that the loop found ready:
+// work happens in the turns of its reactors; a turn processes everything that the loop found ready:
 //
 //     bytes from clients -> requests  ┐                      ┌ replies to clients
 //     frames from peers  -> messages  ├> groups, `endTurn` ->├ messages to peers
@@ -31,11 +31,11 @@ final class LocalGroup {
     let id: GroupID
     var replica: Replica
     var effects = ReplicaEffects()
-    /// Whether it took an input since its last turn ended.
+    /// Whether the replica has received input since its last turn.
     var isDirty = false
     /// The node to which its replica redirected requests when its last turn ended.
     var leaderElsewhere: NodeID?
-    /// The targets of the replies to changes of members.
+    /// The reply targets of pending membership changes.
     var changes: [ChangeToken: ReplyTarget] = [:]
     var lastChange: UInt64 = 0
     var part = Part.unknown
@@ -46,7 +46,7 @@ final class LocalGroup {
     /// The backups that wait for a snapshot.
     var backups: [BackupWaiter] = []
 
-    /// This node's part in the group, by the memberships in its log.
+    /// This node's membership state, according to the group's log.
     ///
     ///     unknown -> member -> leaving -> removed
     ///
@@ -104,7 +104,7 @@ final class Reactor: @unchecked Sendable {
     /// leader is elected.
     var isBootstrapping: Bool
 
-    /// Groups that took an input since their last turn ended.
+    /// Groups that have received input since their last turn.
     var dirtyGroups: [LocalGroup] = []
     /// Answers of the groups that are not written yet.
     var answers = CircularBuffer<DueAnswer>()
@@ -117,7 +117,7 @@ final class Reactor: @unchecked Sendable {
     var outgoing: [Outbox]
     var isTurnScheduled = false
     var isInTurn = false
-    /// Whether the last turn left groups or answers over.
+    /// Whether the last turn left a backlog of groups or answers.
     var isBehind = false
     /// Whether the reactor has stopped: no more turns run, and nothing reaches the disk, which
     /// closes next.
@@ -247,10 +247,10 @@ final class Reactor: @unchecked Sendable {
             outgoing[owner].messages.append((group, message, now))
             return scheduleTurn()
         }
-        take(message, for: group, at: now)
+        process(message, for: group, at: now)
     }
 
-    private func take(_ message: Message, for group: GroupID, at now: Instant) {
+    private func process(_ message: Message, for group: GroupID, at now: Instant) {
         peers[message.from]?.received(at: ticks)
         guard !isBootstrapping, let local = groups[Int(group.rawValue)] else { return }
         local.replica.receive(message, at: now)
@@ -291,7 +291,7 @@ final class Reactor: @unchecked Sendable {
         guard local.part != .removed else {
             let others = local.replica.raft.membership.members.map(\.id).filter { $0 != node.id }
             if !others.isEmpty, !request.action.isBackup {
-                // They know the leader. Each retry names another one.
+                // The members know the leader. Each retry is redirected to a different member.
                 return deliver(
                     .redirect(others[request.waited % others.count]),
                     from: request.target
@@ -300,8 +300,9 @@ final class Reactor: @unchecked Sendable {
             render(request.target) { $0.error(Self.removed) }
             return
         }
-        // A redirect needs no turn of the group, unless an earlier request may wait for its own. A
-        // request with parts submits all of them before it expects a result.
+        // Redirect without waiting for the group's turn, unless that could overtake an earlier
+        // request. Multi-group requests are excluded: they must submit all parts before any result
+        // arrives.
         if let leader = local.leaderElsewhere, !local.isDirty, answers.isEmpty,
             request.target.part == nil, !request.action.isBackup
         {
@@ -309,9 +310,9 @@ final class Reactor: @unchecked Sendable {
         }
         let token = requests.insert(request)
         local.replica.submit(
-            Self.question(request.action),
+            Self.replicaRequest(request.action),
             token,
-            // Waiting behind other requests does not count beyond the limit, however long it took.
+            // Time spent queued behind other requests is capped at the parking timeout.
             waited: min(request.waited, node.configuration.timing.parkingTicks),
             into: &local.effects
         )
@@ -326,7 +327,7 @@ final class Reactor: @unchecked Sendable {
         return local
     }
 
-    private static func question(_ action: Action) -> Request {
+    private static func replicaRequest(_ action: Action) -> Request {
         switch action {
         case .write(let command, _): .write(command)
         case .read, .backup: .read
@@ -355,8 +356,8 @@ final class Reactor: @unchecked Sendable {
         scheduleTurn()
     }
 
-    /// Queues a connection that may have requests to read or start. `isBusy` if others of it are
-    /// running.
+    /// Queues a connection that may have requests to read or start. `isBusy` means that it already
+    /// has requests in progress.
     func serveLater(_ connection: ClientConnection, isBusy: Bool) {
         rotation.add(connection, isBusy: isBusy)
         scheduleTurn()
@@ -370,9 +371,9 @@ final class Reactor: @unchecked Sendable {
         loop.execute { self.turn() }
     }
 
-    /// Takes the data that another reactor has sent.
-    func take(_ box: Outbox) {
-        for (group, message, now) in box.messages { take(message, for: group, at: now) }
+    /// Processes the data that another reactor has sent.
+    func process(_ box: Outbox) {
+        for (group, message, now) in box.messages { process(message, for: group, at: now) }
         for request in box.requests { submit(request) }
         for change in box.changes { submit(change) }
         for (target, reply) in box.replies { deliver(reply, to: target) }

@@ -5,8 +5,8 @@
 import NIOCore
 
 struct Rotation<Member> {
-    /// Newcomers that are served in a row while busy members wait: an endless stream of short
-    /// requests must not stop long pipelines.
+    /// Maximum newcomers served in a row while busy members wait: a steady stream of short requests
+    /// must not starve long pipelines.
     private static var newcomersMax: Int { 8 }
 
     private var newcomers = CircularBuffer<Member>()

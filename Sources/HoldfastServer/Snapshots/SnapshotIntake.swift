@@ -1,8 +1,8 @@
-// Receives the snapshots that leaders send to this node's groups, one for each group. Pieces arrive
+// Receives the snapshots that leaders send to this node's groups, one for each group. Chunks arrive
 // in order and go to a file. When all have arrived, the whole file is checked, loaded as a state
 // machine, and made durable.
 //
-// In: pieces, from the snapshot thread, which is the only user. Out: the results, to the group's
+// In: chunks, from the snapshot thread, which is the only user. Out: the results, to the group's
 // reactor. A snapshot that cannot be stored is requested again: at once if the bytes were damaged,
 // after a pause if the disk is full or a key is missing. It must never report a snapshot as
 // received before it is durable.
@@ -20,7 +20,7 @@ struct SnapshotIntake {
     private struct Receiving {
         var receiver: SnapshotReceiver
         var reactor: Reactor
-        /// The time of the latest piece.
+        /// The time of the latest chunk.
         var receivedAt = Instant.zero
     }
 
@@ -35,13 +35,13 @@ struct SnapshotIntake {
         self.logger = logger
     }
 
-    /// The keys with which they are sealed, as far as known.
+    /// The keys that encrypt the incoming snapshots, if known yet.
     var keys: Set<KeyID?> { Set(receiving.values.compactMap(\.receiver.key)) }
 
     mutating func removeAll() { receiving = [:] }
 
-    /// Stores a piece, and reports `chunkStored`. Returns whether it was the last one.
-    mutating func keep(
+    /// Stores a chunk, and reports `chunkStored`. Returns whether it was the last one.
+    mutating func store(
         _ chunk: ReceivedChunk,
         of group: GroupID,
         for reactor: Reactor
@@ -69,7 +69,7 @@ struct SnapshotIntake {
         return chunk.isLast
     }
 
-    /// Checks the complete snapshot, which ends with the piece `last`, and makes it durable.
+    /// Checks the complete snapshot, which ends with the chunk `last`, and makes it durable.
     mutating func finish(
         _ last: ReceivedChunk,
         of group: GroupID,
@@ -93,8 +93,8 @@ struct SnapshotIntake {
         reactor.notify(group) { $0.snapshotReceived(last.mark, machine) }
     }
 
-    /// Gives up snapshots without a new piece for a long time: the leader died, or sends entries
-    /// instead, and nothing reports that.
+    /// Abandons snapshots that have received no chunk for a long time. There is no notification if
+    /// the leader dies or switches to sending entries.
     mutating func giveUp(at now: Instant) {
         for (group, one) in receiving
         where one.receivedAt.advanced(by: Limits.snapshotReceivingTimeout) <= now {
@@ -122,7 +122,7 @@ struct SnapshotIntake {
                 "cannot store a snapshot from the leader, and will try again; check the disk",
                 metadata: metadata
             )
-            askLater(for: chunk, group, reactor)
+            retryLater(for: chunk, group, reactor)
         case .invalidSnapshot(_, _, .newerLevel(let level)):
             fatal(.refused("\(StopReason.newerLevel(group, level, understood: .latest))"))
         case .missingKey(let key, _):
@@ -134,7 +134,7 @@ struct SnapshotIntake {
                 """,
                 metadata: metadata
             )
-            askLater(for: chunk, group, reactor)
+            retryLater(for: chunk, group, reactor)
         default:
             metadata["reason"] = "\(error)"
             logger.error(
@@ -145,9 +145,9 @@ struct SnapshotIntake {
         }
     }
 
-    /// Requests the snapshot again after a pause: the leader would otherwise send it in vain, again
-    /// and again.
-    private func askLater(for chunk: ReceivedChunk, _ group: GroupID, _ reactor: Reactor) {
+    /// Requests the snapshot again after a pause, so that the leader does not resend it in a tight
+    /// loop.
+    private func retryLater(for chunk: ReceivedChunk, _ group: GroupID, _ reactor: Reactor) {
         reactor.loop.scheduleTask(in: .nanoseconds(Limits.snapshotRetryPause)) {
             reactor.notify(group) { $0.snapshotDamaged(chunk.mark.position) }
         }

@@ -57,8 +57,8 @@ final class SnapshotThread: @unchecked Sendable {
     )
     private var streams: [GroupID: SnapshotStreams] = [:]
     private var intake: SnapshotIntake
-    /// Whether some snapshots may have to be sealed with another key now, or the known keys may be
-    /// outdated.
+    /// Whether some snapshots may have to be sealed with another key now, or the reported keys in
+    /// use may be outdated.
     private var mayNeedResealing = true
     /// Files whose resealing failed since the last sweep, and files whose failure was logged.
     private var failedSeals: Set<String> = []
@@ -76,7 +76,7 @@ final class SnapshotThread: @unchecked Sendable {
             // On Linux this lowers only the calling thread's priority. A failure is harmless.
             _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, Limits.snapshotNice)
         }
-        noteKeys()
+        publishKeysInUse()
     }
 
     // MARK: Jobs
@@ -89,29 +89,29 @@ final class SnapshotThread: @unchecked Sendable {
         enqueue { $0.cuts.append(CutJob(group: group, cut: cut, reactor: reactor)) }
     }
 
-    /// Reads a piece for a follower; reports `fetched`, or nothing if too many streams are open.
+    /// Reads a chunk for a follower; reports `fetched`, or nothing if too many streams are open.
     func read(_ fetch: SnapshotFetch, of group: GroupID, for reactor: Reactor) {
         perform { self.doRead(fetch, group, reactor) }
     }
 
-    /// A piece of a snapshot's file, for a backup.
-    struct Piece: Sendable {
-        /// Bytes of the file.
+    /// A chunk of a snapshot's file, for a backup.
+    struct Chunk: Sendable {
+        /// The size of the file in bytes.
         var total: UInt64
         /// Distinguishes the file from others with the same name.
         var tag: UInt32
         var bytes: ArraySlice<UInt8>
     }
 
-    /// Reads a piece for a backup. The result is `nil` if the file is gone or was replaced, or if
-    /// it ends before the piece. Calls `done` on the thread.
+    /// Reads a chunk for a backup. The result is `nil` if the file is gone or was replaced, or if
+    /// it ends before the chunk. Calls `done` on the thread.
     func read(
-        _ wanted: BackupPiece,
-        _ done: @escaping @Sendable (Result<Piece?, LogStoreError>) -> Void
+        _ wanted: BackupChunkRequest,
+        _ done: @escaping @Sendable (Result<Chunk?, LogStoreError>) -> Void
     ) {
         perform {
             do throws(LogStoreError) {
-                done(.success(try self.piece(wanted)))
+                done(.success(try self.readChunk(wanted)))
             } catch {
                 self.logger.error(
                     "cannot read a snapshot for a backup",
@@ -122,16 +122,16 @@ final class SnapshotThread: @unchecked Sendable {
         }
     }
 
-    private func piece(_ wanted: BackupPiece) throws(LogStoreError) -> Piece? {
+    private func readChunk(_ wanted: BackupChunkRequest) throws(LogStoreError) -> Chunk? {
         guard let reader = try files.reader(of: wanted.group, at: wanted.position),
             wanted.tag.map({ $0 == reader.tag }) ?? true,
             case .bytes(let bytes, _) = try reader.read(
                 at: wanted.offset,
-                bytesMax: Limits.backupPieceBytes
+                bytesMax: Limits.backupChunkBytes
             )
         else { return nil }
         if wanted.offset == 0 { try reader.checkEnd() }
-        return Piece(total: reader.byteCount, tag: reader.tag, bytes: bytes)
+        return Chunk(total: reader.byteCount, tag: reader.tag, bytes: bytes)
     }
 
     /// Reads a whole snapshot to check whether a backup can use it. Calls `done` on any thread.
@@ -164,10 +164,10 @@ final class SnapshotThread: @unchecked Sendable {
         }
     }
 
-    /// Stores a piece of a leader's snapshot; after the last one, reports `snapshotReceived` or
+    /// Stores a chunk of a leader's snapshot; after the last one, reports `snapshotReceived` or
     /// `snapshotDamaged`.
-    func keep(_ chunk: ReceivedChunk, of group: GroupID, for reactor: Reactor) {
-        perform { self.doKeep(chunk, group, reactor) }
+    func store(_ chunk: ReceivedChunk, of group: GroupID, for reactor: Reactor) {
+        perform { self.doStore(chunk, group, reactor) }
     }
 
     private func enqueue(_ change: (inout State) -> Void) {
@@ -232,13 +232,13 @@ final class SnapshotThread: @unchecked Sendable {
                 encoder: SnapshotEncoder(job.cut.machine)
             )
         } catch {
-            abandonOrEnd(job, error)
+            abandonOrExit(job, error)
         }
     }
 
     private func writeSection() {
         guard var current = cutting else { return }
-        // The only reference, so that the encoder's state is not copied.
+        // Hold the only reference, so that the encoder's state is not copied.
         cutting = nil
         guard space.room != .exhausted else { return abandon(current.job, Self.diskFull) }
         do {
@@ -252,9 +252,9 @@ final class SnapshotThread: @unchecked Sendable {
             }
             try current.writer.finish(level: current.job.cut.machine.level)
         } catch {
-            return abandonOrEnd(current.job, error)
+            return abandonOrExit(current.job, error)
         }
-        // It may have been written with a key that was replaced meanwhile.
+        // The snapshot may have been written with a key that was replaced meanwhile.
         mayNeedResealing = true
         let job = current.job
         logger.debug(
@@ -274,7 +274,7 @@ final class SnapshotThread: @unchecked Sendable {
     /// entries, so nothing is lost. If the disk has failed, the next commit detects it. The node
     /// exits only if a directory entry may not be durable: a later snapshot could then wrongly
     /// appear durable.
-    private func abandonOrEnd(_ job: CutJob, _ error: LogStoreError) {
+    private func abandonOrExit(_ job: CutJob, _ error: LogStoreError) {
         if case .namesNotDurable = error { fatal(FatalReason(error)) }
         abandon(job, "\(error)")
     }
@@ -327,7 +327,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Starts resealing the next file, if any. A failure leaves the file unchanged.
     private func resealNext() {
-        // A copy must fit beside the file.
+        // Resealing needs space for a copy of the file.
         if space.room == .ample {
             do {
                 let next = try files.nextToReseal(skipping: failedSeals)
@@ -341,7 +341,7 @@ final class SnapshotThread: @unchecked Sendable {
                 logger.error("the snapshots cannot be read", metadata: ["reason": "\(error)"])
             }
         }
-        noteKeys()
+        publishKeysInUse()
     }
 
     private func resealSection() {
@@ -373,7 +373,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Reports the keys of all snapshots, including those that are being written or received: they
     /// may use keys that are no longer active.
-    private func noteKeys() {
+    private func publishKeysInUse() {
         do {
             var inUse = try files.keysInUse()
             if let cutting { inUse.insert(cutting.writer.key) }
@@ -398,7 +398,7 @@ final class SnapshotThread: @unchecked Sendable {
         let stream = StreamGate.Stream(group: group, follower: fetch.follower)
         let snapshot = fetch.mark.position
         guard gate.admits(stream, snapshot, offset: fetch.offset, at: now) else {
-            // The stream may have lost its place, and waits without an open file.
+            // The stream may have been moved back to the queue, where it holds no open file.
             streams[group]?.close(fetch.follower)
             return
         }
@@ -423,21 +423,21 @@ final class SnapshotThread: @unchecked Sendable {
 
     // MARK: Receiving
 
-    private func doKeep(_ chunk: ReceivedChunk, _ group: GroupID, _ reactor: Reactor) {
+    private func doStore(_ chunk: ReceivedChunk, _ group: GroupID, _ reactor: Reactor) {
         let known = intake.keys
-        let isWhole = intake.keep(chunk, of: group, for: reactor)
-        // A key must stay until the whole snapshot was read.
-        if intake.keys != known { noteKeys() }
+        let isWhole = intake.store(chunk, of: group, for: reactor)
+        // The snapshot's key must remain available until the whole file has been read.
+        if intake.keys != known { publishKeysInUse() }
         guard isWhole else { return }
         intake.finish(chunk, of: group, for: reactor)
         // The sender may use other keys, or none.
         mayNeedResealing = true
-        noteKeys()
+        publishKeysInUse()
     }
 
     private func giveUpReceiving(at now: Instant) {
         let known = intake.keys
         intake.giveUp(at: now)
-        if intake.keys != known { noteKeys() }
+        if intake.keys != known { publishKeysInUse() }
     }
 }

@@ -1,6 +1,6 @@
 // Limits how many snapshots this node sends at once, across all groups. A node that returns after a
-// while may need a snapshot of every group that its peers lead; all at once they would take the
-// disk and the network from the clients.
+// while may need a snapshot of every group that its peers lead; sending them all at once would
+// starve clients of disk and network bandwidth.
 //
 // A stream that is not admitted gets no answer: RaftCore asks again a few heartbeats later. The
 // stream that has waited longest comes first. A transfer that stalls or restarts moves to the back
@@ -24,8 +24,8 @@ struct StreamGate: Sendable {
     }
 
     private let limit: Int
-    /// Nanoseconds after which a stalled stream is closed, and a waiting one that no longer asks is
-    /// removed.
+    /// Nanoseconds after which a stalled stream is closed, and a queued stream that has stopped
+    /// retrying is removed.
     private let timeout: UInt64
     private var open: [Open] = []
     /// In the order of their arrival.
@@ -38,7 +38,7 @@ struct StreamGate: Sendable {
 
     var count: Int { open.count }
 
-    /// Returns whether the piece at `offset` of the snapshot may be read for the stream at `now`.
+    /// Returns whether the chunk at `offset` of the snapshot may be read for the stream at `now`.
     mutating func admits(
         _ stream: Stream,
         _ snapshot: LogPosition,
@@ -48,8 +48,8 @@ struct StreamGate: Sendable {
         let next = Open(stream: stream, snapshot: snapshot, offset: offset, movedAt: now)
         if let index = open.firstIndex(where: { $0.stream == stream }) {
             let last = open[index]
-            // A stream without any piece of its older snapshot keeps its place and its remaining
-            // time.
+            // A stream that switches snapshots while still at offset 0 stays open, and its timeout
+            // keeps running.
             if last.snapshot == snapshot || last.offset == 0 {
                 if offset > last.offset { open[index] = next }
                 return true
@@ -76,10 +76,11 @@ struct StreamGate: Sendable {
         }
     }
 
-    /// Closes a stream whose last piece was read.
+    /// Closes a stream whose last chunk was read.
     mutating func close(_ stream: Stream) { open.removeAll { $0.stream == stream } }
 
-    /// Closes and returns the streams that have stalled for too long, whether or not they ask.
+    /// Closes and returns the streams that have stalled for too long, even if they still request
+    /// chunks.
     mutating func takeAbandoned(at now: Instant) -> [Stream] {
         let over = open.filter { $0.movedAt.advanced(by: timeout) < now }.map(\.stream)
         open.removeAll { over.contains($0.stream) }

@@ -1,5 +1,5 @@
-// Authenticates clients and checks what they may do. The node that a client is connected to checks
-// this; requests that it forwards are allowed on all nodes.
+// Authenticates and authorizes clients. Only the node that a client is connected to checks
+// permissions; other nodes trust the requests that it forwards.
 
 import ClusterConfig
 import Commands
@@ -27,15 +27,15 @@ extension ClientConnection {
     /// Returns why a request may not run; `nil` if it may.
     func refusal(of request: Received) -> String? {
         if request.access == .anyone { return nil }
-        if isOfCluster { return nil }
-        let text = request.isOfNode ? refusalOfNodeRequest(request) : refusalByRule(request)
+        if hasClusterKeys { return nil }
+        let text = request.isNodeOnly ? refusalOfNodeRequest(request) : refusalByRule(request)
         // The connection was reserved for its first request, which it had no right to send.
-        if text != nil { withdrawPlace() }
+        if text != nil { withdrawReservation() }
         return text
     }
 
-    /// Checks a request that only nodes may send. Without keys, nodes look like any client; then
-    /// there are no users.
+    /// Checks a request that only nodes may send. Without keys, nodes look like any client; such a
+    /// cluster has no users.
     private func refusalOfNodeRequest(_ request: Received) -> String? {
         var changesUsers = false
         if case .keyed(let operation) = request.operation,
@@ -78,8 +78,8 @@ extension ClientConnection {
         }
     }
 
-    /// Checks a request to a removed node, which receives no changes any more. So it only redirects
-    /// to other nodes, and shows its state to operators with the cluster's keys.
+    /// Checks a request to a removed node, whose list of users is no longer updated. The node only
+    /// redirects to other nodes, and shows its state to operators with the cluster's keys.
     private func refusalByRemovedNode(_ request: Received) -> String? {
         let isForOperators = request.access.isForOperators
         switch request.operation {
@@ -91,7 +91,7 @@ extension ClientConnection {
         return Reactor.removed
     }
 
-    private var isOfCluster: Bool { if case .cluster = identity { true } else { false } }
+    private var hasClusterKeys: Bool { if case .cluster = identity { true } else { false } }
 
     private static let usersUnknown =
         "UNAVAILABLE this node does not know the cluster's users yet; nothing was done"
@@ -104,7 +104,7 @@ extension ClientConnection {
     /// Whether a request has to wait until this node knows the users. It waits at most as long as a
     /// request waits for a leader.
     func mustWaitForUsers(_ request: Received) -> Bool {
-        if isOfCluster { return false }
+        if hasClusterKeys { return false }
         return request.needsUsers
             && reactor.ticks - request.tick <= reactor.node.configuration.timing.parkingTicks
     }
@@ -116,8 +116,8 @@ extension ClientConnection {
         reactor.node.reports.note(.commandRefused, from: refusedAddress.utf8)
     }
 
-    /// Closes the connection if its user has changed, or if the first user was added and it has
-    /// none: the client reconnects and logs in.
+    /// Closes the connection if its user has changed, or if the first user was added and the
+    /// connection is anonymous: the client reconnects and logs in.
     func usersChanged(wereNone: Bool) {
         switch identity {
         case .cluster: return
@@ -143,8 +143,10 @@ extension ClientConnection {
 
     /// Answers `HELLO`, with or without `AUTH`.
     func greet(_ hello: HelloRequest) {
-        // It was reserved because of its client name, which proves nothing.
-        if reactor.loginRule == .needed, standing == .node, !isOfCluster { withdrawPlace() }
+        // The connection was reserved because of its client name, which proves nothing.
+        if reactor.loginRule == .needed, standing == .node, !hasClusterKeys {
+            withdrawReservation()
+        }
         guard let credentials = hello.credentials, !hello.isVersionUnknown else {
             if reactor.loginRule == .needed, case .anonymous = identity, !hello.isVersionUnknown {
                 writer.error(Self.helloRefused)
@@ -174,7 +176,7 @@ extension ClientConnection {
     private func check(_ credentials: Credentials, _ done: @escaping (String?) -> Void) {
         let name = credentials.user ?? Array("default".utf8)
         let users = reactor.node.users
-        if credentials.areOfCluster {
+        if credentials.isClusterLogin {
             let isProven = reactor.node.encryption.login.isProven(nonce, credentials.password)
             // Each nonce is valid for one attempt.
             nonce = []
@@ -205,8 +207,8 @@ extension ClientConnection {
         done(nil)
     }
 
-    /// Without users, any name and password are accepted: clients can be configured with theirs
-    /// before the first user is added. Without a name, the reply is that of Redis.
+    /// Without users, any name and password are accepted: clients can be configured with
+    /// credentials before the first user is added. Without a name, the reply is that of Redis.
     private static func refusalWithoutUsers(_ credentials: Credentials) -> String? {
         guard credentials.user == nil else { return nil }
         return "ERR AUTH <password> called without any password configured for the default "
@@ -215,14 +217,13 @@ extension ClientConnection {
 }
 
 extension ClientConnection.Received {
-    fileprivate var isOfNode: Bool { if case .node = access { true } else { false } }
+    fileprivate var isNodeOnly: Bool { if case .node = access { true } else { false } }
 
-    /// Whether the reply depends on the client's rights. Most of what a node answers itself is
-    /// public.
+    /// Whether the reply depends on the client's rights. Most local commands are public.
     fileprivate var needsUsers: Bool {
         switch operation {
-        case .local(.authenticate(let credentials)): !credentials.areOfCluster
-        case .local(.hello(let hello)): hello.credentials.map { !$0.areOfCluster } ?? false
+        case .local(.authenticate(let credentials)): !credentials.isClusterLogin
+        case .local(.hello(let hello)): hello.credentials.map { !$0.isClusterLogin } ?? false
         case .local(.users): true
         case .local: access == .admin
         case .keyed, .multiGroup: true
@@ -231,8 +232,8 @@ extension ClientConnection.Received {
 }
 
 extension Credentials {
-    /// Whether they prove the cluster's keys, instead of naming a user.
-    fileprivate var areOfCluster: Bool { user == Array(Login.clusterUser.utf8) }
+    /// Whether the credentials claim possession of the cluster's keys instead of naming a user.
+    fileprivate var isClusterLogin: Bool { user == Array(Login.clusterUser.utf8) }
 }
 
 /// Whether clients must log in.
@@ -241,7 +242,7 @@ enum LoginRule {
     /// There are no users yet: clients on this host need not log in.
     case neededUnlessLocal
     case needed
-    /// The node was removed from the cluster, so it receives no changes.
+    /// The node was removed from the cluster, so its list of users is no longer updated.
     case removed
     /// The node has just started, or is joining: it may not have the latest users.
     case unknown

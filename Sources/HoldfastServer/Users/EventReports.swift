@@ -1,6 +1,6 @@
 // Collects events that are not changes to a group: refused attempts, and new keys. The node sends
-// them to the first group, which records them, at most once a minute: so strangers cause neither
-// many writes nor many events (decisions/0021).
+// them to the first group, which records them, at most once a minute, so that unauthenticated
+// clients cannot cause a flood of writes or events (decisions/0021).
 
 import Bytes
 import ClusterConfig
@@ -43,7 +43,8 @@ final class EventReports: Sendable {
 }
 
 extension NodeContext {
-    /// Reports that the node has read other keys after a signal, which does not show who sent it.
+    /// Reports that the node has loaded new keys. The event has no requester, because a signal
+    /// triggered the reload.
     func reportKeys() {
         guard let ring = keys.keys.ring else { return }
         reports.add(
@@ -64,14 +65,14 @@ struct ReportWatch {
     private static let retryInterval = Duration.seconds(1)
     private static let reportInterval = Duration.seconds(59)
 
-    /// Sends the events until the task is cancelled. The first attempt after a quiet minute is
-    /// reported within a second.
+    /// Sends the events until the task is cancelled. The first refused attempt after a quiet minute
+    /// is reported within a second.
     func run() async {
         while (try? await Task.sleep(for: Self.retryInterval)) != nil {
             let events = context.reports.take(of: context.own.name)
             // The first cluster level has no such events.
             guard !events.isEmpty, firstGroup.level > .first else { continue }
-            // If a leader is lost after it has written them, they are recorded twice.
+            // If the leader fails after writing the events, the retry records them twice.
             while await !send(events) {
                 guard (try? await Task.sleep(for: Self.retryInterval)) != nil else { return }
             }

@@ -1,13 +1,13 @@
 // Counts refused attempts by kind, user and address until they are reported as events
-// (`EventReports`). Strangers decide how much is counted here, so neither the memory nor the number
-// of events may depend on them.
+// (`EventReports`). Unauthenticated clients control the input, so both memory use and the number of
+// events must be bounded.
 
 import SessionMachine
 
 struct RefusalTally {
     private struct Source: Hashable {
         var kind: SessionEvent.Kind
-        /// The user that is logged in; names that strangers try are not kept.
+        /// The logged-in user. Names from failed logins are not recorded.
         var user: [UInt8]
         var address: [UInt8]
     }
@@ -32,7 +32,7 @@ struct RefusalTally {
     mutating func take(of node: String) -> [SessionEvent] {
         let sorted = counts.sorted { left, right in
             guard left.value == right.value else { return left.value > right.value }
-            // Ties need a fixed order, whichever it is.
+            // Break ties in an arbitrary but fixed order.
             return left.key.address.lexicographicallyPrecedes(right.key.address)
         }
         counts = [:]

@@ -36,7 +36,7 @@ final class UserDirectory: Sendable {
     /// Whether clients must log in, because the cluster has users.
     var isLoginRequired: Bool { state.withLockedValue { !$0.users.isEmpty } }
 
-    /// Whether this process has at least the users that existed when it started.
+    /// Whether the list of users includes all changes made before this process started.
     var areKnown: Bool {
         get { state.withLockedValue { $0.areKnown } }
         set { state.withLockedValue { $0.areKnown = newValue } }
@@ -88,13 +88,13 @@ final class UserDirectory: Sendable {
     /// Checks a client's name and password without blocking the event loop.
     func check(_ name: [UInt8], _ password: [UInt8], on loop: any EventLoop) -> PasswordCheck {
         let user = user(named: name).flatMap { $0.isEnabled ? $0 : nil }
-        // If any user has a slow verifier, each refusal takes as long as its check: otherwise
-        // anybody could find out the names.
+        // If any user has a slow verifier, every refusal must be equally slow; otherwise timing
+        // would reveal which names exist.
         guard let verifier = user.map({ PasswordVerifier($0.verifier) }) ?? slowVerifier else {
             return .checked(nil)
         }
         if !verifier.isSlow || isProven(password, verifier) {
-            // A slow verifier is only here if the password is proven.
+            // A slow verifier gets here only if the password is already known to match.
             let found = verifier.isSlow || verifier.matches(password) ? user : nil
             return found == nil && slowVerifier != nil ? refuseLater(on: loop) : .checked(found)
         }

@@ -1,6 +1,6 @@
-// Delays requests after startup until this node has the latest users. Its state ends with its last
-// snapshot or its log, and the others may have changed users since. So it serves nothing before it
-// has applied all entries that the first group's leader had when it was asked.
+// Delays requests after startup until this node has the latest users, which may have changed while
+// it was offline. The node asks the first group's leader for its last index, and waits until that
+// entry is applied locally.
 
 import ClusterConfig
 import Links
