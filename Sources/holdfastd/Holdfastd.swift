@@ -58,7 +58,8 @@ struct Holdfastd: AsyncParsableCommand {
         } catch {
             fatal(.configuration("\(error)"))
         }
-        // Trap SIGHUP before the startup, which may take long: otherwise it would end the process.
+        // Trap SIGHUP before startup, which may be slow: otherwise the signal would kill the
+        // process.
         let hangups = await UnixSignalsSequence(trapping: .sighup)
         let service: HoldfastNode
         do {
