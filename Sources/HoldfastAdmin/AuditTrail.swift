@@ -17,7 +17,7 @@ struct AuditChain {
     /// The hash of the last line.
     var head = AuditTrail.firstHash
 
-    /// Returns the next line, without its line end. `cursor` is the reader's position after it.
+    /// Returns the next line, without a newline. `cursor` is the reader's position after it.
     mutating func line(_ event: JSON, cursor: String? = nil) -> [UInt8] {
         guard case .object(let fields) = event else { return [] }
         let first = [(key: "previous", value: JSON.text(head))]
@@ -41,7 +41,7 @@ package final class AuditTrail: AuditLog {
     private let path: String
     /// The cursor of a reader that has read nothing yet.
     private let start: String
-    /// The file is replaced when it reaches this size.
+    /// The file is rotated when it reaches this size.
     private let bytesMax: Int
     private var file: CInt
     private var byteCount: Int
@@ -92,13 +92,12 @@ package final class AuditTrail: AuditLog {
     /// Opens and locks the file at `path`.
     static func open(_ path: String) throws(Failure) -> CInt {
         while true {
-            // A crash while the file was replaced may have left only the new one.
+            // A crash during rotation may have left only the new file.
             if access(path, F_OK) != 0 { rename(path + ".new", path) }
             let file = Glibc.open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
             guard file >= 0 else { throw .file(.systemError("open of \(path)")) }
             var tries = 0
-            // An ending process may hold the lock a little longer, without notifying when it is
-            // released.
+            // An exiting process may still hold the lock briefly, so poll for its release.
             while flock(file, LOCK_EX | LOCK_NB) != 0, tries < 20 {
                 tries += 1
                 usleep(50_000)
@@ -151,7 +150,7 @@ package final class AuditTrail: AuditLog {
         return nil
     }
 
-    /// Returns the cursor at the end of a line. User texts cannot imitate it, because their
+    /// Returns the cursor at the end of a line. User input cannot forge a cursor, because its
     /// quotation marks are escaped.
     private static func cursor(in line: ArraySlice<UInt8>) -> String? {
         let quote = UInt8(ascii: "\"")
@@ -175,11 +174,11 @@ package final class AuditTrail: AuditLog {
         var events = events
         if events.isEmpty {
             // Stores the first cursor even without events: if a later run began at `start`, it
-            // would not notice that the cluster has dropped some.
+            // would not notice that the cluster has dropped events.
             guard self.cursor == start, cursor != start else { return }
             events = [["event": .text("audit_nothing_yet")]]
         }
-        if byteCount >= bytesMax { try replaceFile() }
+        if byteCount >= bytesMax { try rotateFile() }
         var lines: [UInt8] = []
         for (index, event) in events.enumerated() {
             let end = index == events.count - 1 ? cursor : nil
@@ -194,8 +193,8 @@ package final class AuditTrail: AuditLog {
         self.cursor = cursor
     }
 
-    /// Renames the old file, with the time as its extension, and continues the chain in a new one.
-    private func replaceFile() throws(Failure) {
+    /// Renames the old file, adding a timestamp, and continues the chain in a new file.
+    private func rotateFile() throws(Failure) {
         let event: JSON = ["event": .text("audit_continued")]
         let lines = chain.line(event, cursor: cursor) + [UInt8(ascii: "\n")]
         let new = path + ".new"
@@ -207,7 +206,7 @@ package final class AuditTrail: AuditLog {
             guard rename(path, "\(path).\(number)") == 0 else {
                 throw Failure.file(.systemError("renaming of \(path)"))
             }
-            // Another process that starts now may have renamed it already.
+            // A process starting concurrently may already have renamed the new file.
             rename(new, path)
             try DurableFile.syncNames(beside: path)
             close(file)
@@ -258,8 +257,7 @@ package struct AuditCheck {
         return numbers.sorted().map { "\(path).\($0)" } + [path]
     }
 
-    /// Returns the number of the first line that does not match the previous one; `nil` if all
-    /// match.
+    /// Returns the number of the first line that breaks the hash chain; `nil` if none does.
     package mutating func firstBreak(in path: String) throws(LogStoreError) -> Int? {
         guard let stream = fopen(path, "r") else { throw .systemError("open of \(path)") }
         defer { fclose(stream) }
@@ -283,7 +281,7 @@ package struct AuditCheck {
         }
     }
 
-    /// Adds a line to the chain. Returns `false` if it does not match the previous one.
+    /// Adds a line to the chain. Returns `false` if it lacks the previous line's hash.
     private mutating func extendChain(by line: ArraySlice<UInt8>) -> Bool {
         let start = Array(AuditTrail.lineStart.utf8)
         guard line.starts(with: start), line.count > start.count + 64 else { return false }
@@ -292,7 +290,7 @@ package struct AuditCheck {
         if let head {
             guard previous == head else { return false }
         } else if previous != AuditTrail.firstHash {
-            // Only a file that replaced another one may begin with a different hash.
+            // Only a file created by rotation may begin with a different hash.
             let event = "\",\"event\":\"audit_continued\""
             guard rest.dropFirst(64).starts(with: event.utf8) else { return false }
             isContinued = true

@@ -1,5 +1,5 @@
 // Takes a backup of a running cluster. For each group, it asks the leader for a snapshot with
-// everything acknowledged so far, and copies the file in pieces. Writes are not blocked; concurrent
+// everything acknowledged so far, and copies the file in chunks. Writes are not blocked; concurrent
 // writes may or may not be included. If the leader changes, or replaces the snapshot during the
 // copy, the copy of that group starts again.
 //
@@ -28,8 +28,8 @@ package struct BackupRun {
     /// The maximum number of attempts to find a group's leader and copy its snapshot.
     private static let attempts = 10
     private static let pause = Duration.milliseconds(500)
-    /// Time to create and store a snapshot, at a minimum of 64 MiB/s: one of 16 GiB takes four
-    /// minutes, and may have to wait for an earlier one. If the node fails or its disk stalls, the
+    /// Timeout for creating and storing a snapshot. At 64 MiB/s, 16 GiB take four minutes, and an
+    /// earlier snapshot may have to finish first. If the node fails or its disk stalls, the
     /// connection is closed.
     private static let cutTimeout = Duration.seconds(900)
     private static let readTimeout = Duration.seconds(30)
@@ -73,7 +73,7 @@ package struct BackupRun {
             let node = sources[group].node
             throw .reason(
                 .damage(
-                    "the snapshot that \(node) has of group \(group) is damaged: check its disk. "
+                    "the snapshot of group \(group) on \(node) is damaged: check its disk. "
                         + "Run this command again: the node creates a new one"
                 )
             )
@@ -104,7 +104,7 @@ package struct BackupRun {
             guard leader.groups.count == cluster.groupCount else {
                 throw .reason(
                     .configuration(
-                        "the cluster has \(leader.groups.count) groups, the configuration "
+                        "the cluster has \(leader.groups.count) groups, but the configuration has "
                             + "\(cluster.groupCount): use the cluster's own configuration"
                     )
                 )
@@ -115,7 +115,7 @@ package struct BackupRun {
             } catch {
                 switch error {
                 case .reason(let reason): throw .reason(reason)
-                case .answer(let text): reason = "\(node.name): \(text)"
+                case .retryable(let text): reason = "\(node.name): \(text)"
                 }
             }
         }
@@ -127,15 +127,15 @@ package struct BackupRun {
             // Poll: there is no notification when a group gets a leader or free space.
             try await Task.sleep(for: Self.pause)
         } catch {
-            // The task that cancelled this will not make another attempt.
+            // Cancellation only cuts the pause short.
         }
     }
 
-    // MARK: One group of one node
+    // MARK: Copying one group
 
     private enum CopyError: Error {
         /// The next attempt may succeed.
-        case answer(String)
+        case retryable(String)
         case reason(FatalReason)
     }
 
@@ -145,23 +145,23 @@ package struct BackupRun {
         to writer: BackupWriter
     ) async throws(CopyError) {
         let position = try await cut(group, of: node)
-        var piece = try await piece(group, position, at: 0, nil, of: node)
-        let total = piece.total
-        let tag = piece.tag
-        try checkCluster(piece.bytes, of: node)
+        var chunk = try await readChunk(group, position, at: 0, nil, of: node)
+        let total = chunk.total
+        let tag = chunk.tag
+        try checkCluster(chunk.bytes, of: node)
         try write { () throws(LogStoreError) in try writer.begin(at: position, byteCount: total) }
         do throws(CopyError) {
             var offset: UInt64 = 0
             while true {
-                guard piece.total == total, piece.tag == tag, !piece.bytes.isEmpty,
-                    UInt64(piece.bytes.count) <= total - offset
-                else { throw .answer("its snapshot has changed during the copy") }
-                let bytes = piece.bytes[...]
+                guard chunk.total == total, chunk.tag == tag, !chunk.bytes.isEmpty,
+                    UInt64(chunk.bytes.count) <= total - offset
+                else { throw .retryable("its snapshot has changed during the copy") }
+                let bytes = chunk.bytes[...]
                 try write { () throws(LogStoreError) in try writer.append(bytes) }
                 offset += UInt64(bytes.count)
                 progress("bytes of group \(group)", Int(clamping: offset), Int(clamping: total))
                 guard offset < total else { return }
-                piece = try await self.piece(group, position, at: offset, tag, of: node)
+                chunk = try await readChunk(group, position, at: offset, tag, of: node)
             }
         } catch {
             try write { () throws(LogStoreError) in try writer.takeBack() }
@@ -187,7 +187,7 @@ package struct BackupRun {
         else { return }
         throw .reason(
             .configuration(
-                "\(node.name) is of cluster \(found.text), the configuration of "
+                "\(node.name) belongs to cluster \(found.text), but the configuration is for "
                     + "\(id.text): use the cluster's own configuration"
             )
         )
@@ -197,17 +197,17 @@ package struct BackupRun {
         _ group: Int,
         of node: NodeConfiguration
     ) async throws(CopyError) -> LogPosition {
-        let reply = try await cutting(group, of: node).get()
+        let reply = try await requestSnapshot(group, of: node).get()
         guard case .array(let parts) = reply, parts.count == 2,
             case .integer(let term) = parts[0], let term = UInt64(exactly: term),
             case .integer(let index) = parts[1], let index = UInt64(exactly: index)
-        else { throw .answer("it does not support backups: is it an older release?") }
+        else { throw .retryable("it does not support backups: is it an older release?") }
         return LogPosition(term: Term(term), index: LogIndex(index))
     }
 
     /// Requests a new snapshot and returns the reply. Reports every second that it is still
     /// waiting.
-    private func cutting(
+    private func requestSnapshot(
         _ group: Int,
         of node: NodeConfiguration
     ) async -> Result<RESPValue, CopyError> {
@@ -224,8 +224,8 @@ package struct BackupRun {
                 }
             }
             while true {
-                tasks.addTask { await Self.second() }
-                // There is a task in the group: the one that was just added.
+                tasks.addTask { await Self.sleepOneSecond() }
+                // The task group cannot be empty: a task was just added.
                 if let reply = await tasks.next()! {
                     tasks.cancelAll()
                     return reply
@@ -240,7 +240,7 @@ package struct BackupRun {
     }
 
     /// Returns `nil` after a second.
-    private static func second() async -> Result<RESPValue, CopyError>? {
+    private static func sleepOneSecond() async -> Result<RESPValue, CopyError>? {
         do {
             // Progress is reported once a second. Another task waits for the reply.
             try await Task.sleep(for: .seconds(1))
@@ -250,7 +250,7 @@ package struct BackupRun {
         return nil
     }
 
-    private func piece(
+    private func readChunk(
         _ group: Int,
         _ position: LogPosition,
         at offset: UInt64,
@@ -267,7 +267,7 @@ package struct BackupRun {
             case .integer(let total) = parts[0], let total = UInt64(exactly: total),
             case .integer(let tag) = parts[1], let tag = UInt64(exactly: tag),
             case .bulk(let bytes) = parts[2]
-        else { throw .answer("it sent an unexpected reply to the request for a snapshot") }
+        else { throw .retryable("it sent an unexpected reply to the request for a snapshot") }
         return (total, tag, bytes)
     }
 
@@ -286,9 +286,9 @@ package struct BackupRun {
                 timeout: timeout
             )
         } catch {
-            throw .answer("\(error)")
+            throw .retryable("\(error)")
         }
-        if case .error(let text) = reply { throw .answer(text) }
+        if case .error(let text) = reply { throw .retryable(text) }
         return reply
     }
 }

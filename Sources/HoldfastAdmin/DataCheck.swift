@@ -1,5 +1,5 @@
 // Checks a data directory for `holdfast verify`: LogStore's files, the state machine in every
-// snapshot, and the files of peers and founders. This includes all checks at startup, and more.
+// snapshot, and the `peers` and `founders` files. The checks are a superset of those at startup.
 
 import ClusterConfig
 package import LogStore
@@ -37,18 +37,18 @@ package struct DataCheck: Sendable {
     /// The cluster and node that the directory belongs to; `nil` if they cannot be read.
     package let owner: (cluster: String, node: UInt64)?
     package let groupCount: Int
-    /// Intact rows of the log, and their bytes.
+    /// Intact rows of the log, and their total size.
     package let rows: Int
     package let rowBytes: Int
     package let entries: Int
-    /// Intact snapshots, and their bytes.
+    /// Intact snapshots, and their total size.
     package let snapshots: Int
     package let snapshotBytes: UInt64
     /// Whether some data is unencrypted.
     package let isClear: Bool
     /// The sorted ids of the keys that are needed to read the data.
     package let keys: [String]
-    /// The problems, in the order of their positions.
+    /// The problems, ordered by their location in the data.
     package private(set) var problems: [Problem]
 
     /// Reads the whole directory at `path` without changing it. `progress` receives the kind of
@@ -70,8 +70,8 @@ package struct DataCheck: Sendable {
             throw .reason(FatalReason(error))
         }
         var check = DataCheck(report)
-        if let problem = try problemOfPeers(path, report) { check.problems.append(problem) }
-        if let problem = try problemOfFounders(path, report) { check.problems.append(problem) }
+        if let problem = try checkPeersFile(path, report) { check.problems.append(problem) }
+        if let problem = try checkFoundersFile(path, report) { check.problems.append(problem) }
         return check
     }
 
@@ -92,7 +92,7 @@ package struct DataCheck: Sendable {
 
     /// Returns a problem if a group has no snapshot and the founders file, the only other record of
     /// its initial members, is missing or damaged.
-    private static func problemOfFounders(
+    private static func checkFoundersFile(
         _ path: String,
         _ report: DirectoryReport
     ) throws(StartError) -> Problem? {
@@ -110,7 +110,7 @@ package struct DataCheck: Sendable {
         }
     }
 
-    private static func problemOfPeers(
+    private static func checkPeersFile(
         _ path: String,
         _ report: DirectoryReport
     ) throws(StartError) -> Problem? {

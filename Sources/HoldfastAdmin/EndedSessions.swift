@@ -9,8 +9,8 @@
 //                                    above
 //     # ...                          a comment
 //
-// If a line is skipped by mistake, an ended session becomes valid again. So every line counts, or
-// the list is refused with the number of the line.
+// If a line is skipped by mistake, an ended session becomes valid again. A line that cannot be
+// interpreted therefore fails the whole list, and the error gives its line number.
 
 package import Bytes
 import HoldfastWire
@@ -21,8 +21,8 @@ package struct EndedSessions: Hashable, Sendable {
     /// A session id that has ended.
     package struct ID: Hashable, Sendable {
         package var handle: SessionHandle
-        /// The session continued under another id. If the backup has that id too, the session
-        /// stays.
+        /// The session continued under another id. If the backup has that id too, the session stays
+        /// valid.
         package var wasRotated: Bool
     }
 
@@ -33,7 +33,7 @@ package struct EndedSessions: Hashable, Sendable {
     private var latestStart: Start?
 
     package struct Start: Hashable, Sendable {
-        /// Whether a run continues the events before it.
+        /// Whether a run of `session events` resumes an earlier run.
         package enum Kind: String, Sendable {
             case new = "since"
             case continued
@@ -61,10 +61,11 @@ package struct EndedSessions: Hashable, Sendable {
         var problem: Problem
     }
 
-    /// Partial lines whose whole line has not been found yet: one for each crash of the writer.
+    /// Maximum number of partial lines not yet matched by a complete line. Each crash of the writer
+    /// can leave one.
     private static let fragmentsMax = 64
 
-    /// Parses a list with any kind of line ends.
+    /// Parses a list with any kind of line ending.
     package init(_ text: String) throws(Problem) {
         let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         let last = lines.lastIndex { !$0.allSatisfy(\.isWhitespace) }
@@ -87,7 +88,7 @@ package struct EndedSessions: Hashable, Sendable {
                 let wasRotated = try Self.isRotated(words.dropFirst(), number)
                 ids.append(ID(handle: handle, wasRotated: wasRotated))
             } catch {
-                guard error.isOfFragment, fragments.count < Self.fragmentsMax else { throw error }
+                guard error.mayBeFragment, fragments.count < Self.fragmentsMax else { throw error }
                 fragments.append(Fragment(text: whole, problem: error))
             }
         }
@@ -103,7 +104,7 @@ package struct EndedSessions: Hashable, Sendable {
     ) throws(Problem) -> Bool {
         guard let first = words.first else { return false }
         let isHandle = SessionHandle(text: String(first)) != nil
-        // Two lines without a line end between them.
+        // Two lines without a newline between them.
         let isJoined = words.contains { word in
             word.utf8.count > SessionHandle.byteCount
                 && SessionHandle(word.utf8.suffix(SessionHandle.byteCount)) != nil
@@ -133,7 +134,7 @@ package struct EndedSessions: Hashable, Sendable {
         "# cluster \(cluster)" + (start.map { " \($0.kind.rawValue) \($0.time)" } ?? "")
     }
 
-    /// Throws if the list cannot be from that cluster, or begins after the backup was taken.
+    /// Throws if the list cannot be from `cluster`, or begins after the backup was taken.
     func check(cluster: String, taken: CreationTime) throws(Problem) {
         guard clusters.isEmpty || clusters.contains(cluster) else { throw .otherCluster(cluster) }
         if let latestStart, latestStart.time > taken {
@@ -143,8 +144,8 @@ package struct EndedSessions: Hashable, Sendable {
 }
 
 extension EndedSessions.Problem {
-    /// Whether the line may be a partial one, of which the whole line follows.
-    fileprivate var isOfFragment: Bool {
+    /// Whether the line may be truncated and repeated in full later.
+    fileprivate var mayBeFragment: Bool {
         switch self {
         case .noHandle, .cutWord: true
         case .severalHandles, .lost, .empty, .otherCluster, .startsLate: false

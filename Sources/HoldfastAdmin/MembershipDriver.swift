@@ -1,11 +1,11 @@
-// Changes the members of all groups as an operator wants. Each step checks the current state and
-// sends the leaders the next command. It needs no stored state, so an interrupted command can be
-// run again.
+// Applies an operator's membership change to all groups. Each step checks the current state and
+// sends the leaders the next command. The driver needs no stored state, so an interrupted command
+// can be run again.
 //
 //   absent  -- ADD -->  joining ... incoming -->  voter      done
 //   voter   -- REMOVE -->  outgoing -->  absent              done
 //
-// A group is done when its leader's list is as wanted and has been committed since.
+// A group is done when its leader reports the target membership and has committed it.
 // `MembershipWatch` decides how long to continue.
 
 package import ClusterConfig
@@ -29,7 +29,7 @@ package enum MembershipGoal: Hashable, Sendable {
 /// The progress of one group.
 package enum GroupProgress: Hashable, Sendable {
     case done
-    /// In progress; with the new member's progress if that is what it waits for.
+    /// In progress. Carries the new member's progress if the group is waiting for it to catch up.
     case waiting(CatchingUp?)
     /// The leader could not start the change now, and is asked again.
     case notBegun
@@ -59,7 +59,8 @@ package struct MembershipDriver {
     private let goal: MembershipGoal
     /// Whether to continue if too few voters answer to guarantee that the group stays available.
     private let safety: Safety
-    /// For each group, the leader's log when its list was first seen as wanted.
+    /// For each group, the leader's term and last index when it first reported the target
+    /// membership.
     private var sightings: [Int: Sighting] = [:]
 
     package enum Safety: Hashable, Sendable {
@@ -156,14 +157,14 @@ package struct MembershipDriver {
 
     func next(_ group: GroupMembers, _ view: MembershipView) -> Action {
         switch goal {
-        case .voter(let node): nextOfVoter(node, group, view, replacing: nil)
-        case .learner(let node): nextOfLearner(node, group, view)
-        case .absent(let id): nextOfAbsent(id, group, view)
-        case .replaced(let old, let node): nextOfReplaced(old, node, group, view)
+        case .voter(let node): actionForVoter(node, group, view, replacing: nil)
+        case .learner(let node): actionForLearner(node, group, view)
+        case .absent(let id): actionForRemoval(id, group, view)
+        case .replaced(let old, let node): actionForReplacement(old, node, group, view)
         }
     }
 
-    private func nextOfVoter(
+    private func actionForVoter(
         _ node: NodeConfiguration,
         _ group: GroupMembers,
         _ view: MembershipView,
@@ -175,7 +176,7 @@ package struct MembershipDriver {
             if let old { arguments += ["REPLACES", "\(old.rawValue)"] }
             return .command(arguments)
         }
-        if let refusal = otherAddress(node, member) { return .refused(refusal) }
+        if let refusal = addressConflict(node, member) { return .refused(refusal) }
         switch member.role {
         case .voter: return group.isJoint ? .waiting(nil) : .settled
         case .learner where member.isCaughtUp:
@@ -185,7 +186,7 @@ package struct MembershipDriver {
         }
     }
 
-    private func nextOfLearner(
+    private func actionForLearner(
         _ node: NodeConfiguration,
         _ group: GroupMembers,
         _ view: MembershipView
@@ -194,7 +195,7 @@ package struct MembershipDriver {
             if let refusal = reasonNotToAdd(node, group, view) { return .refused(refusal) }
             return .command(["ADD", "\(group.group)", "\(node.number)", node.contact, "LEARNER"])
         }
-        if let refusal = otherAddress(node, member) { return .refused(refusal) }
+        if let refusal = addressConflict(node, member) { return .refused(refusal) }
         switch member.role {
         case .learner: return member.isCaughtUp ? .settled : .waiting(catchingUp(member, group))
         case .joining, .incoming, .voter:
@@ -203,7 +204,7 @@ package struct MembershipDriver {
         }
     }
 
-    private func nextOfAbsent(
+    private func actionForRemoval(
         _ id: NodeID,
         _ group: GroupMembers,
         _ view: MembershipView
@@ -217,13 +218,13 @@ package struct MembershipDriver {
         return .command(["REMOVE", "\(group.group)", "\(id.rawValue)"])
     }
 
-    private func nextOfReplaced(
+    private func actionForReplacement(
         _ old: NodeID,
         _ node: NodeConfiguration,
         _ group: GroupMembers,
         _ view: MembershipView
     ) -> Action {
-        // Check this before adding the new node, which otherwise would replace no other.
+        // Check this before adding the new node, or it would join without replacing any node.
         if let refusal = reasonUnknown(old, view) { return .refused(refusal) }
         let isUnderWay = view.reports.values.joined().contains { group in
             group[old] != nil || group[node.id] != nil
@@ -235,9 +236,9 @@ package struct MembershipDriver {
             )
         }
         let isVoter = group[old]?.role == .voter
-        let action = nextOfVoter(node, group, view, replacing: isVoter ? old : nil)
+        let action = actionForVoter(node, group, view, replacing: isVoter ? old : nil)
         guard case .settled = action else { return action }
-        return nextOfAbsent(old, group, view)
+        return actionForRemoval(old, group, view)
     }
 
     /// Returns why a node cannot be added; `nil` if it can, or if the leader will report the
@@ -265,8 +266,8 @@ package struct MembershipDriver {
         return nil
     }
 
-    /// Returns why an id cannot be that of a current or former member; `nil` if it can. All groups
-    /// are asked, since an interrupted change may not have reached some of them.
+    /// Returns an error message if `id` can never have been a member. All groups are considered,
+    /// since an interrupted change may not have reached some of them.
     private func reasonUnknown(_ id: NodeID, _ view: MembershipView) -> String? {
         guard id.rawValue > view.highestID || id.rawValue == 0 else { return nil }
         return "no node \(id.rawValue) was ever a member of this cluster; 'holdfast members list' "
@@ -283,7 +284,7 @@ package struct MembershipDriver {
         }
     }
 
-    private func otherAddress(_ node: NodeConfiguration, _ member: ListedMember) -> String? {
+    private func addressConflict(_ node: NodeConfiguration, _ member: ListedMember) -> String? {
         guard let known = member.node, known.contact != node.contact else { return nil }
         return "it is a member already, as '\(known.contact)'; the configuration says "
             + "'\(node.contact)'"
@@ -294,7 +295,7 @@ package struct MembershipDriver {
     }
 
     /// Returns why the group might become unavailable without the node; `nil` if a majority of the
-    /// others answers.
+    /// other voters answers.
     private func unavailabilityRisk(
         of id: NodeID,
         _ group: GroupMembers,

@@ -1,12 +1,12 @@
-// Decides after each check of a change of members whether `holdfast members` checks again or ends.
-// It has no clock and no connections: the caller passes the time and the result of each check.
+// Decides whether `holdfast members` keeps polling a membership change or exits. It has no clock
+// and no connections: the caller passes the time and the result of each check.
 //
 //   --wait       checkAgain ... -> done | refused | stuck | notBegun
 //   --no-wait    checkAgain ... -> done | refused | begun | partlyBegun | notBegun
 //
 // Even `--no-wait` allows a few checks, so that a leader that was just elected is asked again.
 
-/// Follows one change of members.
+/// Tracks one membership change.
 package struct MembershipWatch {
     /// When to stop checking.
     package enum Limit: Hashable, Sendable {
@@ -19,7 +19,7 @@ package struct MembershipWatch {
     package enum Verdict: Hashable, Sendable {
         /// Check again.
         case checkAgain
-        /// All groups have the wanted members.
+        /// All groups have the requested members.
         case done
         /// The change is impossible.
         case refused(group: Int, String)
@@ -46,7 +46,7 @@ package struct MembershipWatch {
     private var lastProgressAt: ContinuousClock.Instant
     /// The highest number of groups that were done at any check.
     private var doneMax = 0
-    /// For each group.
+    /// Indexed by group.
     private var best: [BestProgress] = []
 
     package init(_ limit: Limit, at now: ContinuousClock.Instant) {
@@ -79,8 +79,8 @@ package struct MembershipWatch {
         }
     }
 
-    /// Returns whether there is more progress than ever before: completed groups, entries, or bytes
-    /// of a snapshot. The number of missing entries does not count, since it grows with each write;
+    /// Returns whether completed groups, replicated entries or received snapshot bytes have reached
+    /// a new high. The number of missing entries does not count, since it grows with each write;
     /// nor does progress that only replaces lost data.
     private mutating func hasAdvanced(_ progress: [GroupProgress]) -> Bool {
         if best.isEmpty { best = progress.map { _ in BestProgress() } }
@@ -115,7 +115,7 @@ extension GroupProgress {
 }
 
 extension [GroupProgress] {
-    /// A summary in one line for terminals; it lists at most six groups.
+    /// A one-line summary for terminals; it lists at most six groups.
     package var summary: String {
         var parts = ["\(count { $0 == .done }) of \(count) groups done"]
         let leaderless = count { $0 == .noLeader }

@@ -6,8 +6,8 @@
 //     DIR.restoring is created     each group's snapshot, with the members of the configuration
 //     it is renamed to DIR         a crash before that leaves nothing that could start
 //
-// The new cluster needs another id than the old one: otherwise nodes of one would accept those of
-// the other as members. It must never write into an existing directory.
+// The new cluster needs a new id: otherwise the old and new clusters would accept each other's
+// nodes as members. A restore must never write into an existing directory.
 
 import Bytes
 package import ClusterConfig
@@ -24,7 +24,7 @@ package struct Restore {
     /// The sessions of the backup to end before the cluster starts.
     package enum Ending: Sendable {
         case none
-        /// Those that ended after the backup was taken.
+        /// The sessions that ended after the backup was taken.
         case these(EndedSessions)
         case all
     }
@@ -99,7 +99,7 @@ package struct Restore {
                 progress("groups read", Int(group.rawValue), configuration.groupCount)
                 _ = try machine(of: group, in: backup)
             }
-            return try make(backup, keys)
+            return try createDirectory(backup, keys)
         } catch let error as LogStoreError {
             throw .reason(FatalReason(error))
         } catch let error as StartError {
@@ -113,13 +113,13 @@ package struct Restore {
         (0..<configuration.groupCount).map { GroupID(UInt16($0)) }
     }
 
-    // MARK: What speaks against it
+    // MARK: Validation
 
     private func check(_ header: BackupHeader) throws(StartError) {
         guard header.groupCount == configuration.groupCount else {
             throw .reason(
                 .configuration(
-                    "\(file) has \(header.groupCount) groups, the configuration "
+                    "\(file) has \(header.groupCount) groups, but the configuration has "
                         + "\(configuration.groupCount): set 'groups' to \(header.groupCount)"
                 )
             )
@@ -158,7 +158,7 @@ package struct Restore {
         in backup: BackupReader
     ) throws(LogStoreError) -> SessionMachine {
         try SessionMachine.load(
-            from: { (take) throws(LogStoreError) in try backup.sections(of: group, take) },
+            from: { (consume) throws(LogStoreError) in try backup.sections(of: group, consume) },
             invalid: { backup.invalid(group, $0) }
         )
     }
@@ -170,11 +170,11 @@ package struct Restore {
         do {
             try list.check(cluster: header.cluster.text, taken: header.taken)
         } catch {
-            throw .reason(.usage("the list of ended sessions does not fit \(file): \(error)"))
+            throw .reason(.usage("the list of ended sessions does not match \(file): \(error)"))
         }
     }
 
-    // MARK: Making it
+    // MARK: Creating the directory
 
     private var unfinished: String { directory + ".restoring" }
 
@@ -182,8 +182,8 @@ package struct Restore {
         NodeIdentity(cluster: configuration.cluster, node: node.id)
     }
 
-    private func make(_ backup: BackupReader, _ keys: SealingKeys) throws -> Summary {
-        // Left by an interrupted restore; nothing else has this name.
+    private func createDirectory(_ backup: BackupReader, _ keys: SealingKeys) throws -> Summary {
+        // Remove the leftovers of an interrupted restore; nothing else has this name.
         try LogStore.discard(directory: unfinished)
         let store = try LogStore.open(
             directory: unfinished,
@@ -212,8 +212,8 @@ package struct Restore {
             groupCount: backup.header.groupCount
         )
         var batches: [(group: GroupID, batch: PersistBatch)] = []
-        var made = ByteWriter(capacity: 1_024)
-        made.write(members.encoded)
+        var state = ByteWriter(capacity: 1_024)
+        state.write(members.encoded)
         for group in groups {
             progress("groups written", Int(group.rawValue), configuration.groupCount)
             var machine = try machine(of: group, in: backup)
@@ -222,9 +222,9 @@ package struct Restore {
             try machine.store(with: store.snapshots.writer(of: group, at: mark))
             summary.sessions += machine.gauges.sessions
             summary.values += machine.gauges.values
-            for word in [machine.digest.rawValue, mark.position.term.rawValue] { made.write(word) }
-            made.write(mark.position.index.rawValue)
-            batches.append((group, Self.beginning(after: mark.position)))
+            for word in [machine.digest.rawValue, mark.position.term.rawValue] { state.write(word) }
+            state.write(mark.position.index.rawValue)
+            batches.append((group, Self.initialBatch(after: mark.position)))
         }
         try store.store(batches)
         let hello = Hello(
@@ -235,7 +235,7 @@ package struct Restore {
         try PeersFile(directory: unfinished).write(KnownPeers(own: hello))
         try Founders(directory: unfinished).write(members)
         let record = RestoreRecord(
-            fingerprint: LogStore.fingerprint(of: made.bytes),
+            fingerprint: LogStore.fingerprint(of: state.bytes),
             backup: .init(
                 cluster: summary.cluster,
                 taken: backup.header.taken,
@@ -250,7 +250,7 @@ package struct Restore {
 
     /// Returns the initial state of a log that begins after the snapshot, in its term and without a
     /// vote.
-    private static func beginning(after position: LogPosition) -> PersistBatch {
+    private static func initialBatch(after position: LogPosition) -> PersistBatch {
         PersistBatch(
             mark: PersistMark(hardStateTerm: position.term, last: position),
             hardState: HardState(term: position.term, commit: position.index),
@@ -259,8 +259,8 @@ package struct Restore {
         )
     }
 
-    /// Ends the selected sessions at the time of the group's state machine, so that all nodes get
-    /// the same result.
+    /// Ends the selected sessions using the state machine's clock, so that all nodes get the same
+    /// result.
     private func endSessions(
         of group: GroupID,
         _ machine: inout SessionMachine,
@@ -271,9 +271,9 @@ package struct Restore {
         for id in ended[group] ?? [] {
             let handle = id.handle
             // Revoking a rotated id would end the session under its current id.
-            let isThere = !id.wasRotated || machine.session(handle) != nil
+            let canRevoke = !id.wasRotated || machine.session(handle) != nil
             let revoke = RevokeSession(handle: handle, note: note)
-            if isThere, case .revoked(1) = machine.apply(.revoke(revoke)) {
+            if canRevoke, case .revoked(1) = machine.apply(.revoke(revoke)) {
                 summary.ended += 1
             } else {
                 summary.unknown += 1

@@ -1,7 +1,7 @@
 // Creates a backup from a single node's data, for a cluster that has permanently lost a majority of
 // its disks. It includes the whole log, even entries that are not known to be committed: most of
 // them are, and no other node can confirm it. So the backup may contain writes that were never
-// acknowledged, and lacks those that were acknowledged without this node.
+// acknowledged, and lacks writes that were acknowledged without this node.
 //
 // In: the data directory of a stopped node, which is not changed. Out: a backup.
 
@@ -75,8 +75,9 @@ package struct Salvage {
         guard contents.node.cluster == configuration.cluster else {
             throw .reason(
                 .configuration(
-                    "\(directory) is of cluster \(contents.node.cluster.text), the configuration "
-                        + "to \(configuration.cluster.text): use that cluster's own configuration"
+                    "\(directory) belongs to cluster \(contents.node.cluster.text), but the "
+                        + "configuration is for \(configuration.cluster.text): use the "
+                        + "configuration that the node ran with"
                 )
             )
         }

@@ -39,13 +39,13 @@ package enum StopCheck {
         let voters = group.members.filter { !$0.role.isLearner }
         guard voters.contains(where: { $0.id == id }) else { return nil }
         if group.isJoint { return "the members are being changed" }
-        let able = voters.filter { voter in
+        let healthy = voters.filter { voter in
             voter.id != id && view.isAnswering(voter.id) && !unfit.contains(voter.id)
                 && (voter.id.rawValue == group.leader || voter.isCaughtUp)
         }
-        guard able.count <= voters.count / 2 else { return nil }
+        guard healthy.count <= voters.count / 2 else { return nil }
         let missing = voters.filter { voter in
-            voter.id != id && !able.contains { $0.id == voter.id }
+            voter.id != id && !healthy.contains { $0.id == voter.id }
         }
         guard !missing.isEmpty else { return "it is needed for a majority" }
         let names = missing.map { view.node($0.id)?.name ?? "node \($0.id.rawValue)" }

@@ -13,31 +13,32 @@ package struct SyslogMessage {
 
     private let host: String
 
-    /// Creates the format; `host` is the name of this host.
-    package init(from host: String) { self.host = Self.word(host, bytesMax: 255) }
+    /// Creates a formatter; `host` is the name of this host.
+    package init(from host: String) { self.host = Self.headerField(host, bytesMax: 255) }
 
     /// Returns the message; `line` is the event with the hash of the previous line.
     package func encoded(_ event: JSON, line: [UInt8]) -> [UInt8] {
         let name = event["event"] ?? ""
-        // Refusals are warnings (4), all other events are information (6).
+        // Refusals are warnings (4), all other events are informational (6).
         let isRefusal = ["authn_login_fail", "authz_fail", "malicious_"].contains(
             where: name.hasPrefix
         )
         let priority = Self.facility * 8 + (isRefusal ? 4 : 6)
-        let time = Self.word(event["time"] ?? "", bytesMax: 32)
-        let head = "<\(priority)>1 \(time) \(host) holdfast - \(Self.word(name, bytesMax: 32)) - "
+        let time = Self.headerField(event["time"] ?? "", bytesMax: 32)
+        let messageID = Self.headerField(name, bytesMax: 32)
+        let head = "<\(priority)>1 \(time) \(host) holdfast - \(messageID) - "
         return Array(head.utf8) + line
     }
 
     /// Returns a header field: visible ASCII characters, or `-` if there are none.
-    private static func word(_ text: String, bytesMax: Int) -> String {
+    private static func headerField(_ text: String, bytesMax: Int) -> String {
         let visible = text.utf8.filter { (0x21...0x7e).contains($0) }.prefix(bytesMax)
         return visible.isEmpty ? "-" : String(decoding: visible, as: UTF8.self)
     }
 }
 
 extension JSON {
-    /// The text of a member; `nil` if there is none.
+    /// The string value of an object member; `nil` if there is none.
     fileprivate subscript(name: String) -> String? {
         guard case .object(let members) = self,
             case .text(let text)? = members.first(where: { $0.key == name })?.value

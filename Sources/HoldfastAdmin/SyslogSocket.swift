@@ -1,4 +1,4 @@
-// Sends messages to a syslog server: the local one by its datagram socket, or another one by UDP or
+// Sends messages to a syslog server: locally through a datagram socket, or remotely over UDP or
 // TCP. It must never wait longer than `limit`, nor count a message that was not delivered.
 
 import Glibc
@@ -11,14 +11,14 @@ package enum SyslogAddress: Equatable, Sendable {
     /// The socket of the local syslog server.
     package static let local = "/dev/log"
 
-    /// Parses `/PATH`, `unix:/PATH`, `udp:HOST[:PORT]` or `tcp:HOST[:PORT]`; `nil` for other texts.
+    /// Parses `/PATH`, `unix:/PATH`, `udp:HOST[:PORT]` or `tcp:HOST[:PORT]`; `nil` if invalid.
     package init?(_ text: String) {
         let colon = text.firstIndex(of: ":")
         let kind = colon.map { String(text[..<$0]) } ?? ""
         var rest = colon.map { text[text.index(after: $0)...] } ?? ""
         if text.hasPrefix("/") || kind == "unix" {
             let path = text.hasPrefix("/") ? text : String(rest)
-            // The size of `sun_path`, including the final zero.
+            // The size of `sun_path`, including the terminating NUL.
             guard path.hasPrefix("/"), path.utf8.count < 108, !path.utf8.contains(0) else {
                 return nil
             }
@@ -42,8 +42,8 @@ package enum SyslogAddress: Equatable, Sendable {
             return nil
         }
         // The default ports of RFC 5426 and RFC 6587.
-        let usual: UInt16 = kind == "udp" ? 514 : 601
-        guard let number = port.map({ UInt16($0) }) ?? usual, number > 0 else { return nil }
+        let defaultPort: UInt16 = kind == "udp" ? 514 : 601
+        guard let number = port.map({ UInt16($0) }) ?? defaultPort, number > 0 else { return nil }
         switch kind {
         case "udp": self = .udp(host: host, port: number)
         case "tcp": self = .tcp(host: host, port: number)
@@ -64,11 +64,11 @@ package final class SyslogSocket {
         fileprivate init(_ text: String) { description = text }
     }
 
-    /// Messages that are sent together over TCP. If the connection breaks, they are all sent again.
+    /// Maximum messages per TCP batch. If the connection breaks, the whole batch is resent.
     private static let batch = 64
 
     private let address: SyslogAddress
-    /// Milliseconds for each call of `send`, not counting the look-up of a host name.
+    /// Timeout of each `send` call in milliseconds, excluding host name resolution.
     private let limit: Int
     private var socket: CInt = -1
 
@@ -84,7 +84,7 @@ package final class SyslogSocket {
         socket = -1
     }
 
-    /// Sends the first of `messages`. Returns how many were delivered, at least one.
+    /// Sends a prefix of `messages`. Returns how many were delivered, at least one.
     package func send(_ messages: ArraySlice<[UInt8]>) throws(Failure) -> Int {
         let end = ContinuousClock.now + .milliseconds(limit)
         do throws(Failure) {
@@ -94,12 +94,12 @@ package final class SyslogSocket {
                 // A datagram is sent whole or not at all.
                 let message = messages[messages.startIndex]
                 try write(message, until: end)
-                // The kernel reports at once if no local process receives it.
+                // The kernel reports an error immediately if a local port has no listener.
                 let code = pendingError
                 guard code == 0 else { throw Failure("the server does not accept messages", code) }
                 return 1
             }
-            // RFC 6587 3.4.1: each message follows its length, so no text can end it early.
+            // RFC 6587 3.4.1: each message is length-prefixed, so its content cannot end it early.
             let batch = messages.prefix(Self.batch)
             try write(batch.flatMap { Array("\($0.count) ".utf8) + $0 }, until: end)
             try waitForAcknowledgement(until: end)
@@ -177,8 +177,7 @@ package final class SyslogSocket {
 
     // MARK: Writing
 
-    /// Whether the server has closed the connection. It never sends data, so there is nothing to
-    /// read.
+    /// Whether the server has closed the connection. A syslog server never sends data.
     private var isClosedByPeer: Bool {
         guard case .tcp = address else { return false }
         var byte: UInt8 = 0
@@ -216,13 +215,13 @@ package final class SyslogSocket {
         while true {
             var unacknowledged: CInt = 0
             guard ioctl(socket, UInt(TIOCOUTQ), &unacknowledged) == 0 else {
-                throw Failure("the state of the connection")
+                throw Failure("cannot query the state of the connection")
             }
             if unacknowledged == 0 { break }
             guard ContinuousClock.now < end else {
                 throw Failure("the server does not acknowledge the messages")
             }
-            // The kernel does not notify about acknowledgements, so this polls.
+            // The kernel does not signal acknowledgements, so this polls.
             usleep(1_000)
         }
         // A reset also empties the queue.

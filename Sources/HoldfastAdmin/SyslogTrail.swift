@@ -6,9 +6,9 @@
 //     CURSOR                   after the last message
 //     <86>1 ...                the messages, one per line
 //
-// The file is replaced before its first message is sent, so no message is lost. The number is
-// updated after each batch, so a process that is killed repeats at most the last one; receivers
-// recognize repeated messages by their `id`.
+// The file is replaced before its first message is sent, so no message is lost. The sent count is
+// updated after each batch, so at most one batch is repeated after a crash; receivers recognize
+// repeated messages by their `id`.
 
 package import Bytes
 import Glibc
@@ -17,7 +17,7 @@ import LogStore
 package final class SyslogTrail: AuditLog {
     private static let start = "sent "
     private static let digits = 10
-    /// Far more than one page of events can take.
+    /// Maximum size of the state file; far more than one page of events needs.
     private static let bytesMax = 256 * 1024 * 1024
 
     private let path: String
@@ -31,9 +31,9 @@ package final class SyslogTrail: AuditLog {
     private var sentCount = 0
     package var head: String { chain.head }
     package private(set) var cursor: String
-    private let beginning: String
+    private let startCursor: String
 
-    /// Continues with the state in the file at `path`, or creates it for a reader at the cursor
+    /// Resumes from the state file at `path`, or creates the file for a reader at the cursor
     /// `start`.
     package init(
         _ path: String,
@@ -42,10 +42,10 @@ package final class SyslogTrail: AuditLog {
     ) throws(AuditTrail.Failure) {
         self.path = path
         self.format = format
-        beginning = start
+        startCursor = start
         cursor = start
         lock = try AuditTrail.open(path + ".lock")
-        let bytes = try Self.onFile { () throws(LogStoreError) in
+        let bytes = try Self.mappingFileErrors { () throws(LogStoreError) in
             try DurableFile.read(path, bytesMax: Self.bytesMax)
         }
         if let bytes {
@@ -61,7 +61,7 @@ package final class SyslogTrail: AuditLog {
         close(lock)
     }
 
-    private static func onFile<Result>(
+    private static func mappingFileErrors<Result>(
         _ body: () throws(LogStoreError) -> Result
     ) throws(AuditTrail.Failure) -> Result {
         do {
@@ -95,7 +95,9 @@ package final class SyslogTrail: AuditLog {
     private func save() throws(AuditTrail.Failure) {
         let head = "\(Self.start)\(Self.number(sentCount))\n\(chain.head)\n\(cursor)\n"
         let bytes = messages.reduce(into: Array(head.utf8)) { $0 += $1 + [UInt8(ascii: "\n")] }
-        try Self.onFile { () throws(LogStoreError) in try DurableFile.replace(path, with: bytes) }
+        try Self.mappingFileErrors { () throws(LogStoreError) in
+            try DurableFile.replace(path, with: bytes)
+        }
         try openState()
     }
 
@@ -115,8 +117,8 @@ package final class SyslogTrail: AuditLog {
     /// Stores a message for each event until it is sent.
     package func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure) {
         // Stores the first cursor even without events: if a later run began at the start, it would
-        // not notice that the cluster has dropped some.
-        guard !events.isEmpty || self.cursor == beginning && cursor != beginning else { return }
+        // not notice that the cluster has dropped events.
+        guard !events.isEmpty || self.cursor == startCursor && cursor != startCursor else { return }
         messages = Array(waiting) + events.map { format.encoded($0, line: chain.line($0)) }
         sentCount = 0
         self.cursor = cursor

@@ -8,9 +8,9 @@ package import Links
 package struct UpgradeStatus: Sendable {
     package struct Node: Sendable {
         package var name: String
-        /// `nil` if it did not answer.
+        /// `nil` if the node did not answer.
         package var levels: Levels?
-        /// Why it did not answer.
+        /// Why the node did not answer.
         package var problem: String?
     }
 
@@ -54,7 +54,7 @@ package struct UpgradeStatus: Sendable {
             let reply = try await NodeProbe.ask(node, arguments, using: encryption)
             switch reply {
             case .error(let text) where text.hasPrefix("ERR unknown subcommand"):
-                // A node of the first release.
+                // The first release does not have this command.
                 found.levels = Levels(level: 1, highest: 1, understands: 1)
             case .error(let text): found.problem = text
             default:
@@ -73,7 +73,7 @@ package struct UpgradeStatus: Sendable {
         return found
     }
 
-    /// Raises all groups to `latest`. Throws the error if the cluster refuses.
+    /// Raises all groups to `latest`. Throws if the cluster refuses.
     package func finalize(_ cluster: KnownCluster) async throws(ProbeError) {
         guard let index = nodes.firstIndex(where: { $0.levels?.understands == latest }) else {
             throw ProbeError(description: "no node answers")

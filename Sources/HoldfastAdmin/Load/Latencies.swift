@@ -29,7 +29,7 @@ package struct Latencies: Sendable {
         longest = max(longest, other.longest)
     }
 
-    /// Returns a percentile, given in permille, in microseconds; 0 if there are no requests.
+    /// Returns the latency in microseconds at quantile `share` / 1000; 0 if there are no requests.
     package func permille(_ share: UInt64) -> UInt64 {
         let wanted = max(1, (count * share + 999) / 1_000)
         var below: UInt64 = 0
@@ -41,8 +41,8 @@ package struct Latencies: Sendable {
     }
 
     private static func bucket(of time: UInt64) -> Int {
-        // Latencies below 256 have buckets of their own; for longer ones the first eight bits
-        // select it.
+        // Each value below 256 has its own bucket. Larger values are bucketed by their eight most
+        // significant bits.
         let dropped = max(0, 56 - time.leadingZeroBitCount)
         return dropped * steps + Int(time >> UInt64(dropped))
     }

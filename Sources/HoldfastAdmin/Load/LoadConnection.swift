@@ -2,9 +2,9 @@
 //
 //     greeting -> filling -> ready -> running -> over
 //
-// It sends a batch of requests, waits for all replies, and sends the next batch. With a given rate,
-// each batch has a due time, from which its latency counts: so a pause of the cluster shows in
-// every request that it delayed.
+// It sends a batch of requests, waits for all replies, and sends the next batch. At a fixed rate,
+// latency is measured from the batch's scheduled send time, so a cluster stall shows up in every
+// request that it delayed.
 
 import HoldfastWire
 import Links
@@ -14,7 +14,7 @@ final class LoadConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Starts and follows one client.
+    /// The futures through which the test starts a client and tracks its progress.
     struct Milestones: Sendable {
         /// Completed when the client is connected, logged in, and has had one reply.
         let served: EventLoopPromise<Void>
@@ -29,9 +29,9 @@ final class LoadConnection: ChannelInboundHandler {
         case greeting, filling, ready, running, over
     }
 
-    /// Requests in one batch while the keys get their initial values.
+    /// Maximum requests per batch while writing the initial values.
     private static let fillingBatch = 64
-    /// How long to wait for replies after the end.
+    /// How long to wait for replies after the test ends.
     private static let replyTimeout = TimeAmount.seconds(5)
     /// Seconds after which the values of a test expire.
     private static let lifetime = "600"
@@ -52,7 +52,7 @@ final class LoadConnection: ChannelInboundHandler {
     private var unfilled: ArraySlice<[UInt8]>
     /// For each unanswered request, whether it is a write.
     private var sent = CircularBuffer<Bool>()
-    /// The time from which the latencies of the batch count.
+    /// The time from which the batch's latencies are measured.
     private var due = NIODeadline.now()
     private var end = NIODeadline.distantFuture
     private var random: UInt64
@@ -129,7 +129,7 @@ final class LoadConnection: ChannelInboundHandler {
         sent.append(true)
     }
 
-    /// Returns a random number below `bound`, by Knuth's linear congruential generator.
+    /// Returns a random number below `bound`, using Knuth's linear congruential generator.
     private func draw(_ bound: Int) -> Int {
         random = random &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
         return Int((random >> 33) % UInt64(bound))
@@ -141,13 +141,13 @@ final class LoadConnection: ChannelInboundHandler {
         var bytes = unwrapInboundIn(data)
         parser.feed(&bytes)
         do {
-            while let reply = try parser.next() { take(reply, context) }
+            while let reply = try parser.next() { handleReply(reply, context) }
         } catch {
             context.close(promise: nil)
         }
     }
 
-    private func take(_ reply: RESPValue, _ context: ChannelHandlerContext) {
+    private func handleReply(_ reply: RESPValue, _ context: ChannelHandlerContext) {
         if stage == .greeting {
             if let next = login.next(after: reply, to: greeting, &step) {
                 return send(next, context)
@@ -211,19 +211,19 @@ final class LoadConnection: ChannelInboundHandler {
             let (client, context) = bound.value
             client.finish(context)
         }
-        // Spreads the clients over time, if they have a rate.
-        due = start + TimeAmount.nanoseconds(Int64(draw(1_000)) * (pause.nanoseconds / 1_000))
+        // At a fixed rate, stagger the clients' first batches.
+        due = start + TimeAmount.nanoseconds(Int64(draw(1_000)) * (interval.nanoseconds / 1_000))
         sendWhenDue(context)
     }
 
-    /// The time between two batches of this client; zero without a rate.
-    private var pause: TimeAmount {
+    /// The interval between this client's batches; zero without a rate.
+    private var interval: TimeAmount {
         guard let rate = plan.rate else { return .zero }
         return .nanoseconds(Int64(1e9 * Double(plan.clients * plan.pipeline) / rate))
     }
 
     private func sendNext(_ context: ChannelHandlerContext) {
-        due = plan.rate == nil ? .now() : due + pause
+        due = plan.rate == nil ? .now() : due + interval
         guard due < end else { return finish(context) }
         sendWhenDue(context)
     }
@@ -237,7 +237,7 @@ final class LoadConnection: ChannelInboundHandler {
         }
     }
 
-    // MARK: The end
+    // MARK: Finishing
 
     private func finish(_ context: ChannelHandlerContext) {
         guard stage != .over else { return }
@@ -253,7 +253,7 @@ final class LoadConnection: ChannelInboundHandler {
             reconnect()
             return context.fireChannelInactive()
         }
-        // This has no effect if a promise already has its value.
+        // This has no effect if a promise is already completed.
         let error = ProbeError(description: "a node closed the connection")
         milestones.served.fail(error)
         milestones.filled.fail(error)

@@ -6,7 +6,7 @@ package struct LoadPlan: Sendable {
     /// Requests that a client sends without waiting for replies.
     package var pipeline = 1
     package var duration = Duration.seconds(10)
-    /// Requests per second of all clients together; `nil` for as many as possible.
+    /// Total requests per second across all clients; `nil` for as many as possible.
     package var rate: Double?
     /// Percentage of writes.
     package var writes = 50

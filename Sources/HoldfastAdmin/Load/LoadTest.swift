@@ -1,4 +1,5 @@
-// Tests a cluster under load: many clients, with keys in all groups, each sent to its leader.
+// Tests a cluster under load: many clients use keys in all groups, and send each request to the
+// leader of the key's group.
 
 import ClusterConfig
 import HoldfastWire
@@ -21,10 +22,10 @@ final class LoadTarget: Sendable {
 }
 
 package struct LoadTest: Sendable {
-    /// Time to connect, log in and get one reply.
-    private static let connectingTime = TimeAmount.seconds(60)
-    /// Connection attempts of a client. A busy node ends a handshake that takes too long, and a
-    /// node that learns of the cluster's first user closes connections without a login.
+    /// Timeout for opening a connection.
+    private static let connectTimeout = TimeAmount.seconds(60)
+    /// Maximum connection attempts per client. A busy node aborts a handshake that takes too long,
+    /// and a node that learns of the cluster's first user closes unauthenticated connections.
     private static let attempts = 5
 
     private let plan: LoadPlan
@@ -69,8 +70,7 @@ package struct LoadTest: Sendable {
         }
     }
 
-    /// Follows changes of leaders during the test. A leader that is too busy to answer keeps its
-    /// keys.
+    /// Tracks leader changes during the test. A leader that is too busy to answer keeps its keys.
     private func followLeaders() async {
         var leaders = leaders
         // The sleep throws when the test ends.
@@ -131,15 +131,15 @@ package struct LoadTest: Sendable {
         let target = targets[number % targets.count]
         // The clients of a node share the work of writing initial values to its keys.
         let index = number / targets.count
-        let others = (plan.clients - number % targets.count + targets.count - 1) / targets.count
+        let sharers = (plan.clients - number % targets.count + targets.count - 1) / targets.count
         let keys = target.keys
-        let own = keys[keys.count * index / others..<keys.count * (index + 1) / others]
+        let own = keys[keys.count * index / sharers..<keys.count * (index + 1) / sharers]
         let (plan, login) = (plan, cluster.encryption.login)
         let reconnect: (@Sendable () -> Void)? =
             attempts > 1
             ? { @Sendable in connect(number, on: loop, milestones, attempts: attempts - 1) } : nil
         cluster.encryption
-            .connect(to: target.node, .clients, on: loop, timeout: Self.connectingTime) {
+            .connect(to: target.node, .clients, on: loop, timeout: Self.connectTimeout) {
                 LoadConnection(
                     plan,
                     target,
