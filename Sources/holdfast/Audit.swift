@@ -1,5 +1,5 @@
-// Implements `holdfast audit`: records logins, logouts, ends of sessions and changes of the cluster
-// in a tamper-evident file, or sends them to syslog.
+// Implements `holdfast audit`: records logins, logouts, ended sessions and cluster changes in a
+// tamper-evident file, or sends them to syslog.
 
 import ArgumentParser
 import Bytes
@@ -96,25 +96,25 @@ struct AuditFollow: AsyncParsableCommand {
 
     /// Adds events to `trail`; calls `flush` after each page and before the first.
     private func follow(_ trail: any AuditLog, _ flush: () async throws -> Void) async throws {
-        let begun = CreationTime.now.unixSeconds * 1_000
-        var toldHour: Int64 = -1
+        let startedAt = CreationTime.now.unixSeconds * 1_000
+        var printedHour: Int64 = -1
         try await flush()
         try await options.run(isEndless: true) { client in
             while true {
-                let place = EventCursor(rawValue: trail.cursor)
+                let cursor = EventCursor(rawValue: trail.cursor)
                 let page = try await client.retrying(while: { !once }) {
                     () async throws(HoldfastError) in
-                    try await client.sessions.auditPage(after: place, limit: 1_000)
+                    try await client.sessions.auditPage(after: cursor, limit: 1_000)
                 }
                 try trail.add(lines(of: page), cursor: page.cursor.rawValue)
                 try await flush()
-                let isThrough =
+                let isCaughtUp =
                     page.events.isEmpty
-                    || page.events.contains { $0.at.millisecondsSince1970 >= begun }
+                    || page.events.contains { $0.at.millisecondsSince1970 >= startedAt }
                 let hour = CreationTime.now.unixSeconds / 3_600
-                if once ? isThrough : hour != toldHour { tell(trail.head) }
-                toldHour = hour
-                if once, isThrough { return }
+                if once ? isCaughtUp : hour != printedHour { printHead(trail.head) }
+                printedHour = hour
+                if once, isCaughtUp { return }
                 // The server does not push events, so this polls it.
                 if page.events.isEmpty { try await Task.sleep(for: .milliseconds(500)) }
             }
@@ -123,16 +123,16 @@ struct AuditFollow: AsyncParsableCommand {
 
     /// Returns when the server has accepted all waiting messages.
     private func send(_ trail: SyslogTrail, by socket: SyslogSocket) async throws {
-        var nextComplaint = ContinuousClock.now
+        var nextReport = ContinuousClock.now
         var isWaiting = false
         while !trail.waiting.isEmpty {
             let count: Int
             do throws(SyslogSocket.Failure) {
                 count = try socket.send(trail.waiting)
             } catch {
-                if ContinuousClock.now >= nextComplaint {
+                if ContinuousClock.now >= nextReport {
                     reportError("syslog: \(error); \(trail.waiting.count) messages wait")
-                    nextComplaint = .now + .seconds(60)
+                    nextReport = .now + .seconds(60)
                 }
                 isWaiting = true
                 // The server may be restarting.
@@ -144,9 +144,9 @@ struct AuditFollow: AsyncParsableCommand {
         if isWaiting { reportError("syslog: the server has accepted all messages") }
     }
 
-    private func tell(_ head: String) {
+    private func printHead(_ head: String) {
         let line: JSON = [
-            "time": .text(moment(CreationTime.now.unixSeconds * 1_000)), "head": .text(head),
+            "time": .text(timestamp(CreationTime.now.unixSeconds * 1_000)), "head": .text(head),
         ]
         do {
             try DurableFile.append(
@@ -166,7 +166,7 @@ struct AuditFollow: AsyncParsableCommand {
             ? []
             : [
                 [
-                    "time": .text(moment(CreationTime.now.unixSeconds * 1_000)),
+                    "time": .text(timestamp(CreationTime.now.unixSeconds * 1_000)),
                     "event": .text("audit_events_lost"),
                     "groups": .number(page.lostGroups),
                 ]
@@ -222,8 +222,8 @@ struct AuditVerify: ParsableCommand {
     }
 }
 
-/// Formats a time by RFC 3339, in UTC.
-private func moment(_ milliseconds: Int64) -> String {
+/// Formats a time as RFC 3339, in UTC.
+private func timestamp(_ milliseconds: Int64) -> String {
     let second = CreationTime(unixSeconds: milliseconds / 1_000) ?? .now
     let fraction = "\(1_000 + milliseconds % 1_000)".dropFirst()
     return "\(second)".dropLast() + "." + fraction + "Z"
@@ -232,7 +232,7 @@ private func moment(_ milliseconds: Int64) -> String {
 /// Returns the name of this host.
 private func hostName() -> String {
     var name = [CChar](repeating: 0, count: 256)
-    // A truncated name has no final zero.
+    // A truncated name is not NUL-terminated.
     guard gethostname(&name, name.count - 1) == 0 else { return "" }
     return String(decoding: name.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
 }
@@ -263,7 +263,7 @@ extension AuditEvent {
 
     fileprivate var line: JSON {
         var fields: [(key: String, value: JSON)] = [
-            ("time", .text(moment(at.millisecondsSince1970))), ("event", .text(name)),
+            ("time", .text(timestamp(at.millisecondsSince1970))), ("event", .text(name)),
         ]
         // Several kinds of changes share one name.
         if handle == nil { fields.append(("kind", .text(kind))) }

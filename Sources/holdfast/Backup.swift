@@ -103,7 +103,7 @@ struct Backup: AsyncParsableCommand {
     }
 }
 
-struct Restoring: ParsableCommand {
+struct RestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
         abstract: "Creates a node's data directory for a new cluster from a backup.",
@@ -135,12 +135,12 @@ struct Restoring: ParsableCommand {
     @Option(help: "The node's name in the configuration.")
     var node: String
 
-    @Option(help: "The directory to create. Default: that of the configuration.")
+    @Option(help: "The directory to create. Default: the node's configured data directory.")
     var data: String?
 
     @Option(
         help:
-            "A file with the sessions that ended since: a handle per line, and 'rotated' if it was."
+            "A file of sessions ended since the backup, one per line: HANDLE or 'HANDLE rotated'."
     )
     var revoked: String?
 
@@ -186,7 +186,7 @@ struct Restoring: ParsableCommand {
         say(
             json
                 ? [summary.json]
-                : summary.lines(directory, isAsItWas: revoked == nil && !endAll)
+                : summary.lines(directory, keepsAllSessions: revoked == nil && !endAll)
         )
     }
 
@@ -205,18 +205,18 @@ struct Restoring: ParsableCommand {
         }
     }
 
-    /// Enough for twenty million handles.
+    /// Maximum size of the `--revoked` file: enough for twenty million handles.
     private static let revokedBytesMax = 1024 * 1024 * 1024
 }
 
 extension Restore.Summary {
-    fileprivate func lines(_ directory: String, isAsItWas: Bool) -> [String] {
+    fileprivate func lines(_ directory: String, keepsAllSessions: Bool) -> [String] {
         let taken = CreationTime(unixSeconds: takenAt).map { "\($0)" } ?? "an unknown time"
         var lines = [
             "\(directory): \(groupCount) groups, \(sessions) sessions, \(values) values",
             "from the backup of \(taken), of cluster \(cluster)",
         ]
-        if isAsItWas {
+        if keepsAllSessions {
             lines.append(
                 "sessions ended after the backup are valid again: see --revoked, --end-all"
             )

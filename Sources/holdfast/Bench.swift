@@ -1,4 +1,4 @@
-// Implements `holdfast bench`: measures the speed of a cluster.
+// Implements `holdfast bench`: measures a cluster's throughput and latency.
 
 import ArgumentParser
 import HoldfastAdmin
@@ -11,7 +11,7 @@ struct Bench: AsyncParsableCommand {
         discussion: """
             Reads and writes values with keys that begin with 'bench:', in all shard groups, each \
             through the leader of its group. They expire after ten minutes. Do not run it on a \
-            cluster whose users must not notice it.
+            cluster that cannot tolerate the extra load.
 
             Without --rate, each client sends its next requests as soon as it has all replies: \
             this measures the maximum throughput. With --rate, latencies count from the time at \
@@ -31,7 +31,7 @@ struct Bench: AsyncParsableCommand {
     @Option(help: "Percentage of writes.")
     var writes = 50
 
-    @Option(help: "Requests per second of all clients together.")
+    @Option(help: "Total requests per second across all clients.")
     var rate: Double?
 
     @Option(help: "Requests that a client sends without waiting for replies.")
@@ -101,7 +101,7 @@ struct Bench: AsyncParsableCommand {
         var bar = ProgressBar()
         while !Task.isCancelled {
             let passed = Int((ContinuousClock.now - start) / .seconds(1))
-            bar.show("of the load test", min(passed, seconds), of: seconds)
+            bar.show("load test", min(passed, seconds), of: seconds)
             // This throws when the test ends.
             try? await Task.sleep(for: .milliseconds(200))
         }

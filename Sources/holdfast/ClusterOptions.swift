@@ -63,8 +63,8 @@ struct LoginOptions: ParsableArguments {
         return (name, readPassword(passwordFile))
     }
 
-    /// Returns the encryption for operators' commands. The keys give full access, so a user is used
-    /// only if it is named on the command line, or if there are no keys.
+    /// Returns the TLS and login settings for admin commands. The cluster's keys give full access,
+    /// so the tool logs in as a user only if `--user` is given or there are no keys.
     func encryption(of configuration: ClusterConfiguration) -> Encryption {
         if user == nil {
             let byKeys = Encryption(configuration)

@@ -25,7 +25,7 @@ struct Holdfast: AsyncParsableCommand {
             Status.self, Top.self, Bench.self, CanStop.self, Ready.self, Leader.self, Nodes.self,
             Members.self,
             Keys.self, Verify.self,
-            Certs.self, Backup.self, Restoring.self, Upgrade.self, SessionCommand.self,
+            Certs.self, Backup.self, RestoreCommand.self, Upgrade.self, SessionCommand.self,
             PolicyCommand.self, UsersCommand.self, AuditCommand.self, Tour.self,
         ]
     )

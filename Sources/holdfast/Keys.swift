@@ -16,8 +16,8 @@ struct Keys: ParsableCommand {
         abstract: "Creates, rotates, removes and lists the keys that encrypt data at rest.",
         discussion: """
             To change the key: run 'new', copy the file to all nodes and send SIGHUP to each \
-            holdfastd; then 'rotate', and the same again. Keep a copy of the file apart from the \
-            data: without its keys, encrypted data can never be read again.
+            holdfastd; then run 'rotate', and copy and signal again. Keep a copy of the file apart \
+            from the data: without its keys, encrypted data can never be read again.
 
             Exit codes: 0 done, 1 refused, 64 wrong arguments, 74 the file cannot be written or \
             read, 78 the file's contents or permissions are invalid.
@@ -40,7 +40,7 @@ struct KeysNew: ParsableCommand {
 
     func run() throws {
         keys.lock()
-        guard let ring = keys.readIfThere() else {
+        guard let ring = keys.readIfExists() else {
             let first = KeyRing(active: .now)
             keys.write(first)
             say("created \(keys.file) with the active key \(first.active)")
@@ -70,7 +70,7 @@ struct KeysRotate: ParsableCommand {
     func run() throws {
         keys.lock()
         let ring = keys.read()
-        let id = key.map { parsed($0) } ?? ring.newest
+        let id = key.map { parseKeyID($0) } ?? ring.newest
         guard id != ring.active else {
             say("the key \(id) is already active")
             return
@@ -98,7 +98,7 @@ struct KeysRemove: ParsableCommand {
     func run() throws {
         keys.lock()
         let ring = keys.read()
-        let id = parsed(key)
+        let id = parseKeyID(key)
         try keys.change { () throws(KeyRingError) in try ring.removing(id) }
         say("removed the key \(id) from \(keys.file)")
     }
@@ -121,8 +121,9 @@ struct KeysList: ParsableCommand {
     }
 }
 
-/// Parses a key's id from the command line. An invalid text may be a key, so it is not printed.
-private func parsed(_ text: String) -> KeyID {
+/// Parses a key's id from the command line. Invalid input may be a secret key, so it is not
+/// printed.
+private func parseKeyID(_ text: String) -> KeyID {
     guard let id = KeyID(text) else {
         fail(
             .usage("a key's id is 16 lower-case hexadecimal digits; see 'holdfast keys list FILE'")
@@ -136,13 +137,13 @@ struct KeysFile: ParsableArguments {
     @Argument(help: "The keys file.", completion: .file())
     var file: String
 
-    /// Locks the file: of two concurrent changes one would be lost, and with its key all data
-    /// encrypted with it.
+    /// Locks the file. Otherwise a concurrent change could overwrite a new key, making all data
+    /// encrypted with that key unreadable.
     fileprivate func lock() {
         do {
             try KeyFile.lock(file)
         } catch {
-            end(for: error)
+            terminate(for: error)
         }
     }
 
@@ -150,17 +151,17 @@ struct KeysFile: ParsableArguments {
         do {
             return try KeyFile.read(file)
         } catch {
-            end(for: error)
+            terminate(for: error)
         }
     }
 
-    fileprivate func readIfThere() -> KeyRing? {
+    fileprivate func readIfExists() -> KeyRing? {
         do {
             return try KeyFile.read(file)
         } catch .missingFile {
             return nil
         } catch {
-            end(for: error)
+            terminate(for: error)
         }
     }
 
@@ -168,7 +169,7 @@ struct KeysFile: ParsableArguments {
         do {
             try KeyFile.write(ring, to: file)
         } catch {
-            end(for: error)
+            terminate(for: error)
         }
     }
 
@@ -186,7 +187,7 @@ struct KeysFile: ParsableArguments {
         return ring
     }
 
-    private func end(for error: KeySourceError) -> Never {
+    private func terminate(for error: KeySourceError) -> Never {
         if case .io = error { fail(.disk("\(error)")) }
         fail(.configuration("\(error)"))
     }

@@ -29,7 +29,7 @@ struct MembersAdd: AsyncParsableCommand {
         abstract: "Adds a node to all groups.",
         discussion: """
             The configuration must name the node, and it must be running: 'holdfastd --join'. It \
-            receives the data first and then a vote. Its id must be higher than every id that the \
+            becomes a voter once it has caught up. Its id must be higher than every id that the \
             cluster has ever had.
             """
     )
@@ -115,7 +115,7 @@ private func find(_ name: String, in configuration: ClusterConfiguration) -> Nod
     return node
 }
 
-/// Options of all changes, and their execution.
+/// The options and polling loop shared by all membership changes.
 struct ChangeOptions: ParsableArguments {
     @OptionGroup var cluster: ConfigurationOptions
     @OptionGroup var login: LoginOptions
@@ -131,7 +131,8 @@ struct ChangeOptions: ParsableArguments {
     )
     var force = false
 
-    /// Checks without `--wait`: a few, so that a leader that was just elected is asked again.
+    /// Maximum number of checks with `--no-wait`. More than one, so that a leader that was just
+    /// elected is asked again.
     private static let checksWithoutWait = 5
     private static let idleMax = Duration.seconds(60)
 
@@ -155,7 +156,7 @@ struct ChangeOptions: ParsableArguments {
             line.show(progress.summary)
             let verdict = watch.record(progress, at: .now)
             if case .checkAgain = verdict {
-                // Nodes do not report progress, so this polls them; `watch` limits how often.
+                // Nodes do not report progress, so this polls them; `watch` decides when to stop.
                 try await Task.sleep(for: .milliseconds(200))
                 continue
             }
@@ -207,7 +208,7 @@ private struct ProgressLine {
 
     private func write(_ text: String) {
         let bytes = Array(text.utf8)
-        // If standard error is closed, there is nothing to report.
+        // If standard error is closed, the failure cannot be reported.
         _ = bytes.withUnsafeBytes { Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count) }
     }
 }

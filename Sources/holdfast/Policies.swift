@@ -6,7 +6,7 @@ public import HoldfastClient
 struct PolicyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "policy",
-        abstract: "Sets, lists and explains policies for sessions, and ends the sessions of one.",
+        abstract: "Sets, lists and explains session policies, and ends a policy's sessions.",
         discussion: """
             A session names its policy at the login; 'default' applies to sessions without one. A \
             change applies at once, to existing sessions too. Exit codes: 0 done, 1 refused or no \
@@ -35,10 +35,10 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "\(Policy.Preset.allCases.map(\.rawValue).joined(separator: ", ")).")
     var preset: Policy.Preset?
 
-    @Option(help: "Longest idle timeout; 0 for no limit.")
+    @Option(help: "Maximum idle timeout; 0 for no limit.")
     var idle: Int?
 
-    @Option(help: "Longest absolute timeout, counted from the login.")
+    @Option(help: "Maximum absolute timeout, counted from the login.")
     var ttl: Int?
 
     @Option(help: "Maximum live sessions per subject; the oldest are ended.")
@@ -50,7 +50,7 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "Age at which a session's id should be rotated.")
     var rotate: Int?
 
-    @Option(help: "Longest time for which a rotated id remains valid.")
+    @Option(help: "Maximum time for which a rotated id remains valid.")
     var grace: Int?
 
     @Option(help: "Action if a rotated id is used after that time: report, end.")

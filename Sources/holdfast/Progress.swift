@@ -1,5 +1,5 @@
-// Shows the progress of long commands on standard error: a bar on a terminal, otherwise a line now
-// and then. Shows nothing in the first two seconds.
+// Shows the progress of long commands on standard error: a bar on a terminal, otherwise a line
+// every ten seconds. Shows nothing in the first two seconds.
 
 import Glibc
 
@@ -19,7 +19,7 @@ struct ProgressBar {
 
     private func write(_ text: String) {
         let bytes = Array(text.utf8)
-        // If standard error is closed, there is nothing to report.
+        // If standard error is closed, the failure cannot be reported.
         _ = bytes.withUnsafeBytes { Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count) }
     }
 }
@@ -35,7 +35,7 @@ struct ProgressText {
 
     init(isTerminal: Bool) { self.isTerminal = isTerminal }
 
-    /// Returns the text to write `time` after the start; `nil` if it is too early for an update.
+    /// Returns the text to write at the elapsed `time`; `nil` if it is too early for an update.
     mutating func show(
         _ what: String,
         _ done: Int,

@@ -51,20 +51,20 @@ struct SessionEventsCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        var place = try savedCursor() ?? (all ? EventCursor.start : .now)
-        var isBegun = false
+        var position = try savedCursor() ?? (all ? EventCursor.start : .now)
+        var hasStarted = false
         try await options.run(isEndless: true) { client in
             while !isReaderGone() {
                 let page = try await client.retrying(while: { !once && !isReaderGone() }) {
-                    [place] () async throws(HoldfastError) in
-                    try await client.sessions.eventPage(after: place, limit: 1_000)
+                    [position] () async throws(HoldfastError) in
+                    try await client.sessions.eventPage(after: position, limit: 1_000)
                 }
                 // A run that was killed may have left a partial line.
-                if handles, !isBegun { try write("\n" + (await remark(place, page, client))) }
-                isBegun = true
+                if handles, !hasStarted { try write("\n" + (await header(position, page, client))) }
+                hasStarted = true
                 try write(text(of: page))
-                if page.cursor != place { try save(page.cursor) }
-                place = page.cursor
+                if page.cursor != position { try save(page.cursor) }
+                position = page.cursor
                 if page.events.isEmpty {
                     guard !once else { return }
                     // The server does not push events, so this polls it.
@@ -74,29 +74,30 @@ struct SessionEventsCommand: AsyncParsableCommand {
         }
     }
 
-    /// Returns the comment by which a restore checks the list. Needs the first page.
-    private func remark(
-        _ place: EventCursor,
+    /// Returns the header comment that `restore` uses to validate the list. `page` must be the
+    /// first page.
+    private func header(
+        _ position: EventCursor,
         _ page: EventPage,
         _ client: HoldfastClient
     ) async throws -> String {
         guard let cluster = await options.cluster.id() else { return "" }
         let start: (kind: EndedSessions.Start.Kind, time: CreationTime)? =
-            switch place {
+            switch position {
             case .now: (.new, .now)
-            case .start: try await firstKept(page, client).map { (.new, $0) }
+            case .start: try await completeSince(page, client).map { (.new, $0) }
             default: (.continued, .now)
             }
         return EndedSessions.remark(cluster: cluster, start) + "\n"
     }
 
     /// Returns the time since which no event is missing; `nil` if the cluster has dropped none.
-    private func firstKept(
+    private func completeSince(
         _ page: EventPage,
         _ client: HoldfastClient
     ) async throws -> CreationTime? {
-        // Replaces the first page's cursor with one before the first event of each group. With it
-        // the server reports dropped events, which it does not for the start cursor.
+        // Build a cursor that points before the first event of each group. The server reports
+        // dropped events for such a cursor, but not for `.start`.
         let parts = page.cursor.rawValue.split(separator: ".")
         let cursor = parts.prefix(1) + parts.dropFirst().map { _ in "0-0" }
         let beginning = EventCursor(rawValue: cursor.joined(separator: "."))
@@ -130,7 +131,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         do {
             try DurableFile.append(Array(text.utf8), to: STDOUT_FILENO, named: "the output")
         } catch {
-            // The reader has all that it wanted.
+            // A reader that closes the pipe, such as `head`, is not an error.
             if isReaderGone() { throw ExitCode.success }
             throw failure(error)
         }
@@ -146,10 +147,10 @@ struct SessionEventsCommand: AsyncParsableCommand {
         }
     }
 
-    private func save(_ place: EventCursor) throws {
+    private func save(_ position: EventCursor) throws {
         guard let cursor else { return }
         do {
-            try DurableFile.replace(cursor, with: Array((place.rawValue + "\n").utf8))
+            try DurableFile.replace(cursor, with: Array((position.rawValue + "\n").utf8))
         } catch {
             throw failure(error)
         }
@@ -165,12 +166,12 @@ extension HoldfastClient {
     /// Retries while the cluster does not answer and `shouldRetry` returns `true`.
     func retrying<Page>(
         while shouldRetry: () -> Bool,
-        _ question: () async throws(HoldfastError) -> Page
+        _ request: () async throws(HoldfastError) -> Page
     ) async throws -> Page {
         var isWaiting = false
         while true {
             do throws(HoldfastError) {
-                return try await question()
+                return try await request()
             } catch {
                 guard error.code == .deadlineExceeded, shouldRetry() else { throw error }
                 if !isWaiting { reportError("\(error); continuing when the cluster answers") }

@@ -37,7 +37,7 @@ struct Report {
         ]
         if session.mustRotate { rows.append(("rotate", .number(1))) }
         if !session.differences.isEmpty {
-            rows.append(("mismatch", .text(Self.words(session.differences))))
+            rows.append(("mismatch", .text(Self.names(session.differences))))
         }
         rows.append(("fields", .fields(session.exactFields)))
         self.init(rows)
@@ -57,7 +57,7 @@ struct Report {
         ])
     }
 
-    static func words(_ parts: Set<Mismatch.Part>) -> String {
+    static func names(_ parts: Set<Mismatch.Part>) -> String {
         parts.map(\.rawValue).sorted().joined(separator: " ")
     }
 
@@ -81,7 +81,7 @@ struct Report {
             case .text(let text): return [name + text]
             case .bytes(let bytes): return [name + TerminalText.line(bytes)]
             case .number(let number): return [name + "\(number)"]
-            case .time(let time): return [name + Self.words(time)]
+            case .time(let time): return [name + Self.relativeText(time)]
             case .none: return [name + "never"]
             case .fields(let fields):
                 return fields.map { "  " + $0.name.padded(16) + TerminalText.line($0.value) }
@@ -105,8 +105,8 @@ struct Report {
         return "{" + members.joined(separator: ",") + "}"
     }
 
-    /// Formats a time relative to this machine's clock, which is precise enough for people.
-    private static func words(_ time: Timestamp) -> String {
+    /// Formats a time relative to the local clock, which is accurate enough for display.
+    private static func relativeText(_ time: Timestamp) -> String {
         var clock = timespec()
         clock_gettime(CLOCK_REALTIME, &clock)
         let now = Timestamp(millisecondsSince1970: Int64(clock.tv_sec) * 1_000)
@@ -132,7 +132,7 @@ func notValid(_ answer: Validation, _ options: SessionOptionsGroup) -> ExitCode 
     case .mismatch(let mismatch):
         options.show(
             Report([
-                ("status", .text("mismatch")), ("mismatch", .text(Report.words(mismatch.parts))),
+                ("status", .text("mismatch")), ("mismatch", .text(Report.names(mismatch.parts))),
                 ("action", .text(mismatch.stepUp == nil ? "refuse" : "step-up")),
             ])
         )

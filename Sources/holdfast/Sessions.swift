@@ -1,5 +1,5 @@
-// Implements `holdfast session`: an application's calls on sessions, for people and scripts. If an
-// id is given as `-`, it is read from standard input, which does not appear in process lists.
+// Implements `holdfast session`: the client library's session calls, on the command line. If an id
+// is given as `-`, it is read from standard input, which does not appear in process lists.
 //
 // It must never print an id, except a new one from `create` or `rotate`.
 
@@ -32,18 +32,18 @@ struct SessionOptionsGroup: ParsableArguments {
     @Flag(help: "Print one JSON object or array instead of text.")
     var json = false
 
-    /// Runs `body` with a client of the cluster. After a while it reports that it is waiting,
-    /// unless the command `isEndless`.
+    /// Runs `body` with a client of the cluster. Prints a waiting notice after three seconds,
+    /// unless `isEndless` is set.
     func run(
         isEndless: Bool = false,
         _ body: (HoldfastClient) async throws -> Void
     ) async throws {
-        let note = Task {
+        let waitingNotice = Task {
             // Cancelled if the reply arrives in time.
             try await Task.sleep(for: .seconds(3))
             if !isEndless { reportError("waiting for the cluster to answer") }
         }
-        defer { note.cancel() }
+        defer { waitingNotice.cancel() }
         let logger = Logger(label: "session") { _ in SwiftLogNoOpLogHandler() }
         do {
             try await HoldfastClient.withClient(
@@ -167,8 +167,8 @@ struct SessionCreate: AsyncParsableCommand {
         session.assurance = aal
         for field in fields { session.fields[field.name] = Array(field.value.utf8) }
         try await options.run { client in
-            let made = try await client.sessions.create(for: subject, session)
-            issued.show(made, options)
+            let created = try await client.sessions.create(for: subject, session)
+            issued.show(created, options)
         }
     }
 }
@@ -277,7 +277,7 @@ struct SessionRevokeAll: AsyncParsableCommand {
     }
 }
 
-// MARK: Looking
+// MARK: Validating, renewing and listing
 
 struct SessionValidate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

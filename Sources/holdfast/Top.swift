@@ -72,7 +72,7 @@ struct Top: AsyncParsableCommand {
         "\(Int((Double(times.count) / seconds).rounded()))"
     }
 
-    /// Returns a percentile in milliseconds with one decimal.
+    /// Returns the 99th percentile in milliseconds, to one decimal place.
     private func percentile(_ times: Histogram) -> String {
         guard times.count > 0 else { return "-" }
         let tenths = (times.permille(990) + 99) / 100

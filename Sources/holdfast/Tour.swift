@@ -1,5 +1,5 @@
-// Implements `holdfast tour`: shows the life of a session through the Swift client, with timings,
-// including a crash of the session's leader. Reports an error if a guarantee is broken.
+// Implements `holdfast tour`: shows the life cycle of a session through the Swift client, with
+// timings, including a crash of the session's leader. Reports an error if a guarantee is broken.
 
 import ArgumentParser
 import Glibc

@@ -76,7 +76,7 @@ struct PasswordOptions: ParsableArguments {
         }
         let password = readPassword(newPasswordFile)
         guard password.utf8.count >= 12 else {
-            fail(.usage("the password has less than 12 bytes"))
+            fail(.usage("the password is shorter than 12 bytes"))
         }
         return (nil, PasswordVerifier.of(chosen: Array(password.utf8)).text)
     }
@@ -106,10 +106,10 @@ struct UsersAdd: AsyncParsableCommand {
     var role: UserRole
 
     func run() async throws {
-        let made = password.make()
+        let secret = password.make()
         let role = role.word
         let isNew = try await options.run { users throws(Users.Failure) in
-            try await users.add(name, role: role, verifier: made.verifier)
+            try await users.add(name, role: role, verifier: secret.verifier)
         }
         guard isNew else {
             reportError(
@@ -117,7 +117,7 @@ struct UsersAdd: AsyncParsableCommand {
             )
             throw ExitCode(1)
         }
-        PasswordOptions.show(name, made.password, json: options.json)
+        PasswordOptions.show(name, secret.password, json: options.json)
     }
 }
 
@@ -134,12 +134,12 @@ struct UsersPassword: AsyncParsableCommand {
     var name: String
 
     func run() async throws {
-        let made = password.make()
+        let secret = password.make()
         let isKnown = try await options.run { users throws(Users.Failure) in
-            try await users.change(name, ["VERIFIER", made.verifier])
+            try await users.change(name, ["VERIFIER", secret.verifier])
         }
         guard isKnown else { return try options.finish(name, false, "") }
-        PasswordOptions.show(name, made.password, json: options.json)
+        PasswordOptions.show(name, secret.password, json: options.json)
     }
 }
 
