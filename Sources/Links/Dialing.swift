@@ -5,17 +5,18 @@ package import NIOCore
 import NIOPosix
 
 package enum Dialing {
-    /// About as long as an election: callers cannot wait much longer for a peer.
+    /// The connect timeout, about as long as an election: callers cannot wait much longer for a
+    /// peer.
     package static let timeout = TimeAmount.seconds(1)
     /// Seconds without traffic after which a connection is probed.
     private static let keepaliveIdle = 10
 
     /// Connects to a port. A host may have several addresses, and each attempt has its own channel:
-    /// add handlers only to the resulting one.
+    /// add handlers only to the returned channel.
     ///
-    /// If a firewall has forgotten a connection, it still looks open. With `ackTimeout`, the kernel
-    /// closes it after that many milliseconds without an acknowledgement, and also sends keepalive
-    /// probes while it is idle, which keep firewalls from forgetting it.
+    /// A connection that a firewall has silently dropped still looks open. With `ackTimeout`, the
+    /// kernel closes it after that many milliseconds without an acknowledgement, and also sends
+    /// keepalive probes while it is idle, which keep firewalls from dropping it.
     static func connect(
         to host: String,
         _ port: Int,

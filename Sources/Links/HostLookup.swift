@@ -13,7 +13,7 @@ package struct HostLookup: Sendable {
     /// resolver answers.
     package var addresses:
         @Sendable (_ host: String, _ port: Int) throws(Failure) -> [SocketAddress]
-    /// Pause between two lookups of a name that does not lead to this machine yet.
+    /// Interval between lookups of a name that does not resolve to this machine yet.
     package var pause = Duration.seconds(1)
 
     package static let system = HostLookup { host, port throws(Failure) in
@@ -27,7 +27,7 @@ package struct HostLookup: Sendable {
         var next = list
         while let info = next?.pointee {
             next = info.ai_next
-            // The address matches the family that the system names.
+            // `ai_family` determines the type that `ai_addr` points to.
             guard let pointer = UnsafeRawPointer(info.ai_addr),
                 let address = address(at: pointer, info.ai_family), !addresses.contains(address)
             else { continue }

@@ -11,9 +11,9 @@ package import NIOCore
 package import NIOPosix
 
 package struct Ports {
-    /// Attempts to look up a host name that does not lead to this machine, one second apart. After
-    /// five minutes the startup fails; by then a container has its name, and cached old addresses
-    /// have expired.
+    /// Maximum number of lookups, one second apart, of a host name that does not resolve to this
+    /// machine. Five minutes is enough for a new container's DNS record to appear and for stale
+    /// records to expire; after that, startup fails.
     private static let lookupsMax = 300
     private static let lookupsPerReport = 15
     /// Keepalive of client connections: idle seconds, seconds between probes, and number of probes.
@@ -28,7 +28,7 @@ package struct Ports {
     private(set) var peer: [NIOBSDSocket.Handle] = []
     private(set) var http: [NIOBSDSocket.Handle] = []
 
-    /// Binds the ports of `node`. If the host name does not lead to this machine yet, as in a
+    /// Binds the ports of `node`. If the host name does not resolve to this machine yet, as in a
     /// container that has just started, the lookup is repeated for a few minutes.
     package static func bind(
         _ node: NodeConfiguration,
@@ -79,7 +79,7 @@ package struct Ports {
 
     private struct BindError: Error {
         var text: String
-        /// Whether the host name may lead to this machine later.
+        /// Whether the host name may resolve to this machine later.
         var isTemporary = false
     }
 
@@ -98,7 +98,7 @@ package struct Ports {
         var sockets: [NIOBSDSocket.Handle] = []
         for address in addresses {
             let code = bind(address, into: &sockets)
-            // Some of several addresses may belong to other machines, or to a disabled protocol.
+            // Some addresses may belong to other machines, or to a disabled protocol.
             if [0, EADDRNOTAVAIL, EAFNOSUPPORT].contains(code) { continue }
             for socket in sockets { Glibc.close(socket) }
             throw BindError(text: "\(key) \(host):\(port) cannot be used: \(advice(code))")
@@ -173,8 +173,8 @@ package struct Ports {
         return listeners
     }
 
-    /// Starts accepting HTTP connections; `prepare` adds the handlers of a new one. The listeners
-    /// then own the sockets.
+    /// Starts accepting HTTP connections; `prepare` adds the handlers to each connection. The
+    /// listeners then own the sockets.
     package mutating func listenForHTTP(
         _ loops: MultiThreadedEventLoopGroup,
         _ encryption: Encryption,
@@ -207,8 +207,8 @@ package struct Ports {
                 .writeBufferWaterMark,
                 value: .init(low: 256 * 1024, high: 1024 * 1024)
             )
-            // The handler requests each read from a client, when the connection can take more
-            // requests. A client that has closed its sending side still gets its replies.
+            // Backpressure: the handler reads from a client only when it can accept more requests.
+            // A client that has closed its sending side still gets its replies.
             .childChannelOption(.autoRead, value: use != .clients)
             .childChannelOption(.allowRemoteHalfClosure, value: use == .clients)
             .childChannelInitializer { channel in

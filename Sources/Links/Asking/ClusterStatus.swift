@@ -1,11 +1,12 @@
 // Collects the status of the whole cluster from its nodes, for `holdfast status`, `ready`, `leader`
-// and the dashboard. Each node is asked separately; one that does not answer is shown as such.
+// and the dashboard. Each node is asked separately; a node that does not answer is listed with the
+// error.
 
 import ClusterConfig
 import HoldfastWire
 import RaftCore
 
-/// The reports of all nodes, and conclusions from them.
+/// The reports of all nodes, and the cluster state derived from them.
 package struct ClusterStatus: Sendable {
     package let nodes: [NodeReport]
     package let groupCount: Int
@@ -15,8 +16,8 @@ package struct ClusterStatus: Sendable {
         self.groupCount = groupCount
     }
 
-    /// Asks the nodes. `own` is the report of the node that asks, if there is one. `timeout`
-    /// applies to the connect and again to the reply.
+    /// Queries the nodes. If the caller is a node, `own` is its report. `timeout` applies
+    /// separately to connecting and to waiting for the reply.
     package static func ask(
         _ cluster: KnownCluster,
         own: NodeReport? = nil,
@@ -46,7 +47,7 @@ package struct ClusterStatus: Sendable {
         }
     }
 
-    /// Returns the node that reports to lead a group; if two do, the one with the higher term.
+    /// Returns the node that claims to lead a group; if two do, the one with the higher term.
     package func leader(of group: Int) -> NodeReport? {
         nodes
             .filter { group < $0.groups.count && $0.groups[group].isLeader }
@@ -103,14 +104,14 @@ package struct ClusterStatus: Sendable {
         }
     }
 
-    /// Nodes that were restored from another backup than most nodes. They refuse connections with
-    /// the others.
+    /// Nodes that were restored from a different backup than most nodes. They refuse connections
+    /// with the others.
     package var restoredDifferently: [NodeReport] {
         let known = nodes.filter { $0.problem == nil }
         guard known.contains(where: { $0.origin != nil }) else { return [] }
         let counts = Dictionary(grouping: known, by: \.origin).mapValues(\.count)
-        let usual = counts.max { ($0.value, $0.key ?? "") < ($1.value, $1.key ?? "") }?.key
-        return known.filter { $0.origin != usual }
+        let mostCommon = counts.max { ($0.value, $0.key ?? "") < ($1.value, $1.key ?? "") }?.key
+        return known.filter { $0.origin != mostCommon }
     }
 
     /// Returns the group of a key.

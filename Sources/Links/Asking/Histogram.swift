@@ -1,5 +1,5 @@
-// Counts durations in buckets. A bucket is at most a quarter wider than its start, which is also
-// the precision of percentiles.
+// Counts durations in buckets. A bucket's width is at most 25% of its lower bound, so percentiles
+// are accurate to 25%.
 
 package struct Histogram: Hashable, Sendable {
     /// Counts by bucket; empty before the first duration is added.
@@ -7,7 +7,8 @@ package struct Histogram: Hashable, Sendable {
     /// The sum of all durations, in microseconds.
     package private(set) var sum: UInt64 = 0
 
-    /// Four for each power of two, up to two minutes. The last one has all longer durations.
+    /// Four buckets per power of two, up to two minutes. The last bucket holds all longer
+    /// durations.
     private static let bucketCount = 108
 
     package init() {}
@@ -34,7 +35,7 @@ package struct Histogram: Hashable, Sendable {
         return min((doublings - 1) * 4 + quarter, bucketCount - 1)
     }
 
-    /// Returns the upper limit of a bucket, in microseconds; its durations are shorter.
+    /// Returns the exclusive upper bound of a bucket, in microseconds.
     package static func end(of bucket: Int) -> UInt64 {
         guard bucket >= 4 else { return UInt64(bucket + 1) }
         return UInt64(5 + bucket % 4) << UInt64(bucket / 4 - 1)
@@ -54,7 +55,7 @@ package struct Histogram: Hashable, Sendable {
         return found
     }
 
-    /// Returns a percentile, given in permille, in microseconds; 0 if there are no durations.
+    /// Returns the duration in microseconds at quantile `share` / 1000; 0 if empty.
     package func permille(_ share: UInt64) -> UInt64 {
         let wanted = count / 1_000 * share + (count % 1_000 * share + 999) / 1_000
         var below: UInt64 = 0
@@ -87,7 +88,7 @@ extension Histogram {
             .joined(separator: ",")
     }
 
-    /// Parses `text`. Unknown entries of other releases are ignored.
+    /// Parses `text`. Unknown entries from other releases are ignored.
     package init(_ text: String) {
         for (name, value) in InfoReply.fields(text[...]) {
             guard let value = UInt64(value) else { continue }

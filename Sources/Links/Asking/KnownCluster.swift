@@ -1,5 +1,5 @@
-// What a command needs to know of a cluster to connect to its nodes: from the configuration file
-// or, without one, from any node of the cluster.
+// Holds the information that a command needs to connect to a cluster. It comes from the
+// configuration file or from any node of the cluster.
 
 package import ClusterConfig
 import LogStore
@@ -28,7 +28,7 @@ package struct KnownCluster: Sendable {
     ) async throws(ProbeError) {
         var problems: [String] = []
         for (host, port) in addresses {
-            let asked = NodeConfiguration(
+            let seed = NodeConfiguration(
                 name: "\(host):\(port)",
                 id: NodeID(0),
                 host: host,
@@ -37,10 +37,10 @@ package struct KnownCluster: Sendable {
                 peerPort: 0
             )
             do throws(ProbeError) {
-                self = try await Self.ask(asked, encryption)
+                self = try await Self.ask(seed, encryption)
                 return
             } catch {
-                problems.append("\(asked.name): \(error)")
+                problems.append("\(seed.name): \(error)")
             }
         }
         throw ProbeError(description: problems.joined(separator: "; "))

@@ -31,8 +31,8 @@ package struct ListedMember: Hashable, Sendable {
     /// The last entry that is durable on the member; `nil` if the reporting node does not lead the
     /// group.
     package var match: UInt64?
-    /// Whether it could keep up as a voter, according to the leader. `false` if the reporting node
-    /// does not lead the group.
+    /// Whether the member could keep up as a voter, according to the leader. `false` if the
+    /// reporting node does not lead the group.
     package var isCaughtUp = false
     /// Bytes of a snapshot that the member has received so far, during a transfer.
     package var snapshotBytes: UInt64?
@@ -88,7 +88,7 @@ extension ListedMember {
 }
 
 extension MemberRole {
-    /// Returns the role with this name in the list.
+    /// Returns the role that `HOLDFAST MEMBERS LIST` prints as `word`.
     static func named(_ word: String) -> MemberRole? {
         let all: [MemberRole] = [.learner, .joining, .voter, .incoming, .outgoing]
         return all.first { "\($0)" == word }

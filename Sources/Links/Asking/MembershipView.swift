@@ -1,6 +1,6 @@
-// Asks all nodes for the members of each group, and combines their reports: for each group, that of
-// its leader counts. Nodes are found through the configuration and the members' addresses, so the
-// configuration may lack nodes or have obsolete ones.
+// Asks all nodes for the members of each group, and combines their reports: for each group, the
+// leader's report is authoritative. Nodes are found through the configuration and the members'
+// addresses, so the configuration may lack nodes or have obsolete ones.
 
 package import ClusterConfig
 import HoldfastWire
@@ -11,9 +11,9 @@ package struct MembershipView: Sendable {
     package var reports: [NodeID: [GroupMembers]] = [:]
     /// All known nodes, sorted by id.
     package var nodes: [NodeConfiguration] = []
-    /// For each group, the leader's report; `nil` if no node reports to lead it.
+    /// For each group, the leader's report; `nil` if no node claims to lead it.
     package var groups: [GroupMembers?]
-    /// Why other nodes did not answer.
+    /// The error for each node without a report.
     package var problems: [NodeID: String] = [:]
 
     /// Asks the nodes of `cluster`, then those in `known`, and then the members that are in
@@ -84,7 +84,7 @@ package struct MembershipView: Sendable {
         }
         reports[node.id] = list
         for (index, group) in list.enumerated() where group.isLedHere {
-            // If two nodes report to lead a group, the higher term counts.
+            // If two nodes claim to lead a group, the higher term wins.
             if let other = groups[index], other.term >= group.term { continue }
             groups[index] = group
         }

@@ -1,6 +1,5 @@
-// Sends repeated requests to a port of one node with low latency. Each request has a connection of
-// its own, so that a group without a leader does not delay requests for other groups. Connections
-// are reused.
+// Sends requests to one node over a connection pool. Each request in flight has its own connection,
+// so that a group without a leader does not delay requests for other groups.
 
 package import ClusterConfig
 package import HoldfastWire
@@ -20,7 +19,7 @@ package final class NodeClient: Sendable {
     private let requestsMax: Int
     private let state = Mutex(State())
 
-    /// Creates an asker for the cluster port of `node`.
+    /// Creates a client for the cluster port of `node`.
     package init(_ node: NodeConfiguration, using encryption: Encryption, requestsMax: Int) {
         self.node = node
         self.encryption = encryption
@@ -32,7 +31,7 @@ package final class NodeClient: Sendable {
         _ arguments: [String],
         within limit: Duration
     ) async throws(ProbeError) -> RESPValue {
-        let kept: (channel: (any Channel)?, isAllowed: Bool) = state.withLock { state in
+        let pooled: (channel: (any Channel)?, isAllowed: Bool) = state.withLock { state in
             guard state.requests < requestsMax else { return (nil, false) }
             state.requests += 1
             while let channel = state.idle.popLast() {
@@ -40,29 +39,31 @@ package final class NodeClient: Sendable {
             }
             return (nil, true)
         }
-        guard kept.isAllowed else {
+        guard pooled.isAllowed else {
             throw ProbeError(description: "too many requests are in progress")
         }
-        let loop = kept.channel?.eventLoop ?? MultiThreadedEventLoopGroup.singleton.next()
-        let answer = loop.makePromise(of: RESPValue.self)
-        let late = loop.scheduleTask(in: TimeAmount(limit)) {
-            answer.fail(ProbeError(description: "no reply in time"))
+        let loop = pooled.channel?.eventLoop ?? MultiThreadedEventLoopGroup.singleton.next()
+        let reply = loop.makePromise(of: RESPValue.self)
+        let timeout = loop.scheduleTask(in: TimeAmount(limit)) {
+            reply.fail(ProbeError(description: "no reply in time"))
         }
         let connected =
-            kept.channel.map { loop.makeSucceededFuture($0) } ?? connect(on: loop, limit)
+            pooled.channel.map { loop.makeSucceededFuture($0) } ?? connect(on: loop, limit)
         connected.whenSuccess {
-            $0.writeAndFlush(Question(arguments, answer)).cascadeFailure(to: answer)
+            $0.writeAndFlush(Request(arguments, reply)).cascadeFailure(to: reply)
         }
-        connected.cascadeFailure(to: answer)
+        connected.cascadeFailure(to: reply)
         let result: Result<RESPValue, any Error>
-        do { result = .success(try await answer.futureResult.get()) } catch {
+        do { result = .success(try await reply.futureResult.get()) } catch {
             result = .failure(error)
         }
-        late.cancel()
-        var isGood = false
+        timeout.cancel()
+        var isReusable = false
         // The node may close the connection after an error.
-        if case .success(let value) = result { if case .error = value {} else { isGood = true } }
-        finish(connected, isGood: isGood)
+        if case .success(let value) = result {
+            if case .error = value {} else { isReusable = true }
+        }
+        finish(connected, isReusable: isReusable)
         switch result {
         case .success(let value): return value
         case .failure(let error as ProbeError): throw error
@@ -74,15 +75,15 @@ package final class NodeClient: Sendable {
     {
         let encryption = encryption
         return encryption.connect(to: node, .clients, on: loop, timeout: TimeAmount(limit)) {
-            QuestionHandler(encryption)
+            RequestHandler(encryption)
         }
     }
 
     /// Keeps the connection for reuse, unless a late reply may still arrive on it.
-    private func finish(_ connected: EventLoopFuture<any Channel>, isGood: Bool) {
+    private func finish(_ connected: EventLoopFuture<any Channel>, isReusable: Bool) {
         state.withLock { $0.requests -= 1 }
         connected.whenSuccess { channel in
-            guard isGood else { return channel.close(promise: nil) }
+            guard isReusable else { return channel.close(promise: nil) }
             self.state.withLock { $0.idle.append(channel) }
         }
     }
@@ -93,63 +94,63 @@ package final class NodeClient: Sendable {
 }
 
 /// A command and the promise of its reply.
-struct Question: Sendable {
+struct Request: Sendable {
     let arguments: [String]
-    let answer: EventLoopPromise<RESPValue>
+    let reply: EventLoopPromise<RESPValue>
 
-    init(_ arguments: [String], _ answer: EventLoopPromise<RESPValue>) {
+    init(_ arguments: [String], _ reply: EventLoopPromise<RESPValue>) {
         self.arguments = arguments
-        self.answer = answer
+        self.reply = reply
     }
 }
 
 /// Sends one command at a time, and logs in if the node requires it.
-final class QuestionHandler: ChannelDuplexHandler {
+final class RequestHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
-    typealias OutboundIn = Question
+    typealias OutboundIn = Request
     typealias OutboundOut = ByteBuffer
 
     private let encryption: Encryption
-    private var question: Question?
+    private var request: Request?
     private var parser = ReplyParser()
     private var step = Login.Step.sent
 
     init(_ encryption: Encryption) { self.encryption = encryption }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        let question = unwrapOutboundIn(data)
-        self.question = question
+        let request = unwrapOutboundIn(data)
+        self.request = request
         // Reset the login state for each request, in case the node requires a new login.
         step = .sent
-        context.write(wrapOutboundOut(encode(question.arguments, context)), promise: promise)
+        context.write(wrapOutboundOut(encode(request.arguments, context)), promise: promise)
     }
 
     private func encode(_ arguments: [String], _ context: ChannelHandlerContext) -> ByteBuffer {
-        var request = context.channel.allocator.buffer(capacity: 128)
-        RequestEncoder.encode(arguments.map { Array($0.utf8) }, into: &request)
-        return request
+        var buffer = context.channel.allocator.buffer(capacity: 128)
+        RequestEncoder.encode(arguments.map { Array($0.utf8) }, into: &buffer)
+        return buffer
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
         parser.feed(&bytes)
         do {
-            guard let value = try parser.next(), let question else { return }
-            guard let next = encryption.login.next(after: value, to: question.arguments, &step)
+            guard let value = try parser.next(), let request else { return }
+            guard let next = encryption.login.next(after: value, to: request.arguments, &step)
             else {
-                self.question = nil
-                return question.answer.succeed(value)
+                self.request = nil
+                return request.reply.succeed(value)
             }
             context.writeAndFlush(wrapOutboundOut(encode(next, context)), promise: nil)
         } catch {
-            question?.answer.fail(error)
+            request?.reply.fail(error)
             context.close(promise: nil)
         }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // This has no effect if the promise already has its value.
-        question?.answer.fail(ProbeError(description: "no reply in time"))
+        // This has no effect if the promise is already completed.
+        request?.reply.fail(ProbeError(description: "the connection closed before the reply"))
         context.fireChannelInactive()
     }
 }

@@ -17,8 +17,8 @@ package struct ProbeError: Error, CustomStringConvertible {
 package enum NodeProbe {
     private static let connectTimeoutMax = TimeAmount.seconds(10)
 
-    /// Sends a command to `node`, encrypted according to `encryption`. `timeout` applies to the
-    /// connect, which takes at most ten seconds, and again to the reply.
+    /// Sends a command to `node`, encrypted according to `encryption`. `timeout` applies separately
+    /// to connecting (capped at ten seconds) and to waiting for the reply.
     package static func ask(
         _ node: NodeConfiguration,
         _ arguments: [String],
@@ -27,7 +27,8 @@ package enum NodeProbe {
     ) async throws(ProbeError) -> RESPValue {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let reply = loop.makePromise(of: RESPValue.self)
-        // The first event completes the reply, and that closes the connection.
+        // A reply, error, timeout or cancellation completes the promise, which closes the
+        // connection.
         ask(node, arguments, encryption, TimeAmount(timeout), reply)
         do {
             return try await withTaskCancellationHandler {
@@ -57,18 +58,18 @@ package enum NodeProbe {
             on: reply.futureResult.eventLoop,
             timeout: min(limit, connectTimeoutMax)
         ) {
-            QuestionHandler(encryption)
+            RequestHandler(encryption)
         }.whenComplete { result in
             switch result {
             case .success(let channel):
-                let late = channel.eventLoop.scheduleTask(in: limit) {
-                    channel.close(promise: nil)
+                let timeout = channel.eventLoop.scheduleTask(in: limit) {
+                    reply.fail(ProbeError(description: "no reply in time"))
                 }
                 reply.futureResult.whenComplete { _ in
-                    late.cancel()
+                    timeout.cancel()
                     channel.close(promise: nil)
                 }
-                channel.writeAndFlush(Question(arguments, reply), promise: nil)
+                channel.writeAndFlush(Request(arguments, reply), promise: nil)
             case .failure(let error):
                 reply.fail(error)
             }

@@ -15,7 +15,7 @@ import X509
 struct ClusterAuthority {
     /// How long a node's certificate is valid. Apple's clients accept at most 825 days.
     static let lifetime = 90 * day
-    /// How far the start of validity lies in the past, for clients whose clocks are behind.
+    /// How far certificates are backdated, for clients whose clocks are behind.
     private static let backdating = 30 * day
     static let day = TimeInterval(86_400)
 

@@ -1,6 +1,6 @@
 // Manages the encryption of all connections that a process accepts or opens: TLS, plain text, or
-// both on one port. `FirstByte` handles accepted connections, `Encryption+Connecting` opens the
-// others.
+// both on one port. `FirstByte` handles accepted connections, `Encryption+Connecting` opens
+// outbound connections.
 //
 // Keys and certificates can be reloaded while connections are open. If that fails, the previous
 // ones stay in use.
@@ -37,8 +37,8 @@ package final class Encryption: Sendable {
     private let state: Mutex<Result<TLSContexts, Failure>>
     /// The credentials of this process for other nodes.
     package let login: Login
-    /// The source of the keys for connections, if they are separate from those of the data.
-    private let ownKeys: KeySource?
+    /// The source of the keys for connections, if they differ from the at-rest keys.
+    private let transportKeys: KeySource?
     /// Held during a reload, so that concurrent reloads finish in the order in which they began.
     private let reloading = Mutex(())
     private let reports = ReportLimit()
@@ -61,13 +61,13 @@ package final class Encryption: Sendable {
         self.transport = transport
         self.expected = expected
         self.login = login
-        ownKeys = keys
+        transportKeys = keys
         self.own = own
         self.logger = logger
         state = Mutex(contexts)
     }
 
-    /// Creates the encryption of a node; `ring` has the keys of its data.
+    /// Creates the settings for a node; `ring` holds its at-rest keys.
     package convenience init(
         of own: NodeConfiguration,
         in configuration: ClusterConfiguration,
@@ -95,7 +95,7 @@ package final class Encryption: Sendable {
         )
     }
 
-    /// Creates the encryption of a client program that has the cluster's configuration. If the keys
+    /// Creates the settings for a client program that has the cluster's configuration. If the keys
     /// cannot be read, each TLS connection fails with the reason.
     package convenience init(
         _ configuration: ClusterConfiguration,
@@ -121,7 +121,7 @@ package final class Encryption: Sendable {
         )
     }
 
-    /// Creates the encryption of a client program without the configuration; `file` has the PEM
+    /// Creates the settings for a client program without the configuration; `file` has the PEM
     /// certificates of the authorities to trust.
     package convenience init(
         trusting file: String?,
@@ -157,12 +157,13 @@ package final class Encryption: Sendable {
 
     // MARK: Reloading
 
-    /// Reads keys and certificates again, for new connections. `ring` returns the keys of the
-    /// node's data. On an error, everything that could not be read stays as it was. Blocks.
+    /// Reads keys and certificates again, for new connections. `ring` returns the node's at-rest
+    /// keys. On an error, everything that could not be read keeps its previous value. Blocks the
+    /// calling thread.
     package func reload(atRest ring: () -> KeyRing?) throws(Failure) {
         guard let own, case .node(let cluster) = expected else { return }
         try reloading.withLock { _ throws(Failure) in
-            let keys = try ownKeys?.readForTLS() ?? ring()
+            let keys = try transportKeys?.readForTLS() ?? ring()
             login.use(keys)
             guard let transport else { return }
             guard let keys else { throw Failure(description: "there are no keys") }
@@ -180,7 +181,7 @@ package final class Encryption: Sendable {
                 try contexts.useForClients(certificate)
                 problem = nil
             } catch {
-                if let shown = previous?.shown { try contexts.useForClients(shown) }
+                if let old = previous?.operatorCertificate { try contexts.useForClients(old) }
                 problem = error
             }
             state.withLock { $0 = .success(contexts) }

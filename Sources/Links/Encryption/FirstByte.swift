@@ -1,5 +1,5 @@
-// Detects TLS on accepted connections by their first byte. It is 0x16 for TLS, which no request and
-// no peer's hello begins with, so one port can accept both kinds.
+// Detects TLS on accepted connections by their first byte. TLS starts with 0x16; no request or peer
+// hello does, so one port can accept both TLS and plain text.
 
 import ClusterConfig
 import NIOCore
@@ -19,7 +19,7 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     typealias OutboundOut = ByteBuffer
 
     private static let startOfTLS: UInt8 = 0x16
-    private static let keptBytes = 32_768
+    private static let retainedBufferBytesMax = 32_768
     private static let plainRefused = "this port accepts TLS connections only"
     /// A TLS alert: handshake failure, fatal.
     private static let tlsRefused: [UInt8] = [0x15, 3, 3, 0, 2, 2, 40]
@@ -77,9 +77,9 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
             throw Encryption.Failure(description: "this node has no certificate")
         }
         let handshake = Handshake(encryption, use, accepting: context.remoteAddress)
-        // Thousands of connections must not each keep a buffer of the size of their largest reply.
+        // Thousands of connections must not each keep a buffer the size of their largest reply.
         var configuration = NIOSSLHandler.Configuration()
-        configuration.maximumPreservedOutboundBufferCapacity = Self.keptBytes
+        configuration.maximumPreservedOutboundBufferCapacity = Self.retainedBufferBytesMax
         try context.pipeline.syncOperations.addHandlers(
             [NIOSSLServerHandler(context: tls, configuration: configuration), handshake],
             position: .after(self)
@@ -122,7 +122,7 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
 }
 
 extension Encryption {
-    /// Returns what a port of this node accepts.
+    /// Returns whether a port of this node accepts TLS, plain text or both.
     func mode(of use: PortUse) -> Transport.Mode {
         guard let transport, let own else { return .plain }
         return use == .peers ? transport.peers : transport.clients(of: own)

@@ -1,5 +1,5 @@
-// Waits a few seconds for a TLS handshake, and then leaves the pipeline. On an accepted connection
-// between nodes it reports the node that the peer's certificate names.
+// Waits a few seconds for a TLS handshake, and then removes itself from the pipeline. On an
+// accepted connection between nodes it reports the node that the peer's certificate names.
 
 import ClusterConfig
 import NIOCore
@@ -69,8 +69,8 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 
-    /// Drops data. It arrives here only on a refused connection that is not closed yet: after a
-    /// successful handshake this handler is gone.
+    /// Discards data, which arrives here only on a refused connection that is not closed yet: after
+    /// a successful handshake this handler is gone.
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {}
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

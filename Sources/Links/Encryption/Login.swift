@@ -1,5 +1,5 @@
-// Logs this process in at nodes of a cluster that has users: with a name and a password, or, for
-// nodes and the operator's tool, with a proof that it knows the cluster's keys.
+// Authenticates this process to a cluster that has users: with a name and a password, or, for nodes
+// and the operator's tool, with a proof that it knows the cluster's keys.
 
 package import HoldfastWire
 import LogStore
@@ -50,8 +50,8 @@ package final class Login: Sendable {
         case sent, requestingNonce, loggedIn, done
     }
 
-    /// Returns the next command after `reply` if a login is needed, and finally the original
-    /// command; `nil` if `reply` is the result.
+    /// Returns the next command to send: a login step or, once logged in, the original command
+    /// again. Returns `nil` if `reply` is the final result.
     package func next(
         after reply: RESPValue,
         to arguments: [String],

@@ -11,13 +11,13 @@ enum NodeName {
         "node-\(id.rawValue)." + any(in: cluster)
     }
 
-    /// Returns a name that all nodes of the cluster have, for connections to a node with an unknown
-    /// id.
+    /// Returns the name shared by all nodes of the cluster, for connections to a node with an
+    /// unknown id.
     static func any(in cluster: ClusterID) -> String { cluster.text + suffix }
 
     static func isInternal(_ name: String) -> Bool { name.hasSuffix(suffix) }
 
-    /// Returns the id in the names of a certificate; `nil` if it is not a node of the cluster.
+    /// Returns the node id from a certificate's names; `nil` if none names a node of `cluster`.
     static func id(in names: [String], of cluster: ClusterID) -> NodeID? {
         let ending = "." + any(in: cluster)
         return names.lazy.compactMap { name in

@@ -14,13 +14,13 @@ struct TLSContexts: Sendable {
     /// For accepted connections; `nil` in a process that accepts none.
     var clients: NIOSSLContext?
     var peers: NIOSSLContext?
-    /// When the certificate that clients get expires.
+    /// The expiry of the certificate presented to clients.
     var expires: Date?
     /// When to replace the certificate that the node issued for itself.
     private var renewal: Date?
     private var issuedAt = Date.distantPast
-    /// The operator's certificate, if clients get one.
-    private(set) var shown: OwnCertificate?
+    /// The operator's certificate, if one is presented to clients.
+    private(set) var operatorCertificate: OwnCertificate?
     private var issued: ClusterAuthority.Issued?
 
     init(connecting: NIOSSLContext) { self.connecting = connecting }
@@ -68,7 +68,7 @@ struct TLSContexts: Sendable {
     }
 
     /// Returns whether to replace the certificate that the node issued for itself. If the clock was
-    /// ahead then, the certificate is not valid yet and must be replaced too.
+    /// ahead at issuance, the certificate is not valid yet and must be replaced too.
     func isRenewalDue(at now: Date) -> Bool {
         guard let renewal else { return false }
         return renewal <= now || now < issuedAt
@@ -93,7 +93,7 @@ struct TLSContexts: Sendable {
             throw .init(description: "\(error)")
         }
         expires = certificate.expires
-        shown = certificate
+        operatorCertificate = certificate
     }
 
     private static func clients(
@@ -112,8 +112,8 @@ struct TLSContexts: Sendable {
         return try NIOSSLContext(configuration: settings)
     }
 
-    /// Key exchanges that a node accepts. Others, such as P-384, cost it ten times as much time: a
-    /// few hundred clients per second that start with one would keep an event loop busy.
+    /// Key exchanges that a node accepts. Others, such as P-384, take ten times as long: a few
+    /// hundred such handshakes per second would saturate an event loop.
     private static let curves: [NIOTLSCurve] = [.x25519_MLKEM768, .x25519, .secp256r1]
 
     /// Creates the context for connections to nodes whose certificates are issued from the
@@ -152,7 +152,7 @@ struct TLSContexts: Sendable {
 }
 
 extension KeyRing {
-    /// Returns the cluster's certificate authorities for these keys, that of the active key first.
+    /// Returns the cluster's certificate authorities for these keys, the active key's first.
     func authorities(of cluster: ClusterID) throws(Encryption.Failure) -> [ClusterAuthority] {
         do {
             return try authorityKeys(cluster: Array(cluster.text.utf8)).map {
