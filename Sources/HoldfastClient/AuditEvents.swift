@@ -1,22 +1,22 @@
-// Reads the events of the audit trail: those of sessions and those of the cluster's administration.
-// The latter have no session, so readers of `SessionEvent`s do not receive them.
+// Reads the audit trail: session events and cluster administration events. Administration events
+// have no session, so readers of `SessionEvent`s do not receive them.
 
 import HoldfastWire
 
 /// A session event or an administration event.
 package struct AuditEvent: Hashable, Sendable {
     package var id: String
-    /// The server's word. For session events it is one of `SessionEvent.Kind`.
+    /// The event type as the server sent it. For session events, one of `SessionEvent.Kind`.
     package var kind: String
     package var at: Timestamp
-    /// The session; `nil` for an event of the cluster.
+    /// The session's handle; `nil` for an administration event.
     package var handle: String?
     package var subject: String
     package var reason: String
     package var by: String
     package var ip: String
     package var successor: String?
-    /// How often the event happened; 0 if it is not counted.
+    /// The number of occurrences; 0 if this kind of event is not counted.
     package var count: Int64
 }
 
@@ -27,8 +27,8 @@ package struct AuditPage: Hashable, Sendable {
 }
 
 extension Sessions {
-    /// Reads one page of events, at most `limit` of each shard group. Needs a user with the role
-    /// `operator`, if the cluster has users.
+    /// Reads one page of events, at most `limit` per shard group. Requires the `operator` role if
+    /// the cluster has users.
     package func auditPage(
         after cursor: EventCursor,
         limit: Int
@@ -37,7 +37,8 @@ extension Sessions {
         do {
             return try await auditPage(["HOLDFAST", "EVENTS"] + options)
         } catch {
-            // A node of the first release. While one is running, the cluster has no other events.
+            // Nodes of the first release lack HOLDFAST EVENTS. While such a node is running, the
+            // cluster records only session events.
             guard error.message.contains("unknown subcommand") else { throw error }
             return try await auditPage(["SESSION", "EVENTS", "*"] + options)
         }

@@ -1,6 +1,6 @@
-// What a second execution of a call could do, and how an attempt failed. The effect decides whether
-// an attempt with an unknown outcome is retried; choose it by what the server does, never by
-// convenience.
+// Classifies calls by whether they are safe to execute twice, and attempts by how they failed. A
+// call's effect decides whether an attempt with an unknown outcome is retried, so it must match
+// what the server does with the command.
 
 package enum CallEffect: Hashable, Sendable {
     /// Changes nothing. Always retried; a failed attempt certainly changed nothing.
@@ -15,7 +15,7 @@ package enum CallEffect: Hashable, Sendable {
 
 /// Why an attempt got no reply.
 enum AttemptFailure: Error, Hashable, Sendable {
-    /// No byte was sent.
+    /// No bytes were sent.
     case notSent(String)
     /// The connection ended after the request was sent and before the reply.
     case lost(String)

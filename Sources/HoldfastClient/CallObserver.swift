@@ -1,6 +1,6 @@
-// Measures calls: a metric and a trace span for each, by the name of its command. Needs the traits
-// `Metrics` and `Tracing`; without them nothing is recorded. Names follow OpenTelemetry's
-// conventions for database clients. No argument of a command may be recorded: some are tokens.
+// Records a metric and a trace span for each call, labeled with the command name. Requires the
+// `Metrics` and `Tracing` traits; without them nothing is recorded. Names follow OpenTelemetry's
+// conventions for database clients. Arguments must never be recorded: some are tokens.
 
 #if Metrics
 import Metrics
@@ -13,13 +13,13 @@ import Tracing
 /// Reports each call to the process's metrics and tracer.
 struct CallObserver: Sendable {
     #if Metrics
-    private struct Ending: Hashable {
+    private struct TimerKey: Hashable {
         var command: String
         var error: String?
     }
 
-    /// Kept here: a metrics factory looks its timers up under a lock.
-    private let timers = NIOLockedValueBox<[Ending: Metrics.Timer]>([:])
+    /// Cached, because a metrics factory takes a lock to look up a timer.
+    private let timers = NIOLockedValueBox<[TimerKey: Metrics.Timer]>([:])
     private let factory: (any MetricsFactory)?
     #endif
     #if Tracing
@@ -94,8 +94,8 @@ extension CallObserver {
 
     private func end(_ observation: Observation, _ error: HoldfastError?) {
         #if Metrics
-        let ending = Ending(command: observation.command, error: error?.code.description)
-        timer(of: ending).record(duration: .now - observation.start)
+        let key = TimerKey(command: observation.command, error: error?.code.description)
+        timer(for: key).record(duration: .now - observation.start)
         #endif
         #if Tracing
         if let error {
@@ -108,19 +108,19 @@ extension CallObserver {
     }
 
     #if Metrics
-    private func timer(of ending: Ending) -> Metrics.Timer {
+    private func timer(for key: TimerKey) -> Metrics.Timer {
         timers.withLockedValue { timers in
-            if let timer = timers[ending] { return timer }
+            if let timer = timers[key] { return timer }
             var dimensions = [
-                ("db.system.name", Self.system), ("db.operation.name", ending.command),
+                ("db.system.name", Self.system), ("db.operation.name", key.command),
             ]
-            if let error = ending.error { dimensions.append(("error.type", error)) }
+            if let error = key.error { dimensions.append(("error.type", error)) }
             let timer = Metrics.Timer(
                 label: "db.client.operation.duration",
                 dimensions: dimensions,
                 factory: factory ?? MetricsSystem.factory
             )
-            timers[ending] = timer
+            timers[key] = timer
             return timer
         }
     }

@@ -15,9 +15,9 @@ struct CallProgress {
 
     /// The next attempt.
     struct Retry: Equatable {
-        /// The node to ask; `nil` for the one that the slot map names.
+        /// The node to try next; `nil` to use the slot map.
         var target: NodeAddress?
-        /// The node to ask only if there is no other.
+        /// A node to skip unless it is the only known node.
         var avoided: NodeAddress?
         var pause: TimeAmount
     }
@@ -144,8 +144,8 @@ struct CallProgress {
     }
 }
 
-/// Pauses between attempts: none after the first failure, then doubling. Each is shortened by a
-/// random part of up to half, so that callers that failed together do not retry together.
+/// Exponential backoff between attempts; the first retry is immediate. Jitter shortens each pause
+/// by up to half, so that callers that failed together do not retry together.
 enum Backoff {
     static func pause(after failures: Int, jitter: Int) -> TimeAmount {
         guard failures > 0 else { return .zero }

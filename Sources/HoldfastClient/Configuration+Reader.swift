@@ -1,6 +1,6 @@
 // Reads the client's settings with swift-configuration: from the environment, files or a secret
-// store. Needs the trait `Configuration`. The values come from outside, so an invalid one is an
-// error and never stops the program.
+// store. Requires the `Configuration` trait. The values are external input, so an invalid value
+// throws an error instead of trapping.
 
 #if Configuration
 public import Configuration
@@ -8,15 +8,15 @@ public import Configuration
 extension HoldfastClient.Configuration {
     /// Reads the settings.
     ///
-    /// - `nodes` (required): the nodes to ask first, as `host:port` of their cluster ports.
+    /// - `nodes` (required): the seed nodes, each as `host:port` with its cluster port.
     /// - `deadline`, `connectTimeout`, `attemptTimeout`, `silenceTimeout`, `probeTimeout`,
-    ///   `mapRefreshInterval`: in seconds, with decimals.
+    ///   `mapRefreshInterval`: in seconds; fractions are allowed.
     /// - `tls`: `true` for encrypted connections; `certificateAuthority`: the PEM file with the
     ///   authorities to trust instead of the system's.
     /// - `user`, with `password` or `passwordFile`.
     /// - `connectionsPerNode`, `requestsInFlightPerConnection`, `requestsWaitingPerConnection`.
     ///
-    /// All others have defaults. From the environment, scoped to `holdfast`, the first setting is
+    /// Only `nodes` is required. In the environment, with a reader scoped to `holdfast`, set it as
     /// `HOLDFAST_NODES=10.0.0.1:7101,10.0.0.2:7101`.
     ///
     /// - Parameter reader: The source of the settings. Scope it if other settings use these names.

@@ -1,11 +1,11 @@
-// Settings of a client, fixed when the client is created. Values out of range stop the program at
-// `init`: they are programming errors.
+// Client settings, fixed when the client is created. An out-of-range value is a programming error
+// and traps in the client's `init`.
 
 extension HoldfastClient {
     /// How a client reaches the cluster, and its timeouts and limits.
     public struct Configuration: Sendable {
-        /// Cluster ports to ask first, at least one. One that answers is enough; name several, on
-        /// several nodes.
+        /// The nodes to contact first, with their cluster ports; at least one. One reachable seed
+        /// is enough, but list several nodes in case one is down.
         public var seeds: [NodeAddress]
 
         /// How connections are encrypted; `nil`, the default, for plain text.
@@ -25,7 +25,7 @@ extension HoldfastClient {
         /// default 6 s, which is longer than a server holds a request during an election (5 s).
         public var attemptTimeout: Duration = .seconds(6)
 
-        /// How long a connection with an outstanding reply may receive no byte before the node is
+        /// How long a connection may stay silent while a reply is outstanding before the node is
         /// probed. Above zero; default 1 s.
         public var silenceTimeout: Duration = .seconds(1)
 
@@ -37,12 +37,12 @@ extension HoldfastClient {
         /// than one helps only if a single connection keeps a core busy.
         public var connectionsPerNode: Int = 1
 
-        /// Requests on one connection that were sent and not yet answered, 1 to 65,536; default
-        /// 512. Further requests wait in the client, in order.
+        /// Maximum number of requests in flight on one connection, 1 to 65,536; default 512.
+        /// Further requests are queued in the client, in order.
         public var requestsInFlightPerConnection: Int = 512
 
-        /// Requests that may wait in the client for one connection, 1 to 1,048,576; default 16,384.
-        /// Further requests are retried until their deadline.
+        /// Maximum number of requests queued in the client for one connection, 1 to 1,048,576;
+        /// default 16,384. Further requests are retried until their deadline.
         public var requestsWaitingPerConnection: Int = 16_384
 
         /// How often the slot map is fetched. Above zero; default 10 s. A redirection or a lost
@@ -54,12 +54,12 @@ extension HoldfastClient {
 
         /// Creates a configuration with defaults.
         ///
-        /// - Parameter seeds: Cluster ports to ask first. At least one.
+        /// - Parameter seeds: The nodes to contact first, with their cluster ports. At least one.
         public init(seeds: [NodeAddress]) { self.seeds = seeds }
 
         /// Creates a configuration with defaults.
         ///
-        /// - Parameter seeds: Host and cluster port of the nodes to ask first.
+        /// - Parameter seeds: Host and cluster port of the nodes to contact first.
         public init(seeds: [(host: String, port: Int)]) {
             self.init(seeds: seeds.map { NodeAddress(host: $0.host, port: $0.port) })
         }
@@ -67,12 +67,12 @@ extension HoldfastClient {
 }
 
 extension HoldfastClient.Configuration {
-    /// Stops the program if a value is outside its documented range.
+    /// Traps if a value is outside its documented range.
     func check() {
         if let invalidValue { preconditionFailure(invalidValue) }
     }
 
-    /// Settings that are times.
+    /// The duration settings.
     static var durations: [(name: String, path: WritableKeyPath<Self, Duration>)] {
         [
             ("deadline", \.deadline), ("connectTimeout", \.connectTimeout),
@@ -81,7 +81,7 @@ extension HoldfastClient.Configuration {
         ]
     }
 
-    /// Settings that are counts, with their upper limits.
+    /// The integer settings, with their maximum values.
     static var counts: [(name: String, path: WritableKeyPath<Self, Int>, most: Int)] {
         [
             ("connectionsPerNode", \.connectionsPerNode, 64),

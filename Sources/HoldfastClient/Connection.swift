@@ -1,5 +1,5 @@
-// Gives any task access to one connection, whose work is all done on one event loop. Each request
-// gets exactly one result. The core must never be used off its loop.
+// A thread-safe handle to a `ConnectionCore`, which does all its work on one event loop. Each
+// request gets exactly one result. The core must never be used off its loop.
 
 import HoldfastWire
 import NIOCore
@@ -10,7 +10,7 @@ import NIOSSL
 enum ConnectionEvent: Sendable {
     /// The server answered HELLO.
     case ready
-    /// A reply is outstanding and no byte arrived for too long.
+    /// A reply is outstanding and the connection has been silent for too long.
     case suspect
     /// The connection ended, with the reason. Sent once.
     case closed(String)
@@ -24,7 +24,7 @@ final class Connection: Sendable {
     private let acknowledgementTimeout: Int
 
     #if os(Linux)
-    /// TCP_USER_TIMEOUT, whose name is not in every C library that a program may use.
+    /// TCP_USER_TIMEOUT. Not every C library defines the constant.
     private static let userTimeout = NIOBSDSocket.Option(rawValue: 18)
     #endif
 
@@ -49,7 +49,7 @@ final class Connection: Sendable {
     }
 
     /// Connects. `timeout` limits the TCP connect alone; the core limits connect and HELLO
-    /// together. `resolver` looks up host names; `nil` for the system's.
+    /// together. `resolver` looks up host names; `nil` selects the system resolver.
     func open(
         timeout: TimeAmount,
         tls: SharedTLS? = nil,
@@ -89,8 +89,9 @@ final class Connection: Sendable {
                 channel.eventLoop.makeCompletedFuture { try core.value.willConnect(channel) }
             }
         #if os(Linux)
-        // Dropped packets cause no error, and the node still accepts new connections. The node's
-        // kernel sends the acknowledgements, so a slow reply does not end the connection.
+        // Detects a connection whose packets are silently dropped, which a probe on a new
+        // connection would miss. A slow reply does not trigger this timeout, because the node's
+        // kernel still acknowledges the request.
         bootstrap = bootstrap.channelOption(
             .tcpOption(Self.userTimeout),
             value: acknowledgementTimeout
@@ -101,8 +102,8 @@ final class Connection: Sendable {
 
     /// Sends one encoded request and waits for its reply.
     ///
-    /// If the calling task is cancelled, the result comes at once; the later reply is discarded,
-    /// and the connection stays in use.
+    /// Returns immediately if the calling task is cancelled; the reply is discarded when it
+    /// arrives, and the connection stays in use.
     func request(
         _ bytes: ByteBuffer,
         deadline: NIODeadline

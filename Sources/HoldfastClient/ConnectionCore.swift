@@ -21,8 +21,7 @@ final class ConnectionCore: ChannelInboundHandler {
     private var timerAt: NIODeadline?
     private var isFlushScheduled = false
     private var isRetiring = false
-    /// Every socket that was opened: one for each address that was tried, since a name can have
-    /// several.
+    /// All sockets opened so far, one per address tried: a host name can resolve to several.
     private var sockets: [any Channel] = []
 
     init(
@@ -128,7 +127,7 @@ final class ConnectionCore: ChannelInboundHandler {
         while machine.phase != .closed {
             do throws(ReplyError) {
                 guard let reply = try parser.next() else { break }
-                take(reply)
+                handleReply(reply)
             } catch {
                 return close("the server sent an invalid reply: \(error)")
             }
@@ -142,7 +141,7 @@ final class ConnectionCore: ChannelInboundHandler {
         if isRetiring, machine.isIdle { close("the node no longer leads any slot") }
     }
 
-    private func take(_ reply: RESPValue) {
+    private func handleReply(_ reply: RESPValue) {
         if case .push = reply { return close("the server sent a push message") }
         switch machine.replied() {
         case .greeted:

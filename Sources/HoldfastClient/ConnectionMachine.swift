@@ -1,7 +1,7 @@
 // State machine of one connection: matches replies to requests. In: requests, replies and the time.
 // Out: what to send, which caller to answer, and whether to close. It does no I/O and reads no
-// clock. It must never give a reply to another caller than the one that asked (replies come in the
-// order of requests), and never report a request as unsent once its bytes were returned.
+// clock. It must never deliver a reply to the wrong caller (replies arrive in request order), and
+// never report a request as unsent once `nextToSend` has returned its bytes.
 
 import NIOCore
 
@@ -14,7 +14,7 @@ struct ConnectionMachine<Caller> {
         var connect: TimeAmount
         var attempt: TimeAmount
         var silence: TimeAmount
-        /// After this time without a byte, HELLO is sent again before the next request.
+        /// Idle time after which HELLO is sent again before the next request.
         var idle: TimeAmount
         var inFlight: Int
         var waiting: Int
@@ -40,13 +40,13 @@ struct ConnectionMachine<Caller> {
         case greeting
         /// Requests are sent. Back to `greeting` after a long silence.
         case ready
-        /// The connection has ended and no caller waits.
+        /// The connection has ended and no caller is waiting.
         case closed
     }
 
     private struct Sent {
         var id: RequestID
-        /// `nil` if the caller no longer waits: the entry remains to discard the reply.
+        /// `nil` if the caller has stopped waiting: the entry remains to discard the reply.
         var caller: Caller?
         var deadline: NIODeadline
         var sentAt: NIODeadline
@@ -70,7 +70,7 @@ struct ConnectionMachine<Caller> {
         suspectedAt = now
     }
 
-    /// Whether no request waits and no reply is outstanding.
+    /// Whether no request is queued and no reply is outstanding.
     var isIdle: Bool { waiting.isEmpty && inFlight.isEmpty }
 
     // MARK: Requests
@@ -110,7 +110,7 @@ struct ConnectionMachine<Caller> {
         return request.bytes
     }
 
-    /// Removes a caller that no longer waits. Returns `nil` if it was answered already.
+    /// Removes a caller that has stopped waiting. Returns `nil` if it was already answered.
     mutating func abandon(_ id: RequestID) -> Unanswered? {
         if let index = waiting.firstIndex(where: { $0.id == id }) {
             return Unanswered(caller: waiting.remove(at: index).caller, sent: false)
@@ -138,7 +138,7 @@ struct ConnectionMachine<Caller> {
         /// The reply was to HELLO.
         case greeted
         case deliver(Caller)
-        /// The caller no longer waits.
+        /// The caller has stopped waiting; discard the reply.
         case drop
         /// No request is outstanding: replies and requests no longer match.
         case close(String)
@@ -158,7 +158,7 @@ struct ConnectionMachine<Caller> {
         }
     }
 
-    /// Closes the connection; returns the callers that still wait, in order of their requests.
+    /// Closes the connection and returns the callers that are still waiting, in request order.
     mutating func close() -> [Unanswered] {
         var unanswered: [Unanswered] = []
         for sent in inFlight {
@@ -180,7 +180,7 @@ struct ConnectionMachine<Caller> {
 
     enum Verdict: Equatable {
         case fine
-        /// A reply is outstanding and no byte arrived for too long: probe the node.
+        /// A reply is outstanding and the connection has been silent for too long: probe the node.
         case suspect
         case close(String)
     }

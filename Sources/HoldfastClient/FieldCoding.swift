@@ -3,14 +3,14 @@
 // other languages can read them one by one.
 //
 // The members of the JSON object are copied as text; their contents are not parsed. Reading ignores
-// a field that is not exactly one JSON value, so that a foreign field can neither replace another
-// one nor make the whole value unreadable. It also ignores empty fields, which properties leave
-// behind when they become `nil`.
+// a field that is not exactly one JSON value, so that a field written by other code can neither
+// inject a member nor make the whole value unreadable. It also ignores empty fields, which
+// properties leave behind when they become `nil`.
 //
-// A session may lack fields: a plain login stores none, and sessions outlive an application release
-// that had fewer properties. Then the caller's own value supplies them. Without such a value only
-// lists have a default, the empty one: Swift does not reveal the default of a property, and 0 or ""
-// may be wrong.
+// A session may lack fields: a plain login stores none, and an older application release may have
+// had fewer properties. The caller's initial value supplies the missing fields. Without an initial
+// value, only collections get a default (empty): Swift does not expose a property's default value,
+// and 0 or "" may be wrong.
 
 import FoundationEssentials
 
@@ -28,8 +28,8 @@ enum FieldCoding {
         }
     }
 
-    /// Reads a value from fields. `defaults` are the fields of the initial value: they replace
-    /// fields that are missing, and empty ones if the value needs them.
+    /// Decodes a value from fields. `defaults` are the fields of the initial value: they replace
+    /// missing fields, and empty fields of non-optional properties.
     static func value<Value: Decodable>(
         _ type: Value.Type,
         of fields: [String: [UInt8]],
@@ -51,8 +51,8 @@ enum FieldCoding {
         }
     }
 
-    /// Decodes the members. A missing member that the value needs gets its default or, without one,
-    /// an empty array, or an empty object if the property is a dictionary.
+    /// Decodes the members. A missing required member gets its default. If there is no default, it
+    /// gets an empty array, or an empty object if the property is a dictionary.
     private static func decoded<Value: Decodable>(
         _ type: Value.Type,
         _ members: [String: [UInt8]],
@@ -66,9 +66,9 @@ enum FieldCoding {
                 members[key.stringValue] == nil, stored[key.stringValue] == nil
             else { throw error }
             let lists = ["[]", "{}"].map { Array($0.utf8) }
-            for standIn in defaults[key.stringValue].map({ [$0] }) ?? lists {
+            for fallback in defaults[key.stringValue].map({ [$0] }) ?? lists {
                 var members = members
-                members[key.stringValue] = standIn
+                members[key.stringValue] = fallback
                 do {
                     return try decoded(type, members, stored, defaults)
                 } catch DecodingError.typeMismatch(_, let context)
@@ -94,7 +94,7 @@ enum FieldCoding {
 }
 
 extension FieldCoding {
-    /// Decodes from any value: the decoder has parsed the whole text before.
+    /// Accepts any JSON value, so decoding it only checks the syntax.
     private struct Anything: Decodable {
         init(from decoder: any Decoder) {}
     }

@@ -10,7 +10,7 @@ extension HoldfastClient {
     /// - Parameters:
     ///   - arguments: The command's name and its arguments.
     ///   - slot: The hash slot of its key; `nil` for a command that any node can answer.
-    ///   - effect: What a second execution could do.
+    ///   - effect: Whether the command is safe to execute twice.
     ///   - deadline: Time limit for the whole call; `nil` for the configured default.
     package func command(
         _ arguments: [[UInt8]],
@@ -27,7 +27,7 @@ extension HoldfastClient {
         let end = NIODeadline.now() + TimeAmount(deadline)
         return try await observer.observe(arguments) { () async throws(HoldfastError) in
             let progress = CallProgress(effect: effect, deadline: end)
-            if let standIn { return try await ask(standIn, arguments, progress) }
+            if let standIn { return try await sendToStandIn(standIn, arguments, progress) }
             var bytes = ByteBuffer()
             RequestEncoder.encode(arguments, into: &bytes)
             return try await attempt(bytes, slot, progress, end)
@@ -48,7 +48,7 @@ extension HoldfastClient {
             let found = router.node(for: slot, target: target, avoided: avoided, now: .now())
             guard let node = found else { throw progress.shutDown() }
             let action: CallProgress.Action
-            switch await ask(node, bytes, deadline) {
+            switch await sendToNode(node, bytes, deadline) {
             case .success(let reply):
                 learn(from: reply, by: node.address)
                 action = progress.answered(
@@ -76,8 +76,8 @@ extension HoldfastClient {
         }
     }
 
-    /// Makes the same decisions over replies of `standIn`.
-    private func ask(
+    /// Sends the command to `standIn` instead of a node, with the same retry rules.
+    private func sendToStandIn(
         _ standIn: StandIn,
         _ arguments: [[UInt8]],
         _ start: CallProgress
@@ -94,7 +94,7 @@ extension HoldfastClient {
         }
     }
 
-    private func ask(
+    private func sendToNode(
         _ node: Node,
         _ bytes: ByteBuffer,
         _ deadline: NIODeadline

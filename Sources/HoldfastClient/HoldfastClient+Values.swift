@@ -9,8 +9,8 @@ extension HoldfastClient {
         /// Only if it is certain that the write did not take effect. Otherwise the call throws
         /// ``HoldfastError/Code/outcomeUnknown``.
         case whenNotDone
-        /// Also if the write may have taken effect: for values with a single writer. The write may
-        /// then take effect twice, and overwrite a later write of another client.
+        /// Even if the write may have taken effect. Use this for values with a single writer: the
+        /// write may be applied twice and overwrite another client's later write.
         case always
 
         fileprivate var effect: CallEffect { self == .always ? .idempotent : .once }
@@ -38,7 +38,7 @@ extension HoldfastClient {
     ///
     /// - Parameters:
     ///   - key: Up to 4,096 bytes of UTF-8.
-    ///   - value: The bytes; the server limits their number.
+    ///   - value: The bytes to store, up to the server's size limit.
     ///   - life: How long the value is kept, at least a millisecond, rounded up to milliseconds;
     ///     `nil` for no expiry.
     ///   - repetition: When the write is retried.
@@ -57,16 +57,16 @@ extension HoldfastClient {
         }
     }
 
-    /// Writes a value if the key has none. A write with an unknown outcome is never retried: the
-    /// reply would be about the value that the first attempt wrote.
+    /// Writes a value if the key does not exist. A write with an unknown outcome is never retried:
+    /// the retry could find the first attempt's value and wrongly return `false`.
     ///
     /// - Parameters:
     ///   - key: Up to 4,096 bytes of UTF-8.
-    ///   - value: The bytes; the server limits their number.
+    ///   - value: The bytes to store, up to the server's size limit.
     ///   - life: How long the value is kept, at least a millisecond, rounded up to milliseconds;
     ///     `nil` for no expiry.
     ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
-    /// - Returns: Whether the value was written; `false` if the key had one.
+    /// - Returns: Whether the value was written; `false` if the key already existed.
     /// - Throws: ``HoldfastError``.
     public func setIfAbsent(
         _ key: String,
@@ -88,7 +88,7 @@ extension HoldfastClient {
     ///   - key: Up to 4,096 bytes of UTF-8.
     ///   - repetition: When the removal is retried.
     ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
-    /// - Returns: Whether the attempt that got the reply removed a value.
+    /// - Returns: Whether the final attempt removed a value.
     /// - Throws: ``HoldfastError``.
     @discardableResult
     public func delete(

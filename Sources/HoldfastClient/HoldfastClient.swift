@@ -14,10 +14,10 @@ public import ServiceLifecycle
 
 /// A client of a Holdfast cluster.
 ///
-/// One client serves a whole process: it keeps few connections, one to each node by default, and
-/// any number of tasks share them. Give it to a `ServiceGroup`, or use
-/// ``withClient(configuration:logger:isolation:_:)``. It learns the cluster's nodes with its first
-/// call; name several seeds, so that this call reaches a node that is up.
+/// One client serves a whole process: any number of tasks share its connections, one per node by
+/// default. Add it to a `ServiceGroup`, or use ``withClient(configuration:logger:isolation:_:)``.
+/// The client discovers the cluster's nodes on its first call; list several seeds, so that this
+/// call reaches a node that is up.
 ///
 /// ```swift
 /// let client = HoldfastClient(
@@ -40,16 +40,16 @@ public import ServiceLifecycle
 ///
 /// A node that accepts connections but sends no replies is detected after
 /// ``Configuration/silenceTimeout`` plus ``Configuration/probeTimeout``, 1.5 s by default. If a
-/// reply is outstanding and no byte arrives for the first time, the client sends a PING on a new
-/// connection; if that gets no reply within the second, all connections to the node are closed and
-/// its calls go to other nodes. A connection whose packets are dropped, for example by a firewall
-/// that has forgotten it, is replaced about as soon.
+/// connection stays silent for `silenceTimeout` while a reply is outstanding, the client sends a
+/// PING on a new connection. If the PING gets no reply within `probeTimeout`, all connections to
+/// the node are closed and its calls go to other nodes. A connection whose packets are dropped, for
+/// example by a firewall, is replaced in about the same time.
 public final class HoldfastClient: Service, Sendable {
     package let configuration: Configuration
     let router: Router
-    private let life: NIOLockedValueBox<Life>
+    private let lifecycle: NIOLockedValueBox<Lifecycle>
 
-    private struct Life {
+    private struct Lifecycle {
         enum Phase { case open, draining, closed }
 
         var phase = Phase.open
@@ -101,13 +101,13 @@ public final class HoldfastClient: Service, Sendable {
         let group = eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton
         loop = group.next()
         router = Router(configuration: configuration, group: group, logger: logger)
-        life = NIOLockedValueBox(Life())
+        lifecycle = NIOLockedValueBox(Lifecycle())
     }
 
-    /// Calls on login sessions.
+    /// The session operations.
     public var sessions: Sessions { Sessions(client: self) }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     /// Keeps the client's slot map fresh until graceful shutdown or cancellation.
     ///
@@ -118,9 +118,9 @@ public final class HoldfastClient: Service, Sendable {
     ///
     /// - Throws: ``HoldfastError`` with code `invalidArgument` if `run` was called before.
     public func run() async throws {
-        let isFirst = life.withLockedValue { life in
-            defer { life.isRunning = true }
-            return !life.isRunning
+        let isFirst = lifecycle.withLockedValue { lifecycle in
+            defer { lifecycle.isRunning = true }
+            return !lifecycle.isRunning
         }
         guard isFirst else { throw HoldfastError.invalid("a client can be run only once") }
         await cancelWhenGracefulShutdown {
@@ -128,7 +128,7 @@ public final class HoldfastClient: Service, Sendable {
             await self.router.keepMapFresh()
         }
         await drain()
-        life.withLockedValue { $0.phase = .closed }
+        lifecycle.withLockedValue { $0.phase = .closed }
         await router.shutDown()
     }
 
@@ -170,10 +170,10 @@ public final class HoldfastClient: Service, Sendable {
     /// cancelled.
     private func drain() async {
         let promise = loop.makePromise(of: Void.self)
-        let isEmpty = life.withLockedValue { life in
-            life.phase = .draining
-            life.drained = promise
-            return life.calls == 0
+        let isEmpty = lifecycle.withLockedValue { lifecycle in
+            lifecycle.phase = .draining
+            lifecycle.drained = promise
+            return lifecycle.calls == 0
         }
         if isEmpty { promise.succeed() }
         await withTaskCancellationHandler {
@@ -187,9 +187,9 @@ public final class HoldfastClient: Service, Sendable {
 
     /// Registers a call, so that `drain` waits for it.
     func enter() throws(HoldfastError) {
-        let isOpen = life.withLockedValue { life in
-            guard life.phase == .open else { return false }
-            life.calls += 1
+        let isOpen = lifecycle.withLockedValue { lifecycle in
+            guard lifecycle.phase == .open else { return false }
+            lifecycle.calls += 1
             return true
         }
         guard isOpen else { throw .shutDown }
@@ -197,9 +197,9 @@ public final class HoldfastClient: Service, Sendable {
 
     /// Ends a call that `enter` registered.
     func leave() {
-        let drained: EventLoopPromise<Void>? = life.withLockedValue { life in
-            life.calls -= 1
-            return life.calls == 0 ? life.drained : nil
+        let drained: EventLoopPromise<Void>? = lifecycle.withLockedValue { lifecycle in
+            lifecycle.calls -= 1
+            return lifecycle.calls == 0 ? lifecycle.drained : nil
         }
         drained?.succeed()
     }

@@ -22,7 +22,7 @@ public struct HoldfastError: Error, Hashable, Sendable {
         /// The connection was lost, or the leader changed, after the call was sent. The call may
         /// have taken effect, and it is not safe to retry automatically.
         public static let outcomeUnknown = Code(.outcomeUnknown)
-        /// The call's deadline passed. ``HoldfastError/message`` has the last failure.
+        /// The call's deadline passed. ``HoldfastError/message`` describes the last failure.
         public static let deadlineExceeded = Code(.deadlineExceeded)
         /// The calling task was cancelled.
         public static let cancelled = Code(.cancelled)
@@ -41,7 +41,7 @@ public struct HoldfastError: Error, Hashable, Sendable {
 
     /// Whether a call took effect.
     public enum Outcome: Hashable, Sendable {
-        /// The call changed nothing, and no delayed copy of it will.
+        /// The call changed nothing, and no delayed attempt can take effect later.
         case notDone
         /// The call may have taken effect, or may still do so.
         case unknown
@@ -49,7 +49,7 @@ public struct HoldfastError: Error, Hashable, Sendable {
 
     /// The first word of the server's error, such as `CONFLICT`. Newer servers may send others.
     public struct Refusal: Hashable, Sendable, CustomStringConvertible {
-        /// The word as the server sent it.
+        /// The error prefix as the server sent it.
         public var rawValue: String
 
         /// Creates a refusal from its raw value.
@@ -69,17 +69,17 @@ public struct HoldfastError: Error, Hashable, Sendable {
         /// The call is invalid; the message says why.
         public static let error = Refusal(rawValue: "ERR")
 
-        /// The word itself.
+        /// The raw value.
         public var description: String { rawValue }
     }
 
     /// What happened.
     public var code: Code
-    /// Whether the call took effect. A call that only reads changes nothing in any case.
+    /// Whether the call took effect. A read-only call never changes anything.
     public var outcome: Outcome
     /// A sentence for logs, without secrets. Its wording may change.
     public var message: String
-    /// The server's word if ``code`` is `refused`, else `nil`.
+    /// The server's error prefix if ``code`` is `refused`; otherwise `nil`.
     public var refusal: Refusal?
 
     /// Creates an error; useful in tests of code that calls this client.
@@ -88,7 +88,7 @@ public struct HoldfastError: Error, Hashable, Sendable {
     ///   - code: What happened.
     ///   - outcome: Whether the call took effect.
     ///   - message: A sentence for logs.
-    ///   - refusal: The server's word if `code` is `refused`.
+    ///   - refusal: The server's error prefix if `code` is `refused`.
     public init(_ code: Code, outcome: Outcome, message: String, refusal: Refusal? = nil) {
         self.code = code
         self.outcome = outcome

@@ -1,6 +1,6 @@
-// Connections to one node, opened on first use, and whether the node can be reached. In: events of
-// its connections. Out: a connection, or a failure. It must never queue requests for a node that is
-// known not to answer.
+// Manages the connections to one node, opened on first use, and tracks whether the node is
+// reachable. In: connection events. Out: a connection, or a failure. It must never queue requests
+// for a node that is known to be unresponsive.
 
 import HoldfastWire
 import Logging
@@ -20,12 +20,12 @@ final class Node: Sendable {
     private struct State {
         var connections: [Connection?]
         /// Index of the connection that the next request uses.
-        var turn = 0
+        var nextIndex = 0
         /// Failed connects since the last success.
         var failures = 0
         /// No connection is opened before this time.
         var backOffEnd: NIODeadline?
-        /// Why its last connection ended.
+        /// The reason why the last connection ended.
         var reason = ""
         /// Indexes of the connections for which a probe is running.
         var probed: Set<Int> = []
@@ -51,9 +51,9 @@ final class Node: Sendable {
         )
     }
 
-    // MARK: Asking
+    // MARK: Requests
 
-    /// Returns whether the node may be asked now.
+    /// Returns whether requests may be sent to the node now.
     func isReachable(now: NIODeadline) -> Bool {
         state.withLockedValue { state in
             guard !state.isShutDown else { return false }
@@ -62,7 +62,7 @@ final class Node: Sendable {
         }
     }
 
-    /// Returns the next connection in turn, which may still be opening.
+    /// Returns the next connection in round-robin order. It may still be connecting.
     func connection(now: NIODeadline) -> Result<Connection, AttemptFailure> {
         let (connection, isNew, reason): (Connection?, Bool, String) = state.withLockedValue {
             state in
@@ -70,10 +70,10 @@ final class Node: Sendable {
             if let backOffEnd = state.backOffEnd, now < backOffEnd {
                 return (nil, false, state.reason)
             }
-            let index = state.turn
-            state.turn = (index + 1) % state.connections.count
+            let index = state.nextIndex
+            state.nextIndex = (index + 1) % state.connections.count
             if let connection = state.connections[index] { return (connection, false, "") }
-            let connection = make(index)
+            let connection = makeConnection(index)
             state.connections[index] = connection
             return (connection, true, "")
         }
@@ -96,9 +96,9 @@ final class Node: Sendable {
         return reply
     }
 
-    // MARK: What connections report
+    // MARK: Connection events
 
-    private func make(_ index: Int) -> Connection {
+    private func makeConnection(_ index: Int) -> Connection {
         Connection(to: address, on: group.next(), bounds: .init(configuration)) {
             [weak self] event in
             switch event {
@@ -116,8 +116,8 @@ final class Node: Sendable {
         }
     }
 
-    /// Removes an ended connection. Its slot still holds that connection: a new one is made only
-    /// after this call.
+    /// Removes a closed connection. `connections[index]` still holds that connection, because a
+    /// replacement is created only after this call.
     private func closed(_ index: Int, _ reason: String) {
         let isShutDown = state.withLockedValue { state in
             state.connections[index] = nil
@@ -130,19 +130,19 @@ final class Node: Sendable {
         connectionEnded()
     }
 
-    /// Refuses connections for a while that doubles with each failure, so that a node that is down
-    /// costs little.
+    /// Suspends use of the node for a delay that doubles with each failure, so that calls waste
+    /// little time on a node that is down.
     private func backOff() {
         state.withLockedValue { state in
             let first = TimeAmount(Limits.reconnectFirst).nanoseconds
-            let most = TimeAmount(Limits.reconnectMax).nanoseconds
-            let pause = min(first << Int64(min(state.failures, 16)), most)
+            let maximum = TimeAmount(Limits.reconnectMax).nanoseconds
+            let pause = min(first << Int64(min(state.failures, 16)), maximum)
             state.failures += 1
             state.backOffEnd = .now() + .nanoseconds(pause)
         }
     }
 
-    // MARK: Suspicion
+    // MARK: Probing
 
     /// Sends a PING on a new connection; a node that is only busy with one request answers it.
     /// Connecting alone proves nothing, since the kernel accepts connections for a stopped process
@@ -185,7 +185,7 @@ final class Node: Sendable {
         return bytes
     }
 
-    // MARK: The end
+    // MARK: Shutdown
 
     /// Accepts no more requests, and closes each connection once no reply is outstanding.
     func retire() {
@@ -193,7 +193,7 @@ final class Node: Sendable {
         for connection in connections { connection.retire() }
     }
 
-    /// Closes all connections without waiting for it.
+    /// Starts closing all connections and returns immediately.
     func close() {
         state.withLockedValue { $0.isShutDown = true }
         for connection in connections { connection.close("the client was deallocated") }

@@ -18,7 +18,7 @@ public struct NodeAddress: Hashable, Sendable {
         self.port = port
     }
 
-    /// Reads `host:port`; an IPv6 address has brackets.
+    /// Parses `host:port`. An IPv6 address must be in brackets.
     ///
     /// - Parameter text: Such as `10.0.0.1:7101` or `[::1]:7101`. The result is `nil` for any other
     ///   form.
@@ -28,8 +28,8 @@ public struct NodeAddress: Hashable, Sendable {
         guard !host.isEmpty else { return nil }
     }
 
-    /// Reads `host:port` as `-MOVED` writes it: split at the last colon, since an IPv6 address has
-    /// no brackets there. Without a host, it is the host of the node that replied.
+    /// Parses the `host:port` of a `-MOVED` reply. Splits at the last colon, since IPv6 addresses
+    /// have no brackets there. A missing host defaults to the host of the node that replied.
     init?(moved text: some StringProtocol, answeredBy origin: NodeAddress) {
         guard
             let colon = text.lastIndex(of: ":"),

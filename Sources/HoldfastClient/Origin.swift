@@ -23,14 +23,14 @@ public struct Origin: Hashable, Sendable {
 
 /// How the origin of a request differs from the one that the session is bound to.
 public struct Mismatch: Hashable, Sendable {
-    /// A property that a session can be bound to. Newer servers may add some.
+    /// A property that a session can be bound to. Newer servers may add more.
     public struct Part: Hashable, Sendable, CustomStringConvertible {
-        /// The word as the server sent it.
+        /// The part's name as the server sent it.
         public var rawValue: String
 
         /// Creates a part from its raw value.
         ///
-        /// - Parameter rawValue: The word as the server sends it.
+        /// - Parameter rawValue: The part's name as the server sends it.
         public init(rawValue: String) { self.rawValue = rawValue }
 
         /// The network address.
@@ -40,7 +40,7 @@ public struct Mismatch: Hashable, Sendable {
         /// The device key: its last proof is too old.
         public static let key = Part(rawValue: "key")
 
-        /// The word itself.
+        /// The raw value.
         public var description: String { rawValue }
     }
 

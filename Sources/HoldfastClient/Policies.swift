@@ -1,10 +1,10 @@
-// Calls on policies: rules for sessions that the cluster stores and enforces.
+// Manages policies: rules for sessions that the cluster stores and enforces.
 
 import HoldfastWire
 
-/// The calls on policies; see ``HoldfastClient/policies``.
+/// The policy operations; see ``HoldfastClient/policies``.
 ///
-/// They are for operators, not for the handling of requests.
+/// They are meant for administration, not for use in request handlers.
 public struct Policies: Sendable {
     let client: HoldfastClient
 
@@ -15,8 +15,8 @@ public struct Policies: Sendable {
     ///   - policy: The policy.
     ///   - deadline: Time limit for the whole call.
     /// - Throws: ``HoldfastError``, a conflict if another client has set the policy meanwhile.
-    ///   Repeat the call then, and if its outcome is unknown: some shard groups may have the policy
-    ///   and others not, which ``list(deadline:)`` shows.
+    ///   Retry after a conflict or an unknown outcome: the policy may have reached only some shard
+    ///   groups, as ``list(deadline:)`` shows.
     public func set(
         _ policy: Policy,
         deadline: Duration? = nil
@@ -26,7 +26,7 @@ public struct Policies: Sendable {
         let known = try await list(deadline: try time.left()).first {
             $0.policy.name == policy.name
         }
-        // Chosen once: a delayed attempt must not undo a later setting.
+        // All attempts use the same revision, so a delayed attempt cannot undo a later update.
         let revision = min(known?.revision ?? 0, .max - 1) + 1
         arguments.option("REVISION", String(revision))
         guard case .status = try await send(arguments, .idempotent, try time.left()) else {
@@ -34,15 +34,15 @@ public struct Policies: Sendable {
         }
     }
 
-    /// Permanently ends every session that is under a policy now.
+    /// Permanently ends all existing sessions that use the given policy.
     ///
     /// - Parameters:
     ///   - name: The policy's name; `default` for sessions without a policy.
-    ///   - reason: Why, for lists and logs; at most 256 bytes.
+    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
     ///   - actor: Who ends them; at most 256 bytes.
     ///   - deadline: Time limit for the whole call.
-    /// - Throws: ``HoldfastError``. Repeat the call if its outcome is unknown; that also ends
-    ///   sessions created since.
+    /// - Throws: ``HoldfastError``. Retry if the outcome is unknown; the retry also ends sessions
+    ///   created in the meantime.
     public func endSessions(
         of name: String,
         reason: String? = nil,
@@ -78,19 +78,19 @@ public struct Policies: Sendable {
 }
 
 extension HoldfastClient {
-    /// Calls on policies.
+    /// The policy operations.
     public var policies: Policies { Policies(client: self) }
 }
 
-/// Rules for the sessions that name the policy. Times are rounded up to seconds.
+/// Rules for the sessions that use this policy. Durations are rounded up to seconds.
 public struct Policy: Hashable, Sendable {
     /// The user agents from which a session's token is accepted.
     public enum AgentRule: String, Hashable, Sendable {
         /// Any user agent.
         case off
-        /// The same one except for numbers, which change with updates.
+        /// The session's user agent, ignoring numbers, which change with browser updates.
         case family
-        /// Exactly the same one.
+        /// Exactly the session's user agent.
         case exact
     }
 
@@ -118,7 +118,7 @@ public struct Policy: Hashable, Sendable {
             }
         }
 
-        /// The rule as a policy's command has it.
+        /// The rule as an argument of `HOLDFAST POLICY SET`.
         public var rawValue: String {
             switch self {
             case .off: "off"
@@ -134,7 +134,7 @@ public struct Policy: Hashable, Sendable {
         case refuse
         /// The holder has to log in again, and then continues the session.
         case stepUp = "step-up"
-        /// The token is accepted; the reply and the events name the difference.
+        /// The token is accepted; the reply and the events report the mismatch.
         case warn
     }
 
@@ -148,15 +148,15 @@ public struct Policy: Hashable, Sendable {
 
     /// 1 to 64 visible ASCII characters. `default` applies to sessions without a policy.
     public var name: String
-    /// The longest idle timeout, and the default of one; `nil` for no limit.
+    /// The maximum and default idle timeout; `nil` for no limit.
     public var idle: Duration?
-    /// The longest lifetime from the login on, and the default of one; `nil` for no limit.
+    /// The maximum and default lifetime, counted from the login; `nil` for no limit.
     public var lifetime: Duration?
-    /// How many live sessions a subject may have; nil for any number.
+    /// The maximum number of live sessions per subject; `nil` for no limit.
     public var cap: SessionOptions.Cap?
     /// The age at which a token should be rotated; `nil` for never.
     public var rotateAfter: Duration?
-    /// The longest grace period of a rotated token; `nil` for ten minutes.
+    /// The maximum grace period of a rotated token; `nil` for ten minutes.
     public var grace: Duration?
     /// The action when a rotated token is presented after its grace period.
     public var reuse = ReuseRule.report
@@ -181,11 +181,11 @@ public struct Policy: Hashable, Sendable {
 public struct ListedPolicy: Hashable, Sendable {
     /// The policy.
     public var policy: Policy
-    /// Increases with each setting.
+    /// Increases each time the policy is set.
     public var revision: Int64
-    /// Shard groups that have this revision.
+    /// The number of shard groups that have this revision.
     public var groups: Int
-    /// All shard groups.
+    /// The total number of shard groups.
     public var allGroups: Int
 
     /// Whether all shard groups have this revision; if not, set the policy again.

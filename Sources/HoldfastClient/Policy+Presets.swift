@@ -2,11 +2,11 @@
 // The limits are those of NIST SP 800-63B revision 3, sections 4.1.3, 4.2.3 and 4.3.3, and of
 // OWASP's Session Management Cheat Sheet, "Session Expiration".
 //
-// A session may live up to a sixteenth of its idle timeout longer (at most a minute; see
-// `TouchRule`), so a policy meets a limit only if its idle timeout is shorter by as much.
+// A session may outlive its idle timeout by up to a sixteenth (at most a minute; see `TouchRule`),
+// so a policy meets a limit only if its idle timeout leaves that margin.
 
 extension Policy {
-    /// Session limits of a standard. An unused session has ended by the time that the preset names.
+    /// Session limits from a standard. An idle session expires no later than the stated time.
     public enum Preset: String, CaseIterable, Hashable, Sendable {
         /// NIST AAL1: a new login every 30 days.
         case aal1
@@ -14,11 +14,12 @@ extension Policy {
         case aal2
         /// NIST AAL3: a new login every 12 hours, and after 15 minutes without use.
         case aal3
-        /// OWASP, applications of low risk: a new login every 8 hours, and after 30 minutes without
+        /// OWASP, low-risk applications: a new login every 8 hours, and after 30 minutes without
         /// use; a new token each hour.
         case owaspLow = "owasp-low"
-        /// OWASP, applications of high value: a new login every 4 hours, and after 5 minutes
-        /// without use; a new token every 15 minutes; and a copied token ends the session.
+        /// OWASP, high-value applications: a new login every 4 hours, and after 5 minutes without
+        /// use; a new token every 15 minutes. Presenting a rotated token after its grace period
+        /// ends the session.
         case owaspHigh = "owasp-high"
     }
 

@@ -1,6 +1,6 @@
 // Chooses the node for a call, and keeps the slot map and the nodes. In: slots and redirections.
-// Out: a node. It must never hold its lock during I/O, and never ask a node that does not answer if
-// another may.
+// Out: a node. It must never hold its lock during I/O, and never choose an unresponsive node while
+// another node may be reachable.
 
 import HoldfastWire
 import Logging
@@ -20,7 +20,7 @@ final class Router: Sendable {
         /// Whether the last fetch of the map succeeded.
         var isMapFresh = false
         var isFetchRequested = false
-        /// Fetches the map until no request for it is left; `nil` if no fetch is running.
+        /// The task that fetches the map while refreshes are requested; `nil` if not running.
         var fetching: Task<Void, Never>?
         var isShutDown = false
     }
@@ -44,8 +44,8 @@ final class Router: Sendable {
 
     // MARK: Routing
 
-    /// Returns the node to ask: `target` if given, else the slot's leader, unless it is `avoided`
-    /// or unreachable; then any other node, a reachable one if possible. `nil` after shutdown.
+    /// Returns `target` if given, otherwise the slot's leader. If that node is `avoided` or
+    /// unreachable, picks a random node, preferably a reachable one. Returns `nil` after shutdown.
     func node(
         for slot: UInt16?,
         target: NodeAddress?,
@@ -74,7 +74,7 @@ final class Router: Sendable {
         state.withLockedValue { $0.map.learn(leader: leader, of: slot) }
     }
 
-    /// Returns all known addresses, each once: the map's, then the seeds that are not in it.
+    /// Returns all known addresses without duplicates: the map's nodes, then the remaining seeds.
     private func known(_ state: State) -> [NodeAddress] {
         var known = state.map.nodes
         for seed in configuration.seeds where !known.contains(seed) { known.append(seed) }
@@ -98,12 +98,12 @@ final class Router: Sendable {
 
     // MARK: The map
 
-    /// Requests the map unless the last fetch succeeded, as for a client's first call.
+    /// Requests a map refresh if no fetch has succeeded yet or the last fetch failed.
     func requestMapIfMissing() {
         if !state.withLockedValue({ $0.isMapFresh }) { requestMapRefresh() }
     }
 
-    /// Requests a fetch of the map. All requests during one fetch cause one more.
+    /// Requests a map refresh. Requests made during a fetch are coalesced into one more fetch.
     func requestMapRefresh() { _ = fetchMapSoon() }
 
     /// Fetches the map periodically, until cancelled.
@@ -115,13 +115,13 @@ final class Router: Sendable {
             } onCancel: {
                 fetching.cancel()
             }
-            // A failed fetch has waited already.
+            // After a failure, the fetch task has already waited for the retry interval.
             guard state.withLockedValue({ $0.isMapFresh }) else { continue }
             guard await Self.slept(for: configuration.mapRefreshInterval) else { return }
         }
     }
 
-    /// Returns `nil` after shutdown.
+    /// Requests a map refresh and returns the task that performs it; `nil` after shutdown.
     private func fetchMapSoon() -> Task<Void, Never>? {
         state.withLockedValue { state in
             guard !state.isShutDown else { return nil }
@@ -200,7 +200,7 @@ final class Router: Sendable {
         for node in removed { node.retire() }
     }
 
-    // MARK: The end
+    // MARK: Shutdown
 
     /// Closes all connections permanently.
     func shutDown() async {

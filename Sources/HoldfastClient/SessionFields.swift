@@ -1,6 +1,6 @@
-// Fields of a session, compared by the bytes of their names as the cluster does. Swift's `String`
-// treats `é` as one character and `e` with an accent as equal, so a dictionary can hold only one of
-// them. No field may get lost.
+// Holds a session's fields, comparing names byte by byte as the cluster does. Swift's `String`
+// treats the precomposed and decomposed forms of `é` as equal, so a dictionary keyed by `String`
+// would lose one of two such fields.
 
 /// The fields of a session: values by name.
 ///
@@ -37,8 +37,8 @@ public struct SessionFields: Hashable, Sendable {
 
     /// All fields as a dictionary.
     ///
-    /// Of several names that Swift treats as equal, the shortest in UTF-8 is kept as it is, such as
-    /// `é` as a single character. The others are escaped as in `redis-cli`, such as `e\xcc\x81`.
+    /// If Swift treats several names as equal, the shortest in UTF-8 is kept unchanged, such as the
+    /// precomposed `é`. The others are escaped as in `redis-cli`, such as `e\xcc\x81`.
     public var dictionary: [String: [UInt8]] {
         var fields: [String: [UInt8]] = [:]
         var others: [(name: [UInt8], value: [UInt8])] = []
@@ -48,7 +48,7 @@ public struct SessionFields: Hashable, Sendable {
         }
         for (name, value) in others {
             var text = Self.escaped(name)
-            // Another field's name may be the same as this text.
+            // The escaped name may collide with another field's name.
             while fields[text] != nil { text = Self.escaped(Array(text.utf8)) }
             fields[text] = value
         }

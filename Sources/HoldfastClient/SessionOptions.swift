@@ -1,5 +1,5 @@
-// The options of a new session, and the arguments that they become. SESSION CREATE sends them all;
-// the server checks the sizes again.
+// The options of a new session, and their encoding as arguments of SESSION CREATE. The server
+// checks the sizes.
 
 import HoldfastWire
 
@@ -7,27 +7,29 @@ import HoldfastWire
 public struct SessionOptions: Sendable {
     /// The action when the subject has reached its session limit.
     public enum Cap: Hashable, Sendable {
-        /// The new session is refused, with ``HoldfastError/Refusal/limit``. 1 to 4,294,967,295.
+        /// Refuses the new session with ``HoldfastError/Refusal/limit``. The limit must be 1 to
+        /// 4,294,967,295.
         case reject(above: Int)
-        /// The subject's oldest session is ended. 1 to 4,294,967,295.
+        /// Ends the subject's oldest session. The limit must be 1 to 4,294,967,295.
         case evict(above: Int)
     }
 
-    /// The idle timeout: how long the session lives without being used. `nil` for the policy's, or
-    /// 30 minutes; zero for none, if the policy has none. Rounded up to seconds; at most a hundred
-    /// years.
+    /// The idle timeout: how long the session lives without being used. `nil` selects the policy's
+    /// timeout, or else 30 minutes. Zero disables the timeout unless the policy sets one. Rounded
+    /// up to seconds; at most a hundred years.
     public var idle: Duration?
-    /// The absolute timeout: how long the session lives in any case. `nil` for the policy's, or 12
-    /// hours. Above zero, rounded up to seconds; at most a hundred years.
+    /// The absolute timeout: how long the session lives regardless of use. `nil` selects the
+    /// policy's timeout, or else 12 hours. Above zero, rounded up to seconds; at most a hundred
+    /// years.
     public var lifetime: Duration?
     /// The name of the session's policy, 1 to 64 visible ASCII characters; `nil` for `default`. The
     /// policy must exist, see ``Policies/set(_:deadline:)``.
     public var policy: String?
     /// The holder's network address; at most 256 bytes. A policy may bind the session to it.
     public var ip: String?
-    /// The holder's user agent, cut at 1,024 bytes. A policy may bind the session to it.
+    /// The holder's user agent, truncated to 1,024 bytes. A policy may bind the session to it.
     public var agent: String?
-    /// A label of the device, for lists; at most 256 bytes.
+    /// A device label to show in session lists; at most 256 bytes.
     public var device: String?
     /// The assurance level of the login, 1 to 3 as in NIST SP 800-63B; `nil` for the server's
     /// default.
@@ -35,7 +37,7 @@ public struct SessionOptions: Sendable {
     /// The authentication methods, such as `pwd otp`; at most 256 bytes.
     public var methods: String?
     /// The public key of the holder's device: P-256, 65 bytes (SEC 1, uncompressed). A policy may
-    /// require a proof of it, see ``Sessions/challenge(for:deadline:)``.
+    /// require proof of possession; see ``Sessions/challenge(for:deadline:)``.
     public var publicKey: [UInt8]?
     /// The subject's session limit; `nil` for none.
     public var cap: Cap?
@@ -91,7 +93,7 @@ extension SessionOptions {
     }
 }
 
-/// A command's name and arguments, while they are assembled.
+/// A builder for a command's name and arguments.
 struct Arguments {
     var list: [[UInt8]] = []
 
@@ -105,8 +107,8 @@ struct Arguments {
         add(value)
     }
 
-    /// Adds a time, rounded up: half a second must not become zero, which means no timeout (IDLE
-    /// 0).
+    /// Adds a duration option, rounded up to seconds: half a second must not become `IDLE 0`, which
+    /// disables the timeout.
     mutating func seconds(
         _ name: String,
         _ duration: Duration?,

@@ -1,6 +1,6 @@
 // Converts replies to results. A field that is missing or of the wrong type is a protocol violation
 // and never gets a default: a session must not count as valid because a reply could not be read.
-// Unknown fields are ignored, so that servers may add some.
+// Unknown fields are ignored, so that newer servers can add fields.
 
 import HoldfastWire
 
@@ -92,7 +92,8 @@ struct ReplyMap {
 }
 
 extension HoldfastError {
-    /// The server sent a reply, so it executed the command; the effect is unknown.
+    /// Returns the error for a malformed reply. The server received the command, so the outcome is
+    /// unknown.
     static func unreadable(_ command: String) -> HoldfastError {
         HoldfastError(
             .protocolViolation,

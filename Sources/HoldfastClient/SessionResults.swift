@@ -1,4 +1,4 @@
-// Results of the calls on sessions. A session that has ended is a result, not an error.
+// Results of session operations. A session that has ended is a result, not an error.
 
 /// A new session, or one with a new token.
 public struct Session: Equatable, Sendable {
@@ -11,7 +11,7 @@ public struct Session: Equatable, Sendable {
 
 /// The properties of a live session.
 public struct SessionState: Hashable, Sendable {
-    /// The session's public name.
+    /// The session's public identifier.
     public var handle: SessionHandle
     /// The session's subject.
     public var subject: String
@@ -21,11 +21,11 @@ public struct SessionState: Hashable, Sendable {
     public var createdAt: Timestamp
     /// When the session ends if it is not used; `nil` if it has no idle timeout.
     public var idleExpiresAt: Timestamp?
-    /// When the session ends in any case, unless it is renewed.
+    /// When the session ends regardless of use, unless it is renewed.
     public var expiresAt: Timestamp
 }
 
-/// Whether a token is valid, and why not.
+/// Whether a token is valid and, if not, why.
 public enum Validation: Hashable, Sendable {
     /// The token is valid.
     case valid(ValidSession)
@@ -48,21 +48,21 @@ public struct ValidSession: Hashable, Sendable {
     /// When the holder last authenticated: at the login, or before a rotation that set the
     /// assurance level or the origin. Check this before an action that needs a recent login.
     public var loggedInAt: Timestamp
-    /// The assurance level of the login, 1 to 3; 0 if the login did not name one.
+    /// The assurance level of the login, 1 to 3; 0 if not given.
     public var assurance: Int
     /// The requested fields that exist, by their exact names.
     public var exactFields: SessionFields
     /// Whether to give the holder a new token with
-    /// ``Sessions/rotate(_:grace:assurance:boundTo:deadline:)``: the token has reached the age that
-    /// the policy sets, or it was rotated already and its grace period will end soon.
+    /// ``Sessions/rotate(_:grace:assurance:boundTo:deadline:)``: the token has reached the policy's
+    /// rotation age, or it was already rotated and its grace period will end soon.
     public var mustRotate: Bool
-    /// The origin's mismatches, if the policy only warns of them.
+    /// The parts of the origin that do not match, if the policy's mismatch rule is `warn`.
     public var differences: Set<Mismatch.Part> = []
 }
 
 extension ValidSession {
-    /// The requested fields that exist. All are included: see ``SessionFields/dictionary`` for
-    /// names that Swift treats as equal.
+    /// The requested fields that exist. See ``SessionFields/dictionary`` for how names that Swift
+    /// treats as equal are kept apart.
     public var fields: [String: [UInt8]] {
         get { exactFields.dictionary }
         set { exactFields = SessionFields(newValue) }
@@ -85,7 +85,7 @@ extension ValidSession {
 public struct Revocation: Hashable, Sendable {
     /// When the session was ended.
     public var at: Timestamp
-    /// Why, as given by the caller that ended it; empty if not given.
+    /// The reason given by the caller that ended the session; empty if not given.
     public var reason: String
     /// Who ended it; empty if not given.
     public var by: String
@@ -105,7 +105,7 @@ public enum Renewal: Hashable, Sendable {
 
 /// One session in a list. It has no token, so a list gives no access.
 public struct SessionInfo: Hashable, Sendable {
-    /// The session's public name.
+    /// The session's public identifier.
     public var handle: SessionHandle
     /// Increases with each change of the session's fields.
     public var version: Int64
@@ -115,11 +115,11 @@ public struct SessionInfo: Hashable, Sendable {
     public var issuedAt: Timestamp
     /// When the holder last authenticated.
     public var loggedInAt: Timestamp
-    /// When the session was last used. Uses soon after another are not recorded.
+    /// When the session was last used. A use shortly after the previous one is not recorded.
     public var lastUsedAt: Timestamp
     /// When the session ends if it is not used; `nil` if it has no idle timeout.
     public var idleExpiresAt: Timestamp?
-    /// When the session ends in any case, unless it is renewed.
+    /// When the session ends regardless of use, unless it is renewed.
     public var expiresAt: Timestamp
     /// The holder's network address; empty if not given.
     public var ip: String
@@ -127,7 +127,7 @@ public struct SessionInfo: Hashable, Sendable {
     public var agent: String
     /// The device's label; empty if not given.
     public var device: String
-    /// The assurance level of the login, 1 to 3; 0 if the login did not name one.
+    /// The assurance level of the login, 1 to 3; 0 if not given.
     public var assurance: Int
     /// The name of the session's policy; empty for `default`.
     public var policy: String
@@ -135,10 +135,10 @@ public struct SessionInfo: Hashable, Sendable {
 
 /// The fields of a session to return.
 public enum FieldSelection: Hashable, Sendable {
-    /// None.
+    /// No fields.
     case none
-    /// Those with these names that exist. At least one name.
+    /// The named fields, if they exist. Requires at least one name.
     case named([String])
-    /// All.
+    /// All fields.
     case all
 }

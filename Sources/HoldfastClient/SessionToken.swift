@@ -7,8 +7,8 @@ import HoldfastWire
 /// The secret that a session's holder presents, such as in a cookie. It gives full access to the
 /// session.
 ///
-/// It is not printed by accident: its description has only the handle. Comparing two tokens always
-/// takes the same time.
+/// To prevent accidental logging, its description contains only the handle. Tokens are compared in
+/// constant time.
 public struct SessionToken: Sendable {
     let id: SessionID
 

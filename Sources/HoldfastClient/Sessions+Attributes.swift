@@ -3,7 +3,7 @@
 // another request has changed it, the update is retried.
 
 extension Sessions {
-    /// How often an update is tried before the call fails.
+    /// Maximum number of attempts of an update.
     private static let updatesMax = 8
 
     /// Creates a session with a value.
@@ -11,7 +11,8 @@ extension Sessions {
     /// - Parameters:
     ///   - subject: The session's owner, 1 to 1,024 bytes of UTF-8.
     ///   - attributes: A value whose JSON is an object. Each property becomes a field.
-    ///   - options: Properties of the session. Fields that `attributes` does not have are added.
+    ///   - options: Properties of the session. Its fields are merged with `attributes`, which take
+    ///     precedence.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its token, which is returned only here.
     /// - Throws: ``HoldfastError``, as ``create(for:_:deadline:)``.
@@ -56,9 +57,8 @@ extension Sessions {
         return try await update(defaults, token, origin, deadline, change)
     }
 
-    /// Changes the value in a session, like the other `update`, but without an initial value: lists
-    /// that the session lacks are empty, and any other missing property that is not optional is an
-    /// error.
+    /// Changes the value in a session without an initial value. Missing collections default to
+    /// empty; any other missing non-optional property is an error.
     ///
     /// - Parameters:
     ///   - type: The type of the value. Fields that are not JSON are ignored.
@@ -126,7 +126,7 @@ extension Sessions {
     }
 
     /// Returns the fields to write. Fields that the session lacks are written with any change, and
-    /// always if there is an initial value: the next request may have another one.
+    /// always if there is an initial value: the next request may pass a different initial value.
     private static func changes(
         _ fields: [String: [UInt8]],
         _ before: [String: [UInt8]],
@@ -143,9 +143,9 @@ extension Sessions {
 }
 
 extension ValidSession {
-    /// Decodes the fields to a value of the application. Request all fields for it.
+    /// Decodes the fields to an application value. Validate with `fields: .all` to use this.
     ///
-    /// - Parameter type: The type of the value. Lists that the session lacks are empty.
+    /// - Parameter type: The type of the value. Missing collections default to empty.
     /// - Returns: The value.
     /// - Throws: ``HoldfastError`` with code `undecodable` if the fields do not decode to the type.
     public func attributes<Attributes: Decodable>(
@@ -154,7 +154,7 @@ extension ValidSession {
         try FieldCoding.value(type, of: fields)
     }
 
-    /// Decodes the fields to a value of the application. Request all fields for it.
+    /// Decodes the fields to an application value. Validate with `fields: .all` to use this.
     ///
     /// - Parameter initial: Supplies the properties that the session lacks.
     /// - Returns: The value.

@@ -1,5 +1,5 @@
-// Calls on device keys. The key pair never leaves the device: the application sends the challenge
-// to the device and returns its signature.
+// Proves possession of a device key. The private key never leaves the device: the application sends
+// a challenge to the device and passes the signature to the cluster.
 
 import HoldfastWire
 
@@ -9,8 +9,8 @@ extension Sessions {
     /// - Parameters:
     ///   - token: The session's token.
     ///   - deadline: Time limit for the whole call.
-    /// - Returns: A text that is valid for one signature within half a minute; `nil` if the session
-    ///   is not valid.
+    /// - Returns: A challenge that is valid for one signature within 30 seconds; `nil` if the
+    ///   session is not valid.
     /// - Throws: ``HoldfastError``, a refusal if the session was created without a key.
     public func challenge(
         for token: SessionToken,
@@ -27,9 +27,9 @@ extension Sessions {
     ///
     /// - Parameters:
     ///   - token: The session's token.
-    ///   - challenge: The text of ``challenge(for:deadline:)``.
+    ///   - challenge: The result of ``challenge(for:deadline:)``.
     ///   - publicKey: The device's P-256 key: 65 bytes (SEC 1, uncompressed; WebCrypto's `raw`).
-    ///   - signature: ECDSA with SHA-256 over the text's UTF-8: r and s, 32 bytes each.
+    ///   - signature: ECDSA with SHA-256 over the challenge's UTF-8: r and s, 32 bytes each.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the signature proves that the device has the session's key.
     /// - Throws: ``HoldfastError``, a refusal if the signature is malformed.
@@ -57,7 +57,7 @@ extension Sessions {
 public enum ProofOutcome: Hashable, Sendable {
     /// The session's own key signed this challenge in time.
     case proven
-    /// Another key signed it, another challenge was signed, or the challenge had expired.
+    /// The key or the challenge is wrong, or the challenge has expired.
     case notProven
     /// The session has ended.
     case notValid

@@ -13,9 +13,9 @@ extension Sessions {
     /// }
     /// ```
     ///
-    /// The server keeps about forty thousand events of each shard group. If a reader falls behind
-    /// further, ``EventPage/lostGroups`` reports it, and the pages continue with the oldest events
-    /// that are kept.
+    /// The server retains about 40,000 events per shard group. If a reader falls further behind,
+    /// ``EventPage/lostGroups`` reports the loss, and reading continues with the oldest retained
+    /// events.
     ///
     /// - Parameters:
     ///   - cursor: The last page's cursor, or ``EventCursor/start`` or ``EventCursor/now``.
@@ -34,7 +34,7 @@ extension Sessions {
     ///
     /// - Parameters:
     ///   - cursor: Where the previous page ended.
-    ///   - limit: Maximum number of events of each shard group, 1 to 1,000; `nil` for the server's
+    ///   - limit: Maximum number of events per shard group, 1 to 1,000; `nil` for the server's
     ///     default.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: The events after the cursor; there may be none.
@@ -59,14 +59,14 @@ extension Sessions {
     }
 }
 
-/// The position of an event reader. Store its text; only the cluster can interpret it.
+/// The opaque position of an event reader. Store its raw value to resume later.
 public struct EventCursor: Hashable, Sendable {
-    /// The text.
+    /// The cursor as a string.
     public var rawValue: String
 
-    /// Creates a cursor from a stored text.
+    /// Creates a cursor from its raw value.
     ///
-    /// - Parameter rawValue: The text.
+    /// - Parameter rawValue: The stored raw value of a cursor.
     public init(rawValue: String) { self.rawValue = rawValue }
 
     /// The position before the oldest event that is kept.
@@ -77,11 +77,11 @@ public struct EventCursor: Hashable, Sendable {
 
 /// Events, and the reader's position after them.
 public struct EventPage: Hashable, Sendable {
-    /// The events; those of one subject are in the order in which they happened.
+    /// The events, in chronological order for each subject.
     public var events: [SessionEvent]
     /// The cursor for the next page.
     public var cursor: EventCursor
-    /// Shard groups whose events were lost to this reader, because it fell too far behind.
+    /// The number of shard groups in which the reader fell too far behind and missed events.
     public var lostGroups: Int
 }
 
@@ -89,12 +89,12 @@ public struct EventPage: Hashable, Sendable {
 public struct SessionEvent: Hashable, Sendable {
     /// What happened. Newer servers may add kinds.
     public struct Kind: Hashable, Sendable, CustomStringConvertible {
-        /// The word as the server sent it.
+        /// The kind's name as the server sent it.
         public var rawValue: String
 
         /// Creates a kind from its raw value.
         ///
-        /// - Parameter rawValue: The word as the server sends it.
+        /// - Parameter rawValue: The kind's name as the server sends it.
         public init(rawValue: String) { self.rawValue = rawValue }
 
         /// The session was created by a login.
@@ -112,11 +112,11 @@ public struct SessionEvent: Hashable, Sendable {
         public static let mismatch = Kind(rawValue: "mismatch")
         /// A login was refused, because the subject has reached its session limit.
         public static let limitReached = Kind(rawValue: "limit-reached")
-        /// The session's token was presented after its end; the reason says how it ended. If that
-        /// is `rotated`, the token may have been copied.
+        /// A token was presented after it became invalid; the reason gives the cause. If the reason
+        /// is `rotated`, the token may have been stolen.
         public static let usedAfterEnd = Kind(rawValue: "used-after-end")
 
-        /// The word itself.
+        /// The raw value.
         public var description: String { rawValue }
     }
 
@@ -130,7 +130,7 @@ public struct SessionEvent: Hashable, Sendable {
     public var handle: SessionHandle
     /// The session's subject; empty if it is no longer known.
     public var subject: String
-    /// Why; empty if not given.
+    /// The reason for the event; empty if not given.
     public var reason: String
     /// Who ended the session; empty if not given.
     public var by: String
@@ -159,7 +159,7 @@ public struct SessionEvents: AsyncSequence, Sendable {
         var isFirst = true
 
         /// Returns the next page that is not empty. The first page is returned even if it is empty,
-        /// for its cursor. `nil` if the task was cancelled.
+        /// so that the caller gets a cursor. Returns `nil` if the task was cancelled.
         ///
         /// - Returns: The page.
         /// - Throws: ``HoldfastError``.

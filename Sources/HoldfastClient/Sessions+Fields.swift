@@ -1,18 +1,17 @@
-// Calls on the fields of a session. Each write has a request number, which the session remembers
-// for a while: a retry returns the first result and does not write again. A new call gets a new
-// number.
+// Reads and writes session fields. Each write has a request number, which the session remembers for
+// a while: a retry returns the first result and does not write again. A new call gets a new number.
 
 import HoldfastWire
 
 extension Sessions {
-    /// Reads fields. This is not a use of the session.
+    /// Reads fields without restarting the idle timeout.
     ///
     /// - Parameters:
     ///   - token: The session's token.
     ///   - names: The fields to read; `nil` for all.
     ///   - deadline: Time limit for the whole call.
-    /// - Returns: The fields that exist; `nil` if the session is not valid. All are included: see
-    ///   ``SessionFields/dictionary`` for names that Swift treats as equal.
+    /// - Returns: The fields that exist; `nil` if the session is not valid. See
+    ///   ``SessionFields/dictionary`` for how names that Swift treats as equal are kept apart.
     /// - Throws: ``HoldfastError``.
     public func fields(
         of token: SessionToken,
@@ -22,7 +21,7 @@ extension Sessions {
         try await exactFields(of: token, named: names, deadline: deadline)?.dictionary
     }
 
-    /// Reads fields by their exact names. This is not a use of the session.
+    /// Reads fields by their exact names, without restarting the idle timeout.
     ///
     /// - Parameters:
     ///   - token: The session's token.
@@ -50,13 +49,13 @@ extension Sessions {
     /// - Parameters:
     ///   - fields: The fields to set; at least one.
     ///   - token: The session's token.
-    ///   - version: The version that the session must have; `nil` for any. If it has another one,
-    ///     the call is refused with ``HoldfastError/Refusal/conflict``.
+    ///   - version: The expected session version; `nil` for any. If the version differs, the call
+    ///     is refused with ``HoldfastError/Refusal/conflict``.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: The session's new version; `nil` if the session is not valid and nothing was
     ///   stored.
-    /// - Throws: ``HoldfastError``. If its outcome is unknown, a further call with the same version
-    ///   may be refused because this one has stored its fields.
+    /// - Throws: ``HoldfastError``. If the outcome is unknown, a retry with the same version may be
+    ///   refused because the first call succeeded.
     @discardableResult
     public func set(
         _ fields: [String: [UInt8]],
@@ -73,13 +72,13 @@ extension Sessions {
     /// - Parameters:
     ///   - fields: The fields to set; at least one.
     ///   - token: The session's token.
-    ///   - version: The version that the session must have; `nil` for any. If it has another one,
-    ///     the call is refused with ``HoldfastError/Refusal/conflict``.
+    ///   - version: The expected session version; `nil` for any. If the version differs, the call
+    ///     is refused with ``HoldfastError/Refusal/conflict``.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: The session's new version; `nil` if the session is not valid and nothing was
     ///   stored.
-    /// - Throws: ``HoldfastError``. If its outcome is unknown, a further call with the same version
-    ///   may be refused because this one has stored its fields.
+    /// - Throws: ``HoldfastError``. If the outcome is unknown, a retry with the same version may be
+    ///   refused because the first call succeeded.
     @discardableResult
     public func set(
         _ fields: SessionFields,
@@ -89,8 +88,7 @@ extension Sessions {
     ) async throws(HoldfastError) -> Int64? {
         guard !fields.isEmpty else { throw .invalid("no fields given") }
         guard version ?? 1 > 0 else { throw .invalid("the version must be above zero") }
-        // Both options are always sent: otherwise a field named like an option would be read as
-        // one.
+        // Always send IFVERSION and REQ, or a field with either name would be parsed as an option.
         var arguments = Arguments("SESSION", "SET", token.rawValue, "IFVERSION", "\(version ?? 0)")
         arguments.option("REQ", Self.requestID())
         for (name, value) in fields.values { arguments.list += [name, value] }

@@ -1,19 +1,20 @@
-// Takes and releases locks on sessions. A waiting caller does not block the shared connection: it
-// polls with the request number that keeps its place in the queue.
+// Acquires and releases session locks. A waiting caller does not block the shared connection: it
+// polls, reusing its request number to keep its position in the wait queue.
 
 extension Sessions {
-    /// The pause between two polls of a waiting caller: far shorter than the time for which the
-    /// server keeps its place in the queue.
+    /// Minimum and maximum polling interval. Both are far shorter than the time after which the
+    /// server drops a silent caller from the wait queue.
     private static let lockPauseMin = Duration.milliseconds(10)
     private static let lockPauseMax = Duration.milliseconds(250)
 
-    /// Takes a session's lock.
+    /// Acquires a session's lock.
     ///
     /// - Parameters:
     ///   - token: The session's token.
     ///   - lease: The longest time to hold the lock, up to ten minutes, rounded up to milliseconds.
     ///   - timeout: How long to wait while others hold the lock. Waiting callers get it in order.
-    ///   - deadline: For each request: the call ends by `timeout` and `deadline` together.
+    ///   - deadline: Time limit for each request. The whole call takes at most `timeout` plus
+    ///     `deadline`.
     /// - Returns: The lock; `held` if others held it for all of `timeout`.
     /// - Throws: ``HoldfastError``. A cancelled call releases the lock, or its place in the queue,
     ///   before it throws. If the outcome is unknown for another reason, the lock may be held until
@@ -32,14 +33,14 @@ extension Sessions {
         let request = LockRequest(sessions: self, token: token)
         do throws(HoldfastError) {
             let lease = Int64(milliseconds.rounded(.up))
-            return try await take(request, lease, waiting: timeout, deadline)
+            return try await acquire(request, lease, waiting: timeout, deadline)
         } catch {
             if error.code == .cancelled { await Self.finish { await request.withdraw() } }
             throw error
         }
     }
 
-    private func take(
+    private func acquire(
         _ request: LockRequest,
         _ lease: Int64,
         waiting timeout: Duration,
@@ -75,7 +76,7 @@ extension Sessions {
         )
     }
 
-    /// Runs `body` to its end, even if the calling task is cancelled.
+    /// Runs `body` to completion, even if the calling task is cancelled.
     private static func finish(_ body: @escaping @Sendable () async -> Void) async {
         await Task { await body() }.value
     }
@@ -85,8 +86,8 @@ extension Sessions {
     /// - Parameters:
     ///   - lock: The lock.
     ///   - deadline: Time limit for the whole call.
-    /// - Returns: Whether the attempt that got the reply released the lock. `false` if its lease
-    ///   had ended, or an earlier attempt of the same call released it.
+    /// - Returns: Whether the final attempt released the lock. `false` if the lease had expired, or
+    ///   an earlier attempt of the same call released the lock.
     /// - Throws: ``HoldfastError``.
     @discardableResult
     public func unlock(
@@ -101,8 +102,9 @@ extension Sessions {
     /// the calling task is cancelled.
     ///
     /// A lock is a lease. If `body` takes longer than the lease, another caller may hold the lock
-    /// meanwhile: send the fencing number with each write, and let the target refuse smaller ones.
-    /// A lock that cannot be released within seconds ends with its lease.
+    /// meanwhile: send the fencing number with each write, and have the receiving system reject
+    /// numbers below the highest it has seen. A lock that cannot be released within a few seconds
+    /// expires with its lease.
     ///
     /// - Parameters:
     ///   - token: The session's token.
@@ -130,7 +132,8 @@ extension Sessions {
         }
     }
 
-    /// Ignores errors: the result of the work matters more than a lock that ends with its lease.
+    /// Releases the lock. Ignores errors, which would hide the result of the caller's work; the
+    /// lock expires with its lease anyway.
     private func release(_ lock: SessionLock) async {
         await Self.finish { _ = try? await unlock(lock, deadline: Limits.lockReleaseTimeout) }
     }
@@ -183,6 +186,6 @@ public enum LockOutcome: Equatable, Sendable {
 /// A lock that the caller has taken.
 public struct SessionLock: Equatable, Sendable {
     let token: SessionToken
-    /// Greater than the number of every earlier lock of the session.
+    /// The fencing number. It increases each time the session's lock is granted.
     public let fence: Int64
 }

@@ -7,8 +7,8 @@ extension Sessions {
     ///
     /// The session keeps its fields. The old token remains valid for `grace`, since requests in
     /// progress still present it; rotating it again in that time returns the same new token. After
-    /// that it counts as revoked. The old token never gains rights: it does not get the assurance
-    /// level that this call sets, nor a token that has it.
+    /// the grace period it counts as revoked. The old token never gains rights: it neither gets the
+    /// assurance level that this call sets nor can be exchanged for a token with that level.
     ///
     /// - Parameters:
     ///   - token: The session's token.
@@ -18,7 +18,7 @@ extension Sessions {
     ///     raise it.
     ///   - origin: The origin that the session is bound to from now on; `nil` to keep it. Set it
     ///     only if the holder has just authenticated: otherwise a thief could bind the session to
-    ///     his own origin.
+    ///     their own origin.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its new token, which you must send to its holder; or how the
     ///   session ended.

@@ -1,14 +1,14 @@
-// Calls on login sessions: builds commands and reads their replies. All of them are idempotent on
-// the server, so `command` may retry each. Tokens may appear only in commands, nowhere else.
+// Builds session commands and parses their replies. All these commands are idempotent on the
+// server, so `command` may retry them. Tokens may appear only in commands, nowhere else.
 
 import HoldfastWire
 
-/// Calls on login sessions; see ``HoldfastClient/sessions``.
+/// The operations on login sessions; see ``HoldfastClient/sessions``.
 ///
-/// All of them throw ``HoldfastError`` only if the cluster could not execute the call: an ended
-/// session is a result. A call is retried until its deadline and takes effect at most once. Calling
-/// again after an error is a new request: see each call. `deadline` is for the whole call, above
-/// zero; `nil` means ``HoldfastClient/Configuration/deadline``.
+/// Methods throw ``HoldfastError`` only if the cluster could not execute the call: an ended session
+/// is a result. A call is retried until its deadline and takes effect at most once. Calling again
+/// after an error is a new request; each method documents the consequences. `deadline` limits the
+/// whole call and must be above zero; `nil` means ``HoldfastClient/Configuration/deadline``.
 public struct Sessions: Sendable {
     let client: HoldfastClient
 
@@ -53,7 +53,7 @@ public struct Sessions: Sendable {
     /// - Parameters:
     ///   - token: The token that the session's holder presented.
     ///   - origin: The origin of the request. A policy may bind sessions to it.
-    ///   - touch: Whether this is a use of the session, which restarts its idle timeout.
+    ///   - touch: Whether to restart the session's idle timeout.
     ///   - fields: The fields of the session to return.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: `valid` only if the cluster confirmed it after this call began.
@@ -108,11 +108,11 @@ public struct Sessions: Sendable {
     ///
     /// - Parameters:
     ///   - token: The session's token.
-    ///   - reason: Why, for lists and logs; at most 256 bytes.
+    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
     ///   - actor: Who ends it; at most 256 bytes.
     ///   - deadline: Time limit for the whole call.
-    /// - Returns: Whether the attempt that got the reply ended the session. `false` if it had ended
-    ///   before, perhaps by an earlier attempt of this call. In either case the session has ended.
+    /// - Returns: Whether the final attempt ended the session. `false` if it had already ended,
+    ///   possibly through an earlier attempt of this call. In either case the session has ended.
     /// - Throws: ``HoldfastError``.
     @discardableResult
     public func revoke(
@@ -128,11 +128,11 @@ public struct Sessions: Sendable {
     ///
     /// - Parameters:
     ///   - handle: The session's handle.
-    ///   - reason: Why, for lists and logs; at most 256 bytes.
+    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
     ///   - actor: Who ends it; at most 256 bytes.
     ///   - deadline: Time limit for the whole call.
-    /// - Returns: Whether the attempt that got the reply ended the session. `false` if it had ended
-    ///   before, perhaps by an earlier attempt of this call. In either case the session has ended.
+    /// - Returns: Whether the final attempt ended the session. `false` if it had already ended,
+    ///   possibly through an earlier attempt of this call. In either case the session has ended.
     /// - Throws: ``HoldfastError``.
     @discardableResult
     public func revoke(
@@ -149,11 +149,11 @@ public struct Sessions: Sendable {
     /// - Parameters:
     ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
     ///   - kept: The session that remains.
-    ///   - reason: Why, for lists and logs; at most 256 bytes.
+    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
     ///   - actor: Who ends them; at most 256 bytes.
     ///   - deadline: Time limit for the whole call.
-    /// - Returns: How many sessions were ended by the attempt that got the reply, without those
-    ///   that an earlier attempt of this call ended.
+    /// - Returns: The number of sessions that the final attempt ended. Sessions ended by earlier
+    ///   attempts of this call are not counted.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, and in rare cases after a lost
     ///   connection, a delayed attempt may also end a session that was created after this call.
     @discardableResult
@@ -192,7 +192,7 @@ public struct Sessions: Sendable {
         return try items.map { item throws(HoldfastError) in try SessionInfo(item) }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     private func revoke(
         _ name: String,

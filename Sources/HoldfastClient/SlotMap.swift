@@ -16,8 +16,8 @@ struct SlotMap: Sendable {
     init() { leaders = Array(repeating: Self.noNode, count: HashSlot.count) }
 
     /// Reads a CLUSTER SLOTS reply: an array of `[start, end, [host, port, …], …]` of which only
-    /// the first node matters. `nil` for any other reply, and for an empty one: a node that is cut
-    /// off knows no leader, and must not make the client forget the others.
+    /// the first node matters. Returns `nil` for a malformed or empty reply: a partitioned node
+    /// knows no leaders, and its reply must not erase the client's map.
     init?(reply: RESPValue, answeredBy origin: NodeAddress) {
         self.init()
         guard case .array(let ranges) = reply, 1...Limits.rangesMax ~= ranges.count else {

@@ -27,9 +27,9 @@ extension HoldfastClient {
         /// - Parameter path: The file's path.
         public static func authority(file path: String) -> TLS { TLS(authority: .file(path)) }
 
-        /// Trusts only the certificate authorities in a PEM text.
+        /// Trusts only the certificate authorities in a PEM string.
         ///
-        /// - Parameter text: The contents of such a file.
+        /// - Parameter text: The PEM-encoded certificates.
         public static func authority(pem text: String) -> TLS { TLS(authority: .text(text)) }
     }
 }
@@ -47,8 +47,8 @@ final class SharedTLS: Sendable {
 
     init(_ tls: HoldfastClient.TLS) { self.tls = tls }
 
-    /// Reads the certificates, in a thread pool. If that fails later, the previous certificates
-    /// stay in use.
+    /// Loads the certificates on a thread pool and returns the TLS context. If a reload fails, the
+    /// previous certificates stay in use.
     func context(on loop: any EventLoop) -> EventLoopFuture<NIOSSLContext> {
         NIOThreadPool.singleton.runIfActive(eventLoop: loop) { [self] in
             let previous = cached.withLockedValue { $0 }

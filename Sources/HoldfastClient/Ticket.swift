@@ -1,10 +1,10 @@
-// Identifies a waiting caller of a connection, with its cancellation flag and its completion.
+// The identity, cancellation flag and completion handler of a pending request.
 
 import HoldfastWire
 import NIOConcurrencyHelpers
 
-/// Marks a request as cancelled, from any thread. A cancellation may reach the event loop before
-/// its own request, which then finds this flag.
+/// A thread-safe cancellation flag for a request. A cancellation may reach the event loop before
+/// the request does, so the connection checks this flag before it queues the request.
 final class Ticket: Sendable {
     private let cancelled = NIOLockedValueBox(false)
 

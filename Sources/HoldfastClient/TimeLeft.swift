@@ -1,4 +1,4 @@
-// Shares the deadline of a call among its requests.
+// Tracks the remaining time of a call that consists of several requests.
 
 struct TimeLeft {
     private let deadline: Duration
@@ -8,7 +8,7 @@ struct TimeLeft {
 
     /// Returns the deadline for the next request.
     func left() throws(HoldfastError) -> Duration {
-        // The request itself rejects a deadline that is not above zero.
+        // Pass an invalid deadline through: `HoldfastClient.command` rejects it.
         guard deadline > .zero else { return deadline }
         let left = deadline - start.duration(to: .now)
         guard left > .zero else {
