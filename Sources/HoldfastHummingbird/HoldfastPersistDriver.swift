@@ -1,6 +1,6 @@
 // Implements Hummingbird's key-value store on Holdfast, for data other than sessions. Values are
-// stored as JSON. For sessions use `HoldfastSessionMiddleware`: in a store of whole values, a late
-// request can restore a session that has ended.
+// stored as JSON. For sessions use `HoldfastSessionMiddleware`: with a plain key-value store, a
+// late request can write back a session that has ended.
 
 import FoundationEssentials
 public import HoldfastClient
@@ -30,14 +30,14 @@ public final class HoldfastPersistDriver: PersistDriver {
         self.prefix = prefix
     }
 
-    /// Stores a new value; throws `PersistError.duplicate` if the key has one.
+    /// Stores a new value; throws `PersistError.duplicate` if the key exists.
     public func create(
         key: String,
         value: some Codable & Sendable,
         expires: Duration?
     ) async throws {
         let bytes = try Self.encoded(value)
-        let isNew = try await store.ask {
+        let isNew = try await store.perform {
             try await client.setIfAbsent(name(key), bytes, expiresAfter: expires, deadline: $0)
         }
         guard isNew else { throw PersistError.duplicate }
@@ -48,7 +48,7 @@ public final class HoldfastPersistDriver: PersistDriver {
     public func set(key: String, value: some Codable & Sendable, expires: Duration?) async throws {
         let bytes = try Self.encoded(value)
         if let expires {
-            try await store.ask {
+            try await store.perform {
                 try await client.set(
                     name(key),
                     bytes,
@@ -68,7 +68,7 @@ public final class HoldfastPersistDriver: PersistDriver {
         key: String,
         as type: Object.Type
     ) async throws -> Object? {
-        let bytes = try await store.ask { try await client.get(name(key), deadline: $0) }
+        let bytes = try await store.perform { try await client.get(name(key), deadline: $0) }
         guard let bytes else { return nil }
         do {
             return try JSONDecoder().decode(type, from: Data(bytes))
@@ -77,7 +77,7 @@ public final class HoldfastPersistDriver: PersistDriver {
         }
     }
 
-    /// Returns the value and its remaining time; `nil` if there is none.
+    /// Returns the value and its time to live; `nil` if the key does not exist.
     public func getWithTTL<Object: Codable & Sendable>(
         key: String,
         as type: Object.Type
@@ -90,12 +90,12 @@ public final class HoldfastPersistDriver: PersistDriver {
 
     /// Removes a value.
     public func remove(key: String) async throws {
-        _ = try await store.ask {
+        _ = try await store.perform {
             try await client.delete(name(key), repetition: .always, deadline: $0)
         }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     private func name(_ key: String) -> String { prefix + key }
 
@@ -110,7 +110,7 @@ public final class HoldfastPersistDriver: PersistDriver {
         _ more: [[UInt8]] = []
     ) async throws -> RESPValue {
         let name = Array(name(key).utf8)
-        return try await store.ask {
+        return try await store.perform {
             try await client.command(
                 [Array(command.utf8), name] + more,
                 slot: HashSlot.of(name),

@@ -28,11 +28,11 @@ public protocol HoldfastRequestContext: RequestContext {
 public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: RouterMiddleware {
     /// Settings of the cookie, the deadline and the origin.
     public struct Configuration: Sendable {
-        /// The prefix `__Host-` makes browsers reject the cookie unless it is `Secure`, without a
-        /// domain, and valid for all paths.
+        /// The cookie's name. The prefix `__Host-` makes browsers reject the cookie unless it is
+        /// `Secure`, has no domain, and is valid for all paths.
         public var cookieName = "__Host-session"
-        /// Set this to `false` only for tests over plain HTTP; `cookieName` must then not begin
-        /// with `__Host-`.
+        /// Whether the cookie is `Secure`. Set this to `false` only for tests over plain HTTP;
+        /// `cookieName` must then not begin with `__Host-`.
         public var isSecure = true
         /// How long the browser keeps the cookie; `nil` means until the browser is closed. The
         /// store determines how long the session lives.
@@ -42,9 +42,9 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         /// After a call has timed out, further calls wait at most half a second until the store
         /// answers again.
         public var deadline: Duration = .seconds(3)
-        /// The origin of a request, for lists of devices and policies that bind sessions. By
-        /// default it has only the user agent: only you know which address header your proxy sets
-        /// reliably.
+        /// Returns a request's origin, for device lists and for policies that bind sessions. The
+        /// default supplies only the user agent, because which address header can be trusted
+        /// depends on your proxy.
         public var origin: @Sendable (Request, Context) -> Origin = { request, _ in
             Origin(agent: request.headers[.userAgent])
         }
@@ -121,8 +121,8 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
 }
 
 extension Response {
-    /// Sets the cookie. No cache may store a response that contains a session id, whatever the
-    /// handler says.
+    /// Sets the cookie and overrides the handler's `Cache-Control`: a response that contains a
+    /// session id must not be cached.
     fileprivate mutating func setSessionCookie(_ cookie: Cookie) {
         setCookie(cookie)
         headers[.cacheControl] = "no-store"

@@ -2,7 +2,7 @@
 // resulting cookie change for the response.
 //
 // A browser sends several requests at once and gets their responses in any order. So only a logout
-// deletes the cookie: an ended id is harmless, and the browser may have a newer one by then.
+// deletes the cookie: an invalid id is harmless, and a late deletion could remove a newer id.
 
 public import HoldfastClient
 import Hummingbird
@@ -28,7 +28,7 @@ public final class RequestSession: Sendable {
     private let origin: Origin
     private let state = NIOLockedValueBox(State())
 
-    /// Creates a session for the middleware to replace.
+    /// Creates a placeholder, which the middleware replaces.
     public init() {
         store = nil
         origin = Origin()
@@ -39,7 +39,7 @@ public final class RequestSession: Sendable {
         self.origin = origin
     }
 
-    // MARK: Who it is
+    // MARK: Identity
 
     /// The session with all its fields; `nil` if the user is not logged in.
     public var current: ValidSession? { state.withLockedValue { $0.found } }
@@ -47,12 +47,12 @@ public final class RequestSession: Sendable {
     /// The session's subject; `nil` if the user is not logged in.
     public var subject: String? { current?.state.subject }
 
-    /// The token of the request, valid or not, for calls of `Sessions` that this type does not
-    /// have.
+    /// The request's token, valid or not. Use it for `Sessions` methods that this type does not
+    /// wrap.
     public var token: SessionToken? { state.withLockedValue { $0.token } }
 
-    /// The mismatch, if the token is valid but came from an origin that does not match. If it names
-    /// the session, the holder can continue after another login: ``stepUp(to:)``.
+    /// The mismatch, if the token is valid but came from an origin that does not match. If its
+    /// `stepUp` is set, the holder can continue after another login; see ``stepUp(to:)``.
     public var mismatch: Mismatch? { state.withLockedValue { $0.mismatch } }
 
     /// Returns the session if its login has the required assurance level.
@@ -76,8 +76,8 @@ public final class RequestSession: Sendable {
     }
 
     private func validate(_ token: SessionToken) async throws {
-        let store = try attached()
-        let answer = try await store.ask { deadline in
+        let store = try requireStore()
+        let answer = try await store.perform { deadline in
             try await store.sessions.validate(token, from: origin, fields: .all, deadline: deadline)
         }
         state.withLockedValue { state in
@@ -93,8 +93,8 @@ public final class RequestSession: Sendable {
         }
         guard let due, let store else { return }
         do {
-            // The longest grace, so that a lost response does not cost the session.
-            let rotation = try await store.ask { deadline in
+            // Use the maximum grace period, so that a lost response does not log the user out.
+            let rotation = try await store.perform { deadline in
                 try await store.sessions.rotate(due, grace: .seconds(600), deadline: deadline)
             }
             guard case .rotated(let new) = rotation else { return }
@@ -110,8 +110,8 @@ public final class RequestSession: Sendable {
 
     // MARK: Logging in and out
 
-    /// Logs a user in, always with a new id. The session that the request came with ends: an
-    /// attacker who planted its id gains nothing.
+    /// Logs a user in, always with a new id. Revokes the request's previous session, to prevent
+    /// session fixation.
     ///
     /// - Parameters:
     ///   - subject: The session's owner.
@@ -120,31 +120,31 @@ public final class RequestSession: Sendable {
     /// - Throws: 503 if the store cannot be reached; `HoldfastError` if it refuses.
     public func logIn(as subject: String, _ options: SessionOptions = SessionOptions()) async throws
     {
-        let store = try attached()
+        let store = try requireStore()
         var options = options
         options.ip = options.ip ?? origin.ip
         options.agent = options.agent ?? origin.agent
         let given = options
         // Revoke first: the subject may have reached its session limit.
         if let token {
-            _ = try await store.ask { deadline in
+            _ = try await store.perform { deadline in
                 try await store.sessions.revoke(token, reason: "another login", deadline: deadline)
             }
             state.withLockedValue { $0 = State() }
         }
-        let made = try await store.ask { deadline in
+        let created = try await store.perform { deadline in
             try await store.sessions.create(for: subject, given, deadline: deadline)
         }
         state.withLockedValue { state in
             state = State(
-                token: made.token,
-                found: ValidSession(made, with: given),
-                cookie: .set(made.token)
+                token: created.token,
+                found: ValidSession(created, with: given),
+                cookie: .set(created.token)
             )
         }
     }
 
-    /// Records another login of the session's holder, with a further factor or from a new origin.
+    /// Records that the holder authenticated again, with another factor or from a new origin.
     /// The session keeps its fields and gets a new id. The old id ends at once, so requests in
     /// progress with it fail with 401.
     ///
@@ -152,10 +152,10 @@ public final class RequestSession: Sendable {
     /// - Throws: 401 if the session has ended, 503 if the store cannot be reached; `HoldfastError`
     ///   if the policy does not let the session continue.
     public func stepUp(to assurance: Int) async throws {
-        let store = try attached()
+        let store = try requireStore()
         guard let token else { throw HTTPError(.unauthorized) }
         let newOrigin = mismatch == nil ? nil : origin
-        let rotation = try await store.ask { deadline in
+        let rotation = try await store.perform { deadline in
             // No grace: somebody else may have the old id (ASVS 7.2.4).
             try await store.sessions.rotate(
                 token,
@@ -172,12 +172,12 @@ public final class RequestSession: Sendable {
 
     /// Logs out, even if the token's origin does not match.
     ///
-    /// - Parameter reason: Why, for lists and events.
+    /// - Parameter reason: The reason to record in lists and events.
     /// - Throws: 503 if the store cannot be reached; the user is then still logged in.
     public func logOut(reason: String = "logout") async throws {
-        let store = try attached()
+        let store = try requireStore()
         guard let token else { return }
-        _ = try await store.ask { deadline in
+        _ = try await store.perform { deadline in
             try await store.sessions.revoke(token, reason: reason, deadline: deadline)
         }
         state.withLockedValue { $0 = State(cookie: .delete) }
@@ -190,9 +190,9 @@ public final class RequestSession: Sendable {
     /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached.
     @discardableResult
     public func logOutEverywhere(keepsThisOne: Bool = false) async throws -> Int {
-        let store = try attached()
+        let store = try requireStore()
         let own = try require().state
-        let count = try await store.ask { deadline in
+        let count = try await store.perform { deadline in
             try await store.sessions.revokeAll(
                 of: own.subject,
                 except: keepsThisOne ? own.handle : nil,
@@ -209,14 +209,14 @@ public final class RequestSession: Sendable {
     /// - Returns: The sessions, without their tokens.
     /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached.
     public func devices() async throws -> [SessionInfo] {
-        let store = try attached()
+        let store = try requireStore()
         let subject = try require().state.subject
-        return try await store.ask { deadline in
+        return try await store.perform { deadline in
             try await store.sessions.sessions(of: subject, deadline: deadline)
         }
     }
 
-    // MARK: What it carries
+    // MARK: Attributes
 
     /// Changes the value in the session; see `Sessions.update`.
     ///
@@ -238,8 +238,8 @@ public final class RequestSession: Sendable {
     /// Changes the value in the session; see `Sessions.update`.
     ///
     /// - Parameters:
-    ///   - type: The type of the value. Lists that the session lacks are empty; if it may lack
-    ///     other properties, pass an initial value instead.
+    ///   - type: The type of the value. Missing collections default to empty; if other properties
+    ///     may be missing, pass an initial value instead.
     ///   - change: Changes the value. Runs on the caller's actor, perhaps several times.
     /// - Returns: The value as it was stored.
     /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached.
@@ -256,18 +256,18 @@ public final class RequestSession: Sendable {
     private nonisolated(nonsending) func update<Attributes: Sendable>(
         _ call: (Sessions, SessionToken, Duration) async throws -> Attributes?
     ) async throws -> Attributes {
-        let store = try attached()
+        let store = try requireStore()
         guard let token else { throw HTTPError(.unauthorized) }
-        let stored = try await store.ask { deadline in
+        let stored = try await store.perform { deadline in
             try await call(store.sessions, token, deadline)
         }
         guard let stored else { throw HTTPError(.unauthorized) }
         return stored
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
-    /// Returns the cookie change for the response, once; `nil` if there is none.
+    /// Returns and clears the pending cookie change; `nil` if there is none.
     func takeCookie() -> CookieChange? {
         state.withLockedValue { state in
             defer { state.cookie = nil }
@@ -275,7 +275,7 @@ public final class RequestSession: Sendable {
         }
     }
 
-    private func attached() throws -> StoreAccess {
+    private func requireStore() throws -> StoreAccess {
         guard let store else {
             throw HTTPError(
                 .internalServerError,

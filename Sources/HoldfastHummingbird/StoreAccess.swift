@@ -1,5 +1,5 @@
 // Calls the store for web requests: limits the time of each call, and throws a 503 if the store
-// cannot be reached. That must never look like "not logged in".
+// cannot be reached. An outage must never look like "not logged in".
 
 import HoldfastClient
 import Hummingbird
@@ -8,10 +8,10 @@ import NIOConcurrencyHelpers
 /// Chooses the timeout of the next call. After a call has timed out, others wait only briefly until
 /// the store answers again: otherwise an outage would fill the application with waiting requests.
 struct CallTimeout {
-    /// Enough for a working store, and short enough that few requests accumulate.
+    /// The timeout during an outage: enough for a healthy store, yet few requests accumulate.
     static let duringOutage = Duration.milliseconds(500)
 
-    /// An older timeout says nothing about the store's present state.
+    /// How long after a timeout the store is assumed to be down.
     private static let outageMemory = Duration.seconds(10)
 
     let usual: Duration
@@ -24,7 +24,7 @@ struct CallTimeout {
         return min(usual, Self.duringOutage)
     }
 
-    /// Records the end of a call. `isAnswered`: the store replied, even if it refused.
+    /// Records the end of a call. `isAnswered` is true if the store replied, even with a refusal.
     mutating func ended(isAnswered: Bool, at now: ContinuousClock.Instant) {
         failedAt = isAnswered ? nil : now
     }
@@ -44,7 +44,7 @@ final class StoreAccess: Sendable {
     /// Runs a call of the client, which must use the given deadline.
     ///
     /// - Throws: 503 if the store cannot be reached; `HoldfastError` if it refuses.
-    nonisolated(nonsending) func ask<Result>(
+    nonisolated(nonsending) func perform<Result>(
         _ call: (_ deadline: Duration) async throws -> Result
     ) async throws -> Result {
         let deadline = timeout.withLockedValue { $0.next(at: .now) }

@@ -43,7 +43,7 @@ struct StoreAccessTests {
         store.isReachable = false
         for expected in [Duration.milliseconds(700), .milliseconds(500)] {
             let error = await #expect(throws: HTTPError.self) {
-                try await access.ask { deadline in
+                try await access.perform { deadline in
                     #expect(deadline == expected)
                     return try await access.sessions.validate(token, deadline: deadline)
                 }
@@ -52,10 +52,10 @@ struct StoreAccessTests {
         }
         store.isReachable = true
         await #expect(throws: HoldfastError.self) {
-            try await access.ask { _ in
+            try await access.perform { _ in
                 try await access.sessions.set(["a": [1]], in: token, ifVersion: 77)
             }
         }
-        try await access.ask { deadline in #expect(deadline == .milliseconds(700)) }
+        try await access.perform { deadline in #expect(deadline == .milliseconds(700)) }
     }
 }
