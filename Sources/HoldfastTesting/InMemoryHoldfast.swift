@@ -1,4 +1,4 @@
-// A Holdfast for unit tests: runs the client's calls in the process, at a time that the test sets.
+// An in-process Holdfast for unit tests, with a clock that the test controls.
 // It uses the cluster's own command parser and state machine, not an imitation: it is one shard
 // group without a log, a disk or a network.
 //

@@ -1,5 +1,5 @@
-// A single shard group that has all slots and always leads. It parses each request, applies it as a
-// log entry if necessary, and returns the reply.
+// A single shard group that owns all slots and is always the leader. It parses each request,
+// applies it as a log entry if necessary, and returns the reply.
 
 import Bytes
 import Commands
@@ -16,7 +16,7 @@ struct LoneGroup {
         secrets: SystemSecrets(),
         bounds: RequestBounds(valueBytesMax: 1024 * 1024)
     )
-    /// The index of the last log entry, although there is no log.
+    /// The index of the last applied entry. Entries are not stored.
     private var index: UInt64 = 0
 
     init(now: MachineTime) {
