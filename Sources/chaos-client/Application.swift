@@ -1,5 +1,5 @@
-// From a command of Redis to a call of the library, and from its result to what Redis would reply.
-// So the workloads of scripts/chaos are the same for both kinds of clients.
+// Translates RESP commands into HoldfastClient calls, and their results back into replies, so that
+// scripts/chaos runs the same workloads with Redis clients and with the Swift client.
 
 import HoldfastClient
 
@@ -9,12 +9,12 @@ struct Command {
 
     struct Unreadable: Error { var words: [String] }
 
-    /// `GET`, `SESSION VALIDATE`.
+    /// The command name, such as `GET` or `SESSION VALIDATE`.
     var name: String { words[0] == "SESSION" ? "SESSION \(words[1])" : words[0] }
 
     func has(_ option: String) -> Bool { words.contains(option) }
 
-    /// The word after an option.
+    /// Returns the argument that follows `option`.
     func value(of option: String) -> String? {
         words.firstIndex(of: option).map { words[$0 + 1] }
     }
@@ -23,8 +23,8 @@ struct Command {
 
     func seconds(_ option: String) -> Duration? { number(of: option).map { .seconds($0) } }
 
-    func number(_ place: Int) throws -> Int64 {
-        guard let number = Int64(words[place]) else { throw Unreadable(words: words) }
+    func number(_ index: Int) throws -> Int64 {
+        guard let number = Int64(words[index]) else { throw Unreadable(words: words) }
         return number
     }
 
@@ -48,7 +48,7 @@ indirect enum Reply: Encodable {
         }
     }
 
-    /// How a session ended.
+    /// Returns the reply for a session that is not valid.
     static func status(_ status: String) -> Reply { .list([.text("status"), .text(status)]) }
 }
 
@@ -59,7 +59,7 @@ actor Application {
 
     init(client: HoldfastClient) { self.client = client }
 
-    /// Returns `nil` for null.
+    /// Executes a command and returns its reply; `nil` for a null reply.
     func reply(to command: Command) async throws -> Reply? {
         let words = command.words
         switch command.name {
@@ -93,8 +93,8 @@ actor Application {
             idle: command.seconds("IDLE"),
             lifetime: command.seconds("TTL")
         )
-        if let most = command.number(of: "MAX").map({ Int($0) }) {
-            options.cap = command.has("EVICT") ? .evict(above: most) : .reject(above: most)
+        if let limit = command.number(of: "MAX").map({ Int($0) }) {
+            options.cap = command.has("EVICT") ? .evict(above: limit) : .reject(above: limit)
         }
         let session: Session
         if let id = command.value(of: "ID") {
@@ -153,7 +153,8 @@ actor Application {
         }
     }
 
-    /// The last words are the field's name and, in `SET`, its value.
+    /// Executes `SESSION SET` or `SESSION TAKE`. The last arguments are the field's name and, for
+    /// `SET`, its value.
     private func useField(_ command: Command, _ token: SessionToken) async throws -> Reply? {
         let words = command.words
         if command.name == "SESSION TAKE" {

@@ -1,15 +1,15 @@
-// Makes the calls of scripts/chaos through HoldfastClient, as an application does: one client for
-// the process, and many calls at once.
+// Runs the commands of scripts/chaos through HoldfastClient, as an application would: one client
+// per process, with many concurrent calls.
 //
-// In:  a line with the cluster, then a line for each call, until the end of the input:
+// In:  one line that describes the cluster, then one line per call, until end of input:
 //        {"nodes": ["10.77.0.1:7101"], "user": "chaos", "password": "..."}
 //        {"client": 7, "words": ["SESSION", "REVOKE", "..."]}
-// Out: a line for each call, in the order in which they end:
+// Out: one line per call, in order of completion:
 //        {"client": 7, "reply": 1}       what Redis would reply; missing for null
 //        {"client": 7, "error": "..."}   nothing was done
 //        {"client": 7, "unknown": "..."} the call may have taken effect
 //
-// It must never make a call again: the library does that.
+// It must never retry a call: retries are the library's job.
 
 import FoundationEssentials
 import Glibc
@@ -48,7 +48,7 @@ struct ChaosClient {
             configuration: configuration,
             logger: Logger(label: "chaos-client")
         )
-        // This thread only reads.
+        // This thread blocks on standard input, so all other work runs in detached tasks.
         Task.detached { try await client.run() }
         let application = Application(client: client)
         while let call: Call = try read() {
@@ -56,7 +56,7 @@ struct ChaosClient {
         }
     }
 
-    /// The next line; `nil` at the end of the input.
+    /// Reads and decodes the next line; returns `nil` at the end of the input.
     private static func read<Line: Decodable>() throws -> Line? {
         try readLine().map { try JSONDecoder().decode(Line.self, from: Data($0.utf8)) }
     }
@@ -82,7 +82,7 @@ struct ChaosClient {
 
     private static func write(_ answer: Answer) throws {
         let line = try JSONEncoder().encode(answer) + [10]
-        // A pipe takes lines of up to 4 KiB whole, and no reply is longer.
+        // Pipe writes of up to 4 KiB are atomic, and no reply is longer.
         _ = line.withUnsafeBytes { Glibc.write(1, $0.baseAddress, $0.count) }
     }
 }
