@@ -13,17 +13,17 @@ struct Client {
         /// When the attempt was sent.
         var called: UInt64 = 0
         /// Whether a request is in flight.
-        var isOut = false
+        var isInFlight = false
     }
 
     let number: Int
     var random: Stream
-    /// The node that answered last; 0 if none has yet.
-    var guess = 0
-    /// The number of its attempts. Replies to earlier ones are ignored.
+    /// The target of the latest redirect; 0 if there was none, or if an attempt has failed since.
+    var leaderHint = 0
+    /// The sequence number of the current attempt. Replies to earlier attempts are ignored.
     var attempt: UInt64 = 0
     var current: Current?
-    /// Its remaining operations, after which it stops; `nil` if it continues forever.
+    /// The operations left to run before the client stops; `nil` if it draws random operations.
     var script: [Work]?
 
     init(number: Int, seed: UInt64) {

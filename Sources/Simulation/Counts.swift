@@ -1,5 +1,4 @@
-// Counts the events of a run. A simulator that finds nothing must show that there was something to
-// find.
+// Counts the events of a run, to show which faults and code paths a passing run exercised.
 
 /// A kind of event to count.
 package enum Counter: Int, CaseIterable, Sendable {
@@ -39,14 +38,14 @@ package struct Counts: Equatable, Sendable {
         for index in values.indices { values[index] &+= other.values[index] }
     }
 
-    /// The counts that are not zero, in one line.
+    /// The nonzero counts, formatted as one line.
     package var line: String {
         Counter.allCases.filter { self[$0] > 0 }
             .map { "\($0) \(self[$0])" }
             .joined(separator: ", ")
     }
 
-    /// The members of a JSON object, without its braces.
+    /// All counts as the members of a JSON object, without the enclosing braces.
     package var json: String {
         Counter.allCases.map { "\"\($0)\":\(self[$0])" }.joined(separator: ",")
     }

@@ -1,5 +1,6 @@
-// Checks what a leader appends while its disk is short of space, and has been since the turn began:
-// only commands that add no state; and while the disk is full, only attestations, which are small.
+// Checks the entries that a leader appends when its disk is short of space for a whole turn. With
+// low space, commands must not add state. With a full disk, the only commands allowed are
+// attestations (state digests), which are small.
 
 import Bytes
 import RaftCore
@@ -7,17 +8,17 @@ import Replica
 import SessionMachine
 
 enum DiskSpaceChecker {
-    /// Returns what is wrong with `entries` that a leader appended in a turn with at most this much
-    /// free space; `nil` if nothing is.
-    static func broken(_ entries: [Entry], with room: SpaceLevel) -> String? {
-        guard room != .ample else { return nil }
+    /// Checks the `entries` that a leader appended in a turn with at most `space` free. Returns the
+    /// violation, or `nil`.
+    static func broken(_ entries: [Entry], with space: SpaceLevel) -> String? {
+        guard space != .ample else { return nil }
         for entry in entries {
             guard case .command(let payload) = entry.content else { continue }
             do {
                 var commands = try EntryPayload(decoding: payload)
                 while let command = try commands.next() {
                     if case .attest = command { continue }
-                    if room == .exhausted {
+                    if space == .exhausted {
                         return "proposes entry \(entry.index.rawValue) although its disk is full"
                     }
                     guard command.addsState else { continue }

@@ -1,13 +1,12 @@
-// Checks the members of a group: each step from one membership to the next, and the members in
-// snapshots. Majorities are counted separately here: a checker that uses the tested code would
-// repeat its errors.
+// Checks membership transitions and the memberships in snapshots. The voter sets are computed
+// independently of RaftCore, so that the checker does not inherit its bugs.
 
 import RaftCore
 
 extension GroupChecker {
-    /// Whether one membership can follow another. Dissertation section 4.3: voters change only
-    /// through a joint phase. The old voters of the next membership are the voters of the previous
-    /// one, the new voters of a joint phase stay, and no id is reused.
+    /// Whether `after` may follow `before`. Voters change only through a joint phase (dissertation
+    /// section 4.3): a joint phase starts from the current voters and ends with its new voters. No
+    /// id is reused.
     static func isStep(from before: Membership, to after: Membership) -> Bool {
         let added = after.members.filter { before[$0.id] == nil }
         guard added.allSatisfy({ $0.id > before.highestID }), after.highestID >= before.highestID
@@ -17,9 +16,9 @@ extension GroupChecker {
         return after.votersOf(.old) == before.votersOf(before.isJointByRole ? .new : .old)
     }
 
-    /// Returns what is wrong with the members in a snapshot, as far as they are known to be
-    /// committed; `nil` if nothing is. A node that was added with the log from its first entry on
-    /// knows no members before the entry that adds it.
+    /// Compares a snapshot's membership with the one committed at its index. Returns the violation,
+    /// or `nil`. An empty membership is allowed: a new node that replays the log from the start
+    /// knows no members until it reaches the entry that adds it.
     func broken(_ mark: SnapshotMark) -> String? {
         guard mark.membership != .none, mark.position.index <= committed else { return nil }
         let known = memberships.last { $0.index <= mark.position.index }

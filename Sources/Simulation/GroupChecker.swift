@@ -4,27 +4,27 @@
 
 import RaftCore
 
-/// The durable data of a node, kept separately from its disk and never damaged: what the node may
-/// acknowledge.
+/// A reference copy of a node's durable state, which disk faults never damage. The node may only
+/// acknowledge data that is recorded here.
 struct DurableShadow {
     private var votes: [(term: Term, node: NodeID)] = []
     private(set) var term = Term.zero
     private(set) var base = LogIndex.zero
     private var terms: [Term] = []
-    /// The log before each partial loss of it, while the node is repairing.
+    /// The log as it was before each loss of entries. Cleared when the repair ends.
     private var losses: [(base: LogIndex, terms: [Term])] = []
 
     private var last: LogIndex { base.advanced(by: terms.count) }
 
-    /// Notes that the node lost a part of its log and continues with the rest.
+    /// Records that the node lost part of its log and continues with the rest.
     mutating func salvaged(base: LogIndex, _ entries: [Entry]) {
         losses.append((self.base, terms))
         self.base = base
         terms = entries.map(\.term)
     }
 
-    /// Notes that an outdated disk copy was restored that contains the whole log and more: entries
-    /// that had been cut off since are back.
+    /// Records previously truncated entries that reappeared because an outdated disk copy with a
+    /// longer log was restored.
     mutating func regained(_ entries: [Entry]) {
         terms.append(contentsOf: entries.drop { $0.index <= last }.map(\.term))
     }
@@ -41,9 +41,10 @@ struct DurableShadow {
         }
     }
 
-    /// Returns what is wrong with a node that ends its log repair as `raft`; `nil` if nothing is.
-    /// It must have every previous entry that `isNeeded`, and the first entry of its leader's term,
-    /// and all of these must be durable: the leader had both when the repair started.
+    /// Checks a node that has just finished its log repair. Returns the violation, or `nil`. The
+    /// node must have durably stored each of its former entries that satisfies `isNeeded`, and
+    /// `beginning`, the first entry of its leader's term. The leader had all of these when the
+    /// repair started.
     func brokenRepair(
         of raft: RaftNode,
         beginning: LogPosition?,
@@ -91,10 +92,10 @@ struct DurableShadow {
         return offset >= 1 && offset <= terms.count && terms[offset - 1] == position.term
     }
 
-    /// Whether a vote for `node` in `asked` is final: it is durable, or the node is durably in a
-    /// later term and has voted for no other node in this one.
-    func keepsVote(for node: NodeID, in asked: Term) -> Bool {
-        guard let vote = votes.last(where: { $0.term == asked }) else { return term > asked }
+    /// Whether a vote for `node` in `voteTerm` is final: either the vote is durable, or the voter
+    /// has stored a later term and no other vote for `voteTerm`.
+    func isVoteFinal(for node: NodeID, in voteTerm: Term) -> Bool {
+        guard let vote = votes.last(where: { $0.term == voteTerm }) else { return term > voteTerm }
         return vote.node == node
     }
 
@@ -105,7 +106,8 @@ struct DurableShadow {
         return term == nil || terms[index.distance(from: base) - 1] == term
     }
 
-    /// Returns what is wrong with a node that starts as `raft` from this disk; `nil` if nothing is.
+    /// Checks that a restarted node has kept its term, vote and log. Returns the violation, or
+    /// `nil`.
     func brokenStart(_ raft: RaftNode) -> String? {
         if raft.term < term { return "has forgotten its term" }
         if raft.term == term, let vote = votes.last(where: { $0.term == term })?.node,
@@ -126,21 +128,21 @@ struct DurableShadow {
         return nil
     }
 
-    /// Returns what is wrong with a `message` that a node in the state `raft` sends: it depends on
-    /// data that is not durable. Returns `nil` if nothing is.
+    /// Checks that an outgoing `message` depends only on durable data. Returns the violation, or
+    /// `nil`.
     func brokenDurability(in message: Message, of raft: RaftNode) -> String? {
         switch message.body {
         case .voteRequest:
-            if !keepsVote(for: message.from, in: message.term) {
+            if !isVoteFinal(for: message.from, in: message.term) {
                 return "requests votes before its own is durable"
             }
         case .voteResponse(let response):
-            if response.granted, !keepsVote(for: message.to, in: message.term) {
+            if response.granted, !isVoteFinal(for: message.to, in: message.term) {
                 return "grants a vote that is not durable"
             }
         case .appendResponse(.accepted(let match)):
-            // To a leader of an earlier term this acknowledgement means nothing any more: a
-            // majority has moved on to this term without the entries that were cut off here.
+            // An acknowledgement from an earlier term is harmless: a majority has moved on to the
+            // current term without the entries that this node has since truncated.
             if message.term == raft.term, !has(match, of: raft.log.term(at: match)) {
                 return "acknowledges entry \(match.rawValue), which is not durable"
             }
@@ -159,7 +161,7 @@ struct GroupChecker {
 
     /// Every committed entry, by index from 1.
     private(set) var truth: [Entry] = []
-    /// For each of them, the term of the leader that committed it.
+    /// For each committed entry, the term of the leader that committed it.
     private var committedIn: [Term] = []
     /// Every entry that was ever stored, by index and once for each term.
     private var slots: [[Slot]] = []
@@ -168,7 +170,7 @@ struct GroupChecker {
     private var leaders: [Term: NodeID] = [:]
     /// The first entry of each term that had a leader.
     private(set) var beginnings: [Term: LogPosition] = [:]
-    /// When a node became leader in a higher term than all leaders before.
+    /// The time and term of each election that raised `highestTermLed`.
     private var elections: [(time: UInt64, term: Term)] = []
     /// The granted votes.
     private var votes: [Term: [(candidate: NodeID, voter: NodeID)]] = [:]
@@ -192,12 +194,12 @@ struct GroupChecker {
         return truth[Int(position.index.rawValue) - 1].position == position
     }
 
-    /// Whether `membership` can still decide anything: no later one has permanently replaced it.
+    /// Whether `membership` may still form a quorum: no committed membership has superseded it.
     func isCurrent(_ membership: Membership) -> Bool {
         !memberships.dropLast().contains { $0.membership == membership }
     }
 
-    /// Log Matching: an index and a term identify one entry, and one entry before it.
+    /// Checks Log Matching: an index and a term uniquely identify an entry and its predecessor.
     mutating func stored(_ batch: PersistBatch, after before: Term?) -> String? {
         var previous = before
         for entry in batch.entries {
@@ -244,8 +246,8 @@ struct GroupChecker {
         return nil
     }
 
-    /// Dissertation section 6.4: a majority has confirmed the leader of `term` after a read was
-    /// requested at `time`, so no node can have become leader in a later term before that.
+    /// Checks a quorum read requested at `time` (dissertation section 6.4). A majority confirmed
+    /// the leader of `term` afterward, so no later term can have had a leader before `time`.
     func brokenRead(in term: Term, askedAt time: UInt64) -> String? {
         guard let last = elections.last(where: { $0.time < time }), last.term > term else {
             return nil
@@ -255,7 +257,7 @@ struct GroupChecker {
             + "in term \(last.term.rawValue)"
     }
 
-    /// Notes a vote that was sent.
+    /// Records a granted vote when it is sent.
     mutating func voted(_ voter: NodeID, for candidate: NodeID, in term: Term) {
         votes[term, default: []].append((candidate, voter))
     }
@@ -273,8 +275,8 @@ struct GroupChecker {
         return "drops the entries after \(last.text) without replacing them"
     }
 
-    /// Figure 2, rules for leaders: only entries of the current term are committed by counting
-    /// replicas. The entries that a snapshot of an earlier leader replaces were committed then.
+    /// Checks that a leader commits only entries of its own term by counting replicas (figure 2).
+    /// Entries covered by a snapshot are exempt, because they were already committed.
     static func brokenCount(of raft: RaftNode, before: RaftNode) -> String? {
         guard raft.isLeader, before.isLeader, before.term == raft.term, raft.commit > before.commit,
             raft.commit > raft.snapshot.position.index,
@@ -283,9 +285,9 @@ struct GroupChecker {
         return "commits an entry of term \(term.rawValue) by counting"
     }
 
-    /// State Machine Safety, by the commit index: what a node considers committed, other nodes
-    /// committed too, and it is on the disks of a majority. Only a leader can be the first to
-    /// commit an entry.
+    /// Checks State Machine Safety up to the node's commit index: each entry must match what other
+    /// nodes committed at its index, and be durable on a majority. Only a leader can be the first
+    /// to commit an entry.
     mutating func committed(
         _ raft: RaftNode,
         after checked: inout LogIndex,
@@ -334,7 +336,7 @@ struct GroupChecker {
         return nil
     }
 
-    /// Log Matching at the start of a log, where a snapshot has replaced earlier entries.
+    /// Checks Log Matching at the start of a log, where a snapshot has replaced earlier entries.
     func brokenStart(of log: LogWindow) -> String? {
         let index = log.base.index.next
         guard index <= log.last.index else { return nil }
@@ -348,13 +350,13 @@ struct GroupChecker {
         return "\(entry.position.text) does not follow \(log.base.text)"
     }
 
-    /// Whether some state machine had this digest after that entry.
+    /// Whether `digest` matches the state recorded after applying the entry at `index`.
     func isState(_ index: LogIndex, digest: UInt64) -> Bool {
         let offset = Int(index.rawValue)
         return offset < digests.count && digests[offset] == digest
     }
 
-    /// Checks that equal indexes have equal states.
+    /// Checks that all replicas have the same state after applying the entry at `index`.
     mutating func applied(_ index: LogIndex, digest: UInt64) -> String? {
         let offset = Int(index.rawValue)
         while digests.count <= offset { digests.append(nil) }

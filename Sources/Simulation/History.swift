@@ -46,10 +46,10 @@ struct History {
         }
     }
 
-    /// Adds the attempts that are still open at the end.
+    /// Adds the attempts that are still in flight at the end of the run.
     mutating func close(_ clients: [Client]) {
         for client in clients {
-            guard let current = client.current, current.isOut else { continue }
+            guard let current = client.current, current.isInFlight else { continue }
             lost(current.work, client: client.number, called: current.called)
         }
     }
@@ -74,7 +74,8 @@ struct History {
         return verdicts
     }
 
-    /// Keeps uses without their replies, because a use may have been logged whatever the reply was.
+    /// Drops pure reads. Keeps a validation that counts as a use, because it may have restarted the
+    /// idle timeout, but discards its possibly stale reply.
     private func withoutReads(_ attempt: SessionModel.Attempt) -> SessionModel.Attempt? {
         switch attempt.call {
         case .list, .validate(_, isUse: false): nil

@@ -1,6 +1,6 @@
-// The links between nodes, separately for each direction of each pair. Frames are delayed, dropped,
-// repeated and reordered. A link can be cut, or clogged: then frames wait in order and arrive
-// together later, or never.
+// Simulates a one-way link for each ordered pair of nodes. Frames are delayed, dropped, duplicated
+// and reordered. A link can also be cut or clogged. A clogged link queues its frames, and later
+// delivers those that it has not dropped in a burst.
 
 import NIOCore
 import RaftCore
@@ -9,7 +9,7 @@ import RaftCore
 struct Packet {
     var from: Int
     var to: Int
-    /// The sending process.
+    /// Identifies the sending process; see `SimNode.epoch`.
     var epoch: UInt64
     var bytes: ByteBuffer
 }
@@ -27,7 +27,8 @@ struct Network {
     private let options: NetworkOptions
     private var random: Stream
     private var links: [Link]
-    /// Nodes between which no frame is dropped or repeated, and only the regular latency applies.
+    /// Indexed by node number. Frames between two calm nodes have normal latency and are never
+    /// dropped, duplicated or corrupted.
     var isCalm: [Bool]
 
     init(options: NetworkOptions, seed: UInt64) {
@@ -39,7 +40,7 @@ struct Network {
 
     private func linkIndex(_ from: Int, _ to: Int) -> Int { from * Self.nodesMax + to }
 
-    /// Returns when the frame arrives: once, several times, or never.
+    /// Returns a frame's arrival times: none if it is dropped, several if it is duplicated.
     mutating func arrivals(from: Int, to: Int, at now: UInt64) -> [UInt64] {
         if isCut(from: from, to: to) { return [] }
         let index = linkIndex(from, to)
@@ -88,7 +89,7 @@ struct Network {
         isCut(from: from, to: to) ? nil : random.between(options.latency)
     }
 
-    // MARK: Disturbances
+    // MARK: Faults
 
     func isCut(from: Int, to: Int) -> Bool { links[linkIndex(from, to)].isCut }
 

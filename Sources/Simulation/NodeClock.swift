@@ -6,31 +6,31 @@ import RaftCore
 import SessionMachine
 
 struct NodeClock: Sendable {
-    /// True time and own time at the last change of speed; in the future while the clocks are
-    /// stopped.
+    /// The true time and the monotonic reading at the last change of speed. While the clocks are
+    /// stopped, `time` is when they will resume.
     private var since: (time: UInt64, own: UInt64)
-    /// Millionths by which the monotonic clock is fast; negative if it is slow.
-    private(set) var fastness: Int64
+    /// The drift of the monotonic clock in parts per million: positive if fast, negative if slow.
+    private(set) var driftPPM: Int64
     /// Nanoseconds by which the wall clock is ahead of true time.
     var wallOffset: Int64
 
     /// Milliseconds since 1970 at the start of each run.
     private static let epoch: UInt64 = 1_700_000_000_000
 
-    init(start: UInt64, fastness: Int64, wallOffset: Int64) {
+    init(start: UInt64, driftPPM: Int64, wallOffset: Int64) {
         since = (0, start)
-        self.fastness = fastness
+        self.driftPPM = driftPPM
         self.wallOffset = wallOffset
     }
 
     func instant(at time: UInt64) -> Instant {
         let passed = max(time, since.time) - since.time
-        let elapsed = passed * UInt64(1_000_000 + fastness) / 1_000_000
+        let elapsed = passed * UInt64(1_000_000 + driftPPM) / 1_000_000
         return Instant(since.own + elapsed)
     }
 
     /// Returns the time of a correct wall clock.
-    static func rightTime(at time: UInt64) -> MachineTime {
+    static func correctTime(at time: UInt64) -> MachineTime {
         MachineTime(millisecondsSince1970: epoch + time / Time.millisecond)
     }
 
@@ -42,16 +42,16 @@ struct NodeClock: Sendable {
     /// Returns how much true time passes while this clock counts `duration`; rounded up, so that a
     /// timer is late rather than early.
     func trueTime(of duration: UInt64) -> UInt64 {
-        let speed = UInt64(1_000_000 + fastness)
+        let speed = UInt64(1_000_000 + driftPPM)
         return (duration * 1_000_000 + speed - 1) / speed
     }
 
-    mutating func setFastness(_ fastness: Int64, at time: UInt64) {
+    mutating func setSpeed(driftPPM: Int64, at time: UInt64) {
         since = (max(time, since.time), instant(at: time).rawValue)
-        self.fastness = fastness
+        self.driftPPM = driftPPM
     }
 
-    /// Stops both clocks until `end`; afterwards they are behind by that time.
+    /// Stops both clocks until `end`, leaving them behind by the length of the stop.
     mutating func stop(at time: UInt64, until end: UInt64) {
         since = (end, instant(at: time).rawValue)
         wallOffset -= Int64(end - time)

@@ -27,7 +27,7 @@ extension Options {
         disk = Self.disk(&stream, timeout: timeout)
         clocks = Self.clocks(&stream, drift: reads == .quorum ? 250 : drift, exceedsDrift)
         if reads != .quorum, stream.chance(permille: 350) {
-            // This node leads more often than its clock would let it.
+            // Prefer the node with the slowest clock, which would otherwise rarely win an election.
             preferred = NodeID(stream.between(1...UInt64(nodes)))
             clocks.slowest = preferred
             clocks.changesSpeed = false
@@ -38,15 +38,16 @@ extension Options {
         aimed = AimedOptions(&stream)
         corruptsMachines = stream.chance(permille: 500)
         if stream.chance(permille: 200) {
-            // Followers then withhold their votes only because of the clock: their ticks would
-            // already allow them.
+            // Withhold votes for longer than the election timeout, so that the clock, not the tick
+            // count, decides when a follower may vote.
             votesWithheldFor = timeout * stream.between(1_000...2_000) / 1_000
         }
         if stream.chance(permille: 120) { clients.makeImpatient(&stream) }
-        // Between slow faults the group recovers, between fast ones it does not.
+        // Vary the fault rate: at high rates the group has no time to recover between faults.
         faults.hasten(by: stream.pick([1, 1, 1, 3, 8]))
         if mixesCodecs {
-            // The older version can encode neither (PeerWire, `Encoding.inexpressible`).
+            // The older protocol cannot encode membership changes or snapshots (PeerWire,
+            // `Encoding.inexpressible`).
             faults.membership = nil
             faults.wipe = nil
             faults.damage = nil
@@ -145,7 +146,7 @@ extension Options {
         let bound = Int64(drift) * 1_000
         let beyond = min(bound * 3 + 50_000, 900_000)
         return ClockOptions(
-            fastnessMax: exceedsDrift ? beyond : stream.chance(permille: 850) ? bound : 0,
+            driftPPMMax: exceedsDrift ? beyond : stream.chance(permille: 850) ? bound : 0,
             changesSpeed: stream.chance(permille: 300),
             slowest: nil,
             wallOffsetMax: stream.pick([0, 5, 50, 300]) * Time.millisecond,

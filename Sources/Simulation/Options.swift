@@ -9,23 +9,23 @@ package import Replica
 package struct Options: Sendable {
     package var seed: UInt64
     package var nodes: Int
-    /// Nanoseconds.
+    /// The tick interval, in nanoseconds.
     package var tick: UInt64
     package var electionTicks: Int
     package var heartbeatTicks: Int
     package var votesWithheldFor: UInt64
     package var reads: ReadRule
-    /// Whether clocks are faster or slower than the lease allows; then reads are not checked.
+    /// Whether clocks drift more than the lease allows. If so, reads are not checked.
     package var exceedsDrift: Bool
     package var preferred: NodeID?
     package var diskStallTicks: Int
     package var limits: RaftCore.Limits
     package var tuning: Tuning
-    /// Whether some nodes use the older version of the peer protocol. Then members do not change,
-    /// and there are no snapshots.
+    /// Whether some nodes use the older peer protocol. Such runs have no membership changes or
+    /// snapshots.
     package var mixesCodecs: Bool
-    /// Whether nodes may return to the first release until the cluster level has been raised. Only
-    /// in runs with upgrades.
+    /// Whether nodes may be downgraded to the first release before the cluster level is raised.
+    /// Applies only to runs with upgrades.
     package var goesBack: Bool
     /// Whether the configuration of a node that is added later lists the earlier nodes.
     package var joinersKnowOthers: Bool
@@ -41,9 +41,9 @@ package struct Options: Sendable {
     package var corruptsMachines: Bool
     /// A bug in the simulated driver or state machine, to test that the checkers find it.
     package var sabotage: Sabotage?
-    /// The minimum duration of the safety phase, ...
+    /// The minimum duration of the safety phase.
     package var duration = 30 * Time.second
-    /// ... and the minimum number of completed client operations in it.
+    /// The minimum number of client operations to complete in the safety phase.
     package var operations = 300
 
     /// The shortest election timeout.
@@ -53,7 +53,8 @@ package struct Options: Sendable {
     package var claimsReads: Bool { !exceedsDrift || sabotage == .claimsBeyondDrift }
 }
 
-/// Bugs of the driver or the state machine. Each breaks a guarantee on which the replica depends.
+/// Deliberate bugs in the driver or the state machine. Each breaks a guarantee that the replica
+/// depends on.
 package enum Sabotage: CaseIterable, Sendable {
     /// The driver reports a batch as stored before the disk has synced; a crash loses the batch.
     case answersBeforeSync
@@ -76,7 +77,7 @@ package enum Sabotage: CaseIterable, Sendable {
 
 package struct NetworkOptions: Sendable {
     var latency: ClosedRange<UInt64>
-    /// One frame in this many takes `tail` longer; 0 for none.
+    /// One in this many frames is delayed by up to `tail`; 0 disables the delay.
     var tailOneIn: UInt64
     var tail: UInt64
     var dropPermille: UInt64
@@ -90,27 +91,27 @@ package struct NetworkOptions: Sendable {
 
 package struct DiskOptions: Sendable {
     var sync: ClosedRange<UInt64>
-    /// One sync in this many takes `slow` longer; 0 for none.
+    /// One in this many syncs is delayed by up to `slow`; 0 disables the delay.
     var slowOneIn: UInt64
     var slow: UInt64
-    /// One sync in this many fails; 0 for none.
+    /// One in this many syncs fails; 0 disables failures.
     var errorOneIn: UInt64
     var snapshot: ClosedRange<UInt64>
 }
 
 package struct ClockOptions: Sendable {
-    /// Millionths.
-    var fastnessMax: Int64
+    /// The maximum drift of a monotonic clock, in parts per million.
+    var driftPPMMax: Int64
     var changesSpeed: Bool
     /// This node's clock is as slow as possible and all others are as fast as possible: the worst
     /// case for a lease, if that node leads.
     var slowest: NodeID?
-    /// Nanoseconds.
+    /// The maximum initial error of a wall clock, in nanoseconds.
     var wallOffsetMax: UInt64
     var jumpMax: UInt64
     var rebootsClock: Bool
-    /// Whether both clocks stop while the process is paused, as in a virtual machine: no lease
-    /// allows for that.
+    /// Whether both clocks stop while the process is paused, as in a suspended virtual machine.
+    /// Leases are unsafe in that case.
     var stopWithProcess = false
     /// The maximum delay of a tick.
     var tickDelayMax: UInt64
@@ -118,9 +119,9 @@ package struct ClockOptions: Sendable {
 
 /// Pauses between two steps of a turn.
 package struct StallOptions: Sendable {
-    /// One step in this many; 0 for none.
+    /// One in this many steps stalls; 0 disables these stalls.
     var oneIn: UInt64
-    /// The same for the steps around a read and its reply, where the lease matters.
+    /// Replaces `oneIn` for the steps of a read and its reply, during which a lease can expire.
     var readOneIn: UInt64
     var length: ClosedRange<UInt64>
 }
@@ -166,7 +167,7 @@ package struct ClientOptions: Sendable {
     var idle: ClosedRange<UInt64>
     var life: ClosedRange<UInt64>
     var keyLife: ClosedRange<UInt64>
-    /// By kind of operation; see `Workload`.
+    /// The relative frequency of each `Workload.Kind`.
     var weights: [Int]
     var capPermille: UInt64
 }

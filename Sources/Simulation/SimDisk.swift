@@ -1,8 +1,8 @@
-// The data of a node that survives its process: the log, the hard state, a mark of how far both are
-// durable, a second copy of the vote, two snapshots, and the known peers. Batches are transactions:
-// a batch that a crash interrupted is detected by its checksum and ignored. Any other change of
-// durable data is damage, which the next startup detects. If the vote is intact, the node starts
-// with the rest of its log and repairs it; otherwise it does not start.
+// Simulates a node's disk: the log, the hard state, a mark at the durable end of the log, a second
+// copy of the vote, two snapshots, and the known peers. Batches are atomic: a batch torn by a crash
+// fails its checksum and is ignored. Any other corruption counts as damage, which is detected at
+// the next startup. If the vote is intact, the node starts with the rest of its log and repairs it;
+// otherwise it does not start.
 
 import PeerWire
 import RaftCore
@@ -22,7 +22,7 @@ struct SimDisk: Sendable {
         var chain: UInt32
     }
 
-    /// The data that a startup reads.
+    /// The data that a node reads at startup.
     struct Recovered: Sendable {
         var hardState: HardState
         var base: LogPosition
@@ -39,7 +39,7 @@ struct SimDisk: Sendable {
     /// An outdated copy of the log.
     private var image: (base: Sealed<Base>, rows: [StoredRow])?
     private var stores = 0
-    /// The end of the log as known to the process that wrote it, whatever happened to the disk.
+    /// The end of the log as the writing process sees it, regardless of later disk damage.
     private var head: DurableMark
     /// The two newest snapshots, oldest first.
     private(set) var snapshots: [SnapshotFile]
@@ -85,7 +85,7 @@ struct SimDisk: Sendable {
     }
 
     /// Stores a batch durably, and then the mark; a crash may happen between the two.
-    mutating func store(_ batch: PersistBatch, marksIt: Bool = true) {
+    mutating func store(_ batch: PersistBatch, updatesMark: Bool = true) {
         stores += 1
         if stores.isMultiple(of: 32) { image = (base, rows) }
         if let base = batch.base { cut(to: base) }
@@ -97,24 +97,23 @@ struct SimDisk: Sendable {
             head = DurableMark(last: lastIndex, chain: lastChain)
         }
         hardState = Sealed(batch.hardState)
-        keepVote(batch.hardState)
-        // Entries that were cut off again are not acknowledged any more, even if the new mark is
-        // not written.
+        storeVote(batch.hardState)
+        // A truncation always updates the mark, which must not cover entries that were removed.
         let isShorter = mark.value.last >= (batch.entries.first?.index ?? lastIndex.next)
-        if marksIt || isShorter || batch.base != nil {
+        if updatesMark || isShorter || batch.base != nil {
             mark = Sealed(head)
         }
     }
 
-    /// Stores the mark of a batch that does not follow the rest of a log with missing rows: the
-    /// mark then belongs to a log that does not exist.
-    mutating func markWhatIsMissing() {
+    /// Writes a mark that does not match the stored log, so that recovery fails. Models a batch
+    /// written to a log that has silently lost rows.
+    mutating func writeMismatchedMark() {
         mark = Sealed(DurableMark(last: lastIndex, chain: ~lastChain))
     }
 
     /// Stores the vote, which has its own file and is written first, even if the rest of the batch
     /// is lost.
-    mutating func keepVote(_ state: HardState) { vote = Sealed(state) }
+    mutating func storeVote(_ state: HardState) { vote = Sealed(state) }
 
     /// The durable hard state. Only term and vote can be newer in the second copy.
     private var durableHardState: HardState {
@@ -155,7 +154,7 @@ struct SimDisk: Sendable {
 
     // MARK: Reading
 
-    /// Returns a chunk of the snapshot of `mark`, without checking its checksum.
+    /// Returns the requested snapshot chunk, without verifying the checksum.
     func fetch(_ fetch: SnapshotFetch) -> FetchedChunk {
         guard let file = snapshots.last(where: { $0.mark.position == fetch.mark.position }),
             fetch.offset <= UInt64(file.bytes.count)
@@ -197,8 +196,8 @@ struct SimDisk: Sendable {
         )
     }
 
-    /// Returns the data without checks. Index and term of each entry are corrected, so that only
-    /// the bytes are wrong.
+    /// Returns the data without verifying it. Corrects each entry's index and term, so that only
+    /// its content can be wrong.
     private func trusted() -> Recovered? {
         guard let snapshot = snapshots.last else { return nil }
         var entries: [Entry] = []
@@ -218,8 +217,9 @@ struct SimDisk: Sendable {
         )
     }
 
-    /// Makes a damaged disk valid again, for a node that will repair its log: keeps the log up to
-    /// the first damaged row, or nothing and `origin`. Returns `false` if the vote is lost too.
+    /// Makes a damaged disk consistent so that the node can repair its log. Keeps the log up to the
+    /// first damaged row if a valid snapshot covers its base; otherwise empties it. Uses `origin`
+    /// if no snapshot is valid. Returns `false` if the vote is lost too.
     mutating func salvage(origin: SnapshotFile) -> Bool {
         guard vote.isValid else { return false }
         snapshots.removeAll { !$0.isValid }
@@ -257,15 +257,16 @@ struct SimDisk: Sendable {
     // MARK: Damage
 
     /// The number of rows that were stored but not acknowledged, because the process crashed before
-    /// it wrote the mark. Without them the disk is as after a slightly earlier crash.
+    /// it wrote the mark. Losing these rows is equivalent to a slightly earlier crash.
     private var rowsBeyondMark: Int {
         let last = lastIndex.rawValue
         let marked = mark.value.last.rawValue
         return last > marked ? Int(last - marked) : 0
     }
 
-    /// Restores the outdated copy of the log. Returns `false` if that is not damage.
-    mutating func putBack() -> Bool {
+    /// Restores the outdated copy of the log. Returns `false` if there is no copy, or if it still
+    /// matches the durable mark.
+    mutating func restoreOutdatedCopy() -> Bool {
         guard let image else { return false }
         let last = image.base.value.position.index.advanced(by: image.rows.count)
         let chain = image.rows.last?.chain ?? image.base.value.chain
@@ -295,7 +296,8 @@ struct SimDisk: Sendable {
         }
     }
 
-    /// Moves a write to another row's location. Returns `false` if there are too few rows.
+    /// Overwrites a random row with another, like a misdirected write. Returns `false` if nothing
+    /// changed.
     mutating func misdirect(_ stream: inout Stream) -> Bool {
         guard rows.count >= 2 else { return false }
         let from = stream.below(rows.count)
@@ -305,11 +307,12 @@ struct SimDisk: Sendable {
         return true
     }
 
-    /// Removes the end of the log without a trace: the disk had reported these writes as done.
+    /// Silently drops the end of the log, including at least one row that was reported as durable.
+    /// Returns `false` if there is no such row.
     mutating func loseTail(_ stream: inout Stream) -> Bool {
-        let unsaid = rowsBeyondMark
-        guard rows.count > unsaid else { return false }
-        rows.removeLast(unsaid + stream.between(1...rows.count - unsaid))
+        let unmarkedRows = rowsBeyondMark
+        guard rows.count > unmarkedRows else { return false }
+        rows.removeLast(unmarkedRows + stream.between(1...rows.count - unmarkedRows))
         return true
     }
 }

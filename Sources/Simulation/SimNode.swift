@@ -26,7 +26,7 @@ enum NodeInput {
     case transfer(NodeID)
     case change(MembershipChange, ChangeToken)
     case raiseLevel(ClusterLevel)
-    /// Only starts another turn, because the last one left work.
+    /// Triggers another turn to finish work left over from the last turn.
     case nothing
 }
 
@@ -44,7 +44,7 @@ enum Step {
     case changed(ChangeToken, ChangeAnswer)
     case cut(SnapshotCut)
     case fetch(SnapshotFetch)
-    case keep(ReceivedChunk)
+    case storeChunk(ReceivedChunk)
 }
 
 /// The volatile part of a node.
@@ -57,7 +57,7 @@ final class Process {
     var steps: [Step] = []
     var position = 0
     var isTurnScheduled = false
-    /// Whether it is within a turn, waiting for a stall to end.
+    /// Whether the process is stalled in the middle of a turn.
     var isStalled = false
     /// The index of the step at which the process last stalled, so that it stalls there only once.
     var stalledAt = -1
@@ -66,7 +66,7 @@ final class Process {
     /// The Raft node at the start of the turn, for the checkers.
     var before: RaftNode?
     /// The free disk space at the start of the turn, as far as the process knew.
-    var roomBefore = SpaceLevel.ample
+    var spaceBefore = SpaceLevel.ample
     /// The term in which the last turn's reads were confirmed; the leadership may have ended in the
     /// same turn.
     var termOfReads = Term.zero
@@ -88,12 +88,12 @@ final class Process {
     struct Link {
         /// The epoch of the peer's process; 0 until it sends a hello.
         var peerEpoch: UInt64 = 0
-        /// The peer's previous process: messages that it sent before it crashed can arrive after
-        /// the hello of the next one.
+        /// The epoch of the peer's previous process, whose messages can still arrive after the new
+        /// process's hello.
         var formerEpoch: UInt64 = 0
         var isRefused = false
         /// When the peer last sent its time.
-        var timeToldAt: UInt64 = 0
+        var timeSentAt: UInt64 = 0
         var encoder: FrameEncoder
     }
 
@@ -109,7 +109,7 @@ final class Process {
         self.versions = versions
     }
 
-    /// Closes the link, because the peer's process has crashed or its next process has connected.
+    /// Closes the link after the peer has crashed, or has reconnected from a new process.
     func closeLink(from peer: NodeID) {
         let index = Int(peer.rawValue) - 1
         guard index < links.count, links[index].peerEpoch != 0 else { return }
@@ -150,7 +150,7 @@ struct DiskTrouble {
     var lowUntil: UInt64 = 0
     var exhaustedUntil: UInt64 = 0
 
-    func room(at time: UInt64) -> SpaceLevel {
+    func space(at time: UInt64) -> SpaceLevel {
         exhaustedUntil > time ? .exhausted : lowUntil > time ? .low : .ample
     }
 
@@ -180,19 +180,19 @@ final class SimNode {
     var diskRandom: Stream
     var stallRandom: Stream
     var schedulingRandom: Stream
-    /// The membership when it last ended a turn.
+    /// The node's membership at the end of its latest turn.
     var membership: Membership
     /// The last index whose commit was checked.
     var checkedCommit = LogIndex.zero
-    /// The startup count, used to give each process different election timeouts.
+    /// The number of startups, used to give each process different election timeouts.
     var starts: UInt64 = 0
     /// The disk incarnation of each peer whose hello this node has stored durably.
-    var met: [NodeID: Incarnation] = [:]
+    var peerIncarnations: [NodeID: Incarnation] = [:]
     /// Whether its state machine differs from what its log produces.
     var isCorrupt = false
     /// Whether `isCorrupt` was ever true in the current process.
     var wasCorrupt = false
-    /// Whether a leader ever knew it as a member.
+    /// Whether the node has ever appeared in its own view of the membership.
     var wasMember = false
 
     init(

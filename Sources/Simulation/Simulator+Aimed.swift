@@ -1,19 +1,20 @@
-// Aimed faults, which wait for a critical moment. Random faults rarely hit a leader in its first
-// milliseconds, a joint phase, or the end of a lease, and that is where consensus bugs show. Aimed
-// faults hit leaders in their first steps (Raft figure 8), joint phases and, with plots of several
-// steps, leases. Sometimes all clients rest, too, because some bugs only show in an idle group.
+// Injects faults aimed at critical moments. Consensus bugs tend to appear in a leader's first
+// milliseconds (Raft figure 8), in a joint phase, or at the end of a lease, and random faults
+// rarely hit those. A plot is a scripted sequence of faults. A rest pauses all clients, because
+// some bugs appear only in an idle group.
 
 import RaftCore
 import Replica
 
 /// How often faults are aimed, and at what.
 package struct AimedOptions: Sendable {
-    /// The share of new leaders, and of leaders that change the members, that are hit.
+    /// The probability of a fault right after an election.
     var leaderPermille: UInt64
+    /// The probability of a fault right after a leader changes the membership.
     var memberPermille: UInt64
-    /// The interval between two plots; `nil` for none.
+    /// The interval between plots; `nil` disables them.
     var plots: ClosedRange<UInt64>?
-    /// The interval between two rests of all clients; `nil` for none.
+    /// The interval between client rests; `nil` disables them.
     var rests: ClosedRange<UInt64>?
 }
 
@@ -47,15 +48,15 @@ private enum Plot: CaseIterable {
     /// The leader's messages are blocked, and responses to its heartbeats arrive when other nodes
     /// may already lead.
     case lateAnswers
-    /// Nodes that receive nothing from the leader ask a node for its vote that has just restarted.
+    /// Nodes cut off from the leader request a vote from a node that has just restarted.
     case restartWithWithheldVote
     /// The request to take over arrives after the transfer was abandoned.
     case lateTransfer
     /// A leader gets reads after another node has taken over, while responses to its earlier
     /// messages are still in flight.
     case transferBetweenReads
-    /// A leader loses the end of its log and leads again; only then it receives the acknowledgement
-    /// of a follower that had that end.
+    /// A leader's log is truncated, and the node is later reelected. Only then does it receive a
+    /// follower's acknowledgement of the truncated entries.
     case lateAcknowledgement
     /// A leader does not learn that its entries are committed until it receives a snapshot.
     case lateSnapshot
@@ -65,7 +66,7 @@ struct AimedState {
     var random: Stream
     /// Clients start no operations before this time.
     var quietUntil: UInt64 = 0
-    /// The leader that is to transfer its leadership while a read waits for its heartbeats.
+    /// The leader that will transfer its leadership as soon as a read is waiting for heartbeats.
     var armed: Int?
 
     init(seed: UInt64) { random = Stream(seed: seed, .aimed) }
@@ -82,7 +83,7 @@ extension Simulator {
         queue.schedule(.aimed(step), at: now + aimed.random.between(interval))
     }
 
-    func take(_ step: AimedStep) {
+    func perform(_ step: AimedStep) {
         guard phase == .safety else { return }
         switch step {
         case .plot:
@@ -122,7 +123,7 @@ extension Simulator {
         guard phase == .safety, aimed.random.chance(permille: options.aimed.leaderPermille) else {
             return
         }
-        strikeSoon(node)
+        scheduleHit(node)
     }
 
     /// Called when a leader starts or ends a joint phase.
@@ -130,7 +131,7 @@ extension Simulator {
         guard phase == .safety, aimed.random.chance(permille: options.aimed.memberPermille) else {
             return
         }
-        strikeSoon(node)
+        scheduleHit(node)
         let side = drawSide(of: node)
         let rest = (1...nodes.count).filter { !side.contains($0) }
         let timeout = options.electionTimeout
@@ -158,7 +159,7 @@ extension Simulator {
         }
     }
 
-    private func strikeSoon(_ node: SimNode) {
+    private func scheduleHit(_ node: SimNode) {
         let soon = 2 * options.tick * UInt64(options.heartbeatTicks)
         let wait = aimed.random.magnitude(10 * Time.microsecond...soon)
         queue.schedule(.aimed(.hit(node.number, epoch: node.epoch)), at: now + wait)
@@ -225,8 +226,8 @@ extension Simulator {
         }
     }
 
-    /// Called when a heartbeat is sent. If the plot waits for it, delays its responses and makes
-    /// another node the leader.
+    /// Called when a heartbeat is sent. If `transferBetweenReads` is armed for this node and a read
+    /// is pending, delays the heartbeat responses and transfers the leadership.
     func aimAtRead(_ node: SimNode, _ process: Process) {
         guard aimed.armed == node.number, phase == .safety,
             process.requests.values.contains(where: { $0.work.isRead || $0.work.isValidate })
@@ -244,8 +245,9 @@ extension Simulator {
         deliver(.transfer(NodeID(UInt64(target))), to: node.number, node.epoch)
     }
 
-    /// Separates the leader and one other node until the rest has another leader; then only the
-    /// other node, while the old leader catches up and is made the leader again.
+    /// Partitions the leader and one follower from the rest, which elect a new leader. The old
+    /// leader then rejoins, catches up and leads again, while the follower's messages to it are
+    /// still delayed.
     private func delayAcknowledgement(of others: [Int], to leader: Int) {
         guard let one = others.first, others.count >= 3 else { return }
         let timeout = options.electionTimeout

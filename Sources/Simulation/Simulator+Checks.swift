@@ -1,4 +1,4 @@
-// Checks after each turn, and of the whole history at the end of the run.
+// Checks invariants after each turn, and the client history at the end of the run.
 
 import Bytes
 import Checkers
@@ -60,7 +60,7 @@ extension Simulator {
         let leader = raft.leader.flatMap { nodes[Int($0.rawValue) - 1].process?.replica.raft }
         return node.shadow.brokenRepair(of: raft, beginning: checker.beginnings[raft.term]) {
             if checker.isCommitted($0) { return true }
-            // Its leader may be gone.
+            // The node's leader may have crashed or stepped down.
             guard let leader, leader.isLeader, leader.term == raft.term else { return false }
             return $0.index > leader.log.base.index && leader.log.contains($0)
         }
@@ -72,22 +72,22 @@ extension Simulator {
         _ process: Process
     ) -> String? {
         guard before.isLeader, raft.isLeader, before.term == raft.term else { return nil }
-        // It may have noticed the change during the turn.
-        let rooms = [process.roomBefore, process.replica.space]
-        let most = [SpaceLevel.ample, .low].first { rooms.contains($0) } ?? .exhausted
+        // The space level may have changed during the turn, so use the more permissive level.
+        let levels = [process.spaceBefore, process.replica.space]
+        let most = [SpaceLevel.ample, .low].first { levels.contains($0) } ?? .exhausted
         return DiskSpaceChecker.broken(
             raft.log.slice(after: before.log.last.index, through: raft.log.last.index),
             with: most
         )
     }
 
-    /// Checks whether a node accepts a hello according to those that it has stored before.
+    /// Checks that the node's decision on a hello agrees with the peer incarnations it has stored.
     func check(_ admission: Admission, of hello: Hello, at node: SimNode) {
-        // This bug is not the node's.
+        // With this sabotage or a wiped disk, a wrong decision is not the node's fault.
         if options.sabotage == .admitsWipedDisk || node.isImpostor { return }
         if case .refused(.firstLevelOnly) = admission, hello.level == .first { return }
         let isRefused = if case .refused = admission { true } else { false }
-        switch (node.met[hello.node], hello.incarnation) {
+        switch (node.peerIncarnations[hello.node], hello.incarnation) {
         case (nil, nil): if admission == .known { return }
         case (nil, _?): if admission == .new { return }
         case (let was?, let now): if was == now ? admission == .known : isRefused { return }
@@ -103,8 +103,8 @@ extension Simulator {
         guard replica.applied > process.applied else { return }
         process.applied = replica.applied
         if node.isCorrupt {
-            // A leader's snapshot may have brought a valid state machine, but a report about the
-            // old one may still be pending.
+            // A leader's snapshot may have replaced the corrupted state machine, while a report of
+            // the divergence is still pending.
             node.wasCorrupt = true
             let isState = checker.isState(
                 replica.applied,
@@ -120,8 +120,8 @@ extension Simulator {
         }
     }
 
-    /// Whether the disks of a majority have the entry, or had it when they lost a part of their
-    /// log; of both majorities in a joint phase.
+    /// Whether a majority has stored the entry (both majorities in a joint phase). Repairing nodes
+    /// that have since lost the entry count too.
     private func isOnMajority(_ entry: Entry, of membership: Membership) -> Bool {
         isMajority(of: membership) {
             let shadow = nodes[Int($0.rawValue) - 1].shadow

@@ -8,13 +8,13 @@ import SessionMachine
 extension Simulator {
     private var probe: Int { clients.count - 1 }
 
-    // MARK: Asking
+    // MARK: Requests
 
     func wake(_ number: Int) {
         if clients[number].current == nil {
             if phase >= .whole, number != probe { return }
             if phase == .safety, now < aimed.quietUntil {
-                // One after the other, as they would have come.
+                // Stagger the clients, so that they do not all resume at once.
                 let wait = clients[number].random.between(options.clients.think)
                 return queue.schedule(.wake(client: number), at: aimed.quietUntil + wait)
             }
@@ -37,7 +37,7 @@ extension Simulator {
         clients[number].attempt += 1
         counts[.attempts] += 1
         current.called = now
-        current.isOut = true
+        current.isInFlight = true
         clients[number].current = current
         let target = target(of: number)
         let request = ClientRequest(
@@ -55,25 +55,25 @@ extension Simulator {
         )
     }
 
-    /// Returns when a client gives up. The probing client waits for the longest possible reply;
-    /// others may give up earlier and retry, which must not keep it from an answer.
+    /// Returns the timeout of a client's attempt. Ordinary clients may give up early and retry, but
+    /// the probe waits for the slowest possible reply.
     private func timeout(of number: Int) -> UInt64 {
         let drawn = clients[number].random.between(options.clients.timeout)
         guard number == probe else { return drawn }
-        // A request is parked until there is a leader, and then pending.
+        // A request first waits for a leader (parked), then for its result (pending).
         let longest = options.tuning.parkingTicks + options.tuning.pendingTicks
         return max(drawn, UInt64(longest) * options.tick + Time.second)
     }
 
     private func target(of number: Int) -> Int {
         let isStray = clients[number].random.chance(permille: options.clients.strayPermille)
-        if clients[number].guess == 0 || isStray { return anyNode(for: number) }
-        return clients[number].guess
+        if clients[number].leaderHint == 0 || isStray { return anyNode(for: number) }
+        return clients[number].leaderHint
     }
 
     private func anyNode(for number: Int) -> Int {
         if number == probe, phase == .core {
-            // Not a removed node that no longer knows any other node.
+            // Avoid removed nodes, which may know no node to redirect to.
             let members = phases.core.filter { checker.membership[NodeID(UInt64($0))] != nil }
             return clients[number].random.pick(members.isEmpty ? phases.core : members)
         }
@@ -86,7 +86,7 @@ extension Simulator {
     }
 
     /// Delivers a request to a node.
-    func take(_ request: ClientRequest, at node: SimNode) {
+    func receive(_ request: ClientRequest, at node: SimNode) {
         guard node.life == .up, let process = node.process else {
             return sendReply(.unreachable, to: request)
         }
@@ -105,18 +105,18 @@ extension Simulator {
         )
     }
 
-    // MARK: Answers
+    // MARK: Replies
 
     func answered(_ number: Int, _ attempt: UInt64, _ reply: NodeReply) {
         guard clients[number].attempt == attempt, let current = clients[number].current,
-            current.isOut
+            current.isInFlight
         else { return }
-        clients[number].current?.isOut = false
+        clients[number].current?.isInFlight = false
         switch reply {
         case .done(let reply): done(number, current, reply)
         case .redirect(let leader):
             counts[.redirects] += 1
-            clients[number].guess = Int(leader.rawValue)
+            clients[number].leaderHint = Int(leader.rawValue)
             clients[number].current?.hops += 1
             let wait =
                 current.hops < 4
@@ -150,19 +150,19 @@ extension Simulator {
 
     func timedOut(_ number: Int, _ attempt: UInt64) {
         guard clients[number].attempt == attempt, let current = clients[number].current,
-            current.isOut
+            current.isInFlight
         else { return }
         counts[.unknown] += 1
-        clients[number].current?.isOut = false
+        clients[number].current?.isInFlight = false
         lost(number, current)
     }
 
     /// Sends the same command to another node, or gives up after enough tries.
     private func tryElsewhere(_ number: Int, _ current: Client.Current) {
-        clients[number].guess = 0
+        clients[number].leaderHint = 0
         clients[number].current?.tries += 1
         let isProbe = number == probe
-        if !isProbe, current.tries + 1 >= options.clients.triesMax { return over(number) }
+        if !isProbe, current.tries + 1 >= options.clients.triesMax { return endOperation(number) }
         if case .session(_, .create) = current.work { counts[.retriedCreates] += 1 }
         let wait = clients[number].random.between(5 * Time.millisecond...150 * Time.millisecond)
         queue.schedule(.wake(client: number), at: now + wait)
@@ -180,11 +180,11 @@ extension Simulator {
             at: now
         )
         if !fits { return fail("\(current.work) was answered \(reply)") }
-        over(number)
+        endOperation(number)
         if number == probe { probed() }
     }
 
-    private func over(_ number: Int) {
+    private func endOperation(_ number: Int) {
         operations += 1
         counts[.operations] += 1
         clients[number].current = nil

@@ -54,13 +54,13 @@ extension Simulator {
         queue.schedule(.fault(kind), at: now + wait)
     }
 
-    func strike(_ kind: FaultKind) {
+    func inject(_ kind: FaultKind) {
         guard phase == .safety, let fault = fault(kind) else { return }
         scheduleFault(kind)
         let length = faults.random.magnitude(fault.length)
         switch kind {
-        case .crash: strikeNode { crash($0, restartAfter: length) }
-        case .pause: strikeNode { pause($0, for: length) }
+        case .crash: withRandomNode { crash($0, restartAfter: length) }
+        case .pause: withRandomNode { pause($0, for: length) }
         case .powerLoss:
             counts[.powerLosses] += 1
             for node in nodes {
@@ -69,21 +69,21 @@ extension Simulator {
         case .cut: cut(for: length)
         case .clog: clog(for: length)
         case .swizzle: swizzle(for: length)
-        case .slowDisk: strikeNode { $0.trouble.slowUntil = now + length }
-        case .hungDisk: strikeNode { $0.trouble.hungUntil = now + length }
-        case .fullDisk: strikeNode { $0.trouble.fullUntil = now + length }
-        case .damage: strikeNode { damage($0, restartAfter: length) }
-        case .wipe: strikeNode { wipe($0) }
-        case .membership: wantChange()
+        case .slowDisk: withRandomNode { $0.trouble.slowUntil = now + length }
+        case .hungDisk: withRandomNode { $0.trouble.hungUntil = now + length }
+        case .fullDisk: withRandomNode { $0.trouble.fullUntil = now + length }
+        case .damage: withRandomNode { damage($0, restartAfter: length) }
+        case .wipe: withRandomNode { wipe($0) }
+        case .membership: requestChange()
         case .transfer: transfer()
-        case .clock: strikeNode { disturbClock($0) }
-        case .scarceDisk: strikeNode { fill($0, until: now + length) }
+        case .clock: withRandomNode { disturbClock($0) }
+        case .scarceDisk: withRandomNode { fill($0, until: now + length) }
         case .upgrade: upgrade(restartAfter: length)
         }
     }
 
     /// Applies a fault to a random running node, with a bias toward the leader.
-    private func strikeNode(_ action: (SimNode) -> Void) {
+    private func withRandomNode(_ action: (SimNode) -> Void) {
         let running = nodes.filter { $0.life == .up }
         guard !running.isEmpty else { return }
         let leader = running.first { $0.process?.replica.isLeader == true }
@@ -144,7 +144,7 @@ extension Simulator {
         note("links are clogged")
     }
 
-    /// Clogs all links of some nodes, and frees them node by node.
+    /// Clogs all links of some nodes, then unclogs the nodes one by one in random order.
     private func swizzle(for length: UInt64) {
         counts[.clogs] += 1
         for number in 1...nodes.count where faults.random.chance(permille: 500) {
@@ -165,7 +165,7 @@ extension Simulator {
         return currentMemberships().allSatisfy { hasMajority(intact, of: $0) }
     }
 
-    /// Damages the disk; the node is restarted soon and detects it.
+    /// Damages the disk and usually restarts the node, which detects the damage at startup.
     private func damage(_ node: SimNode, restartAfter delay: UInt64) {
         guard !node.isDamaged, !node.isImpostor, mayLose(node) else { return }
         node.isDamaged = true
@@ -173,7 +173,7 @@ extension Simulator {
         case 4:
             // Crash first: an outdated disk copy cannot be restored while the files are open.
             crash(node, restartAfter: delay)
-            node.isDamaged = node.disk.putBack()
+            node.isDamaged = node.disk.restoreOutdatedCopy()
             guard node.isDamaged else { return }
             counts[.oldImages] += 1
         case 0 where node.disk.misdirect(&faults.random): counts[.misdirectedWrites] += 1
@@ -186,7 +186,7 @@ extension Simulator {
         if faults.random.chance(permille: 700) { crash(node, restartAfter: delay) }
     }
 
-    /// Makes the disk nearly full, or full: then writes wait until there is space.
+    /// Makes the disk nearly or completely full. Writes to a full disk block until `end`.
     private func fill(_ node: SimNode, until end: UInt64) {
         node.trouble.lowUntil = end
         note("\(node.number) has a nearly full disk")
@@ -205,7 +205,7 @@ extension Simulator {
         crash(node, restartAfter: nil)
         let old = node.disk.incarnation
         let isKnown = nodes.allSatisfy { other in
-            other.id == node.id || other.life != .up || other.met[node.id] == old
+            other.id == node.id || other.life != .up || other.peerIncarnations[node.id] == old
         }
         node.life = .lost
         guard isKnown, founders(of: node).voters != [node.id],
@@ -216,7 +216,7 @@ extension Simulator {
             membership: founders(of: node),
             salt: faults.random.next()
         )
-        startAgain(node)
+        startWiped(node)
     }
 
     // MARK: Clocks
@@ -224,14 +224,14 @@ extension Simulator {
     private func disturbClock(_ node: SimNode) {
         guard faults.random.chance(permille: 600) || !options.clocks.changesSpeed else {
             counts[.clockChanges] += 1
-            node.clock.setFastness(drawFastness(node.id, &faults.random), at: now)
+            node.clock.setSpeed(driftPPM: drawDrift(node.id, &faults.random), at: now)
             note("the clock of \(node.number) runs at another speed")
             return
         }
         counts[.clockJumps] += 1
         let jump = Int64(faults.random.magnitude(Time.millisecond...options.clocks.jumpMax))
         node.clock.wallOffset = faults.random.chance(permille: 500) ? jump : -jump
-        noteWallOffset(of: node)
+        recordWallOffset(of: node)
         note("the wall clock of \(node.number) jumps")
     }
 

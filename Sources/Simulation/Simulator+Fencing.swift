@@ -1,8 +1,9 @@
-// Corrupted memory: after all nodes are healed, the state machine of a follower is changed behind
-// its back, at startup or when it installs a leader's snapshot. The first time it is changed as by
-// a bug, so that it stays consistent and only the other replicas can detect it. The second time a
-// bit is flipped, which it must detect alone. The node must stop, no other node may stop, and it
-// must return with a valid state machine. Its own snapshots of that time are discarded.
+// Tests that a node with corrupted memory fences (stops) itself. After all nodes are healed, a
+// follower's state machine is corrupted at startup or when it installs a snapshot. The first
+// corruption mimics a bug: the state stays consistent, so only a comparison with other replicas
+// reveals it. The second is a bit flip, which the node must detect on its own. Only the corrupted
+// node may stop, and it must restart with a valid state machine. Snapshots that it takes while
+// corrupted are discarded.
 
 import Checkers
 import RaftCore
@@ -10,11 +11,11 @@ import Replica
 import SessionMachine
 
 struct FencingState {
-    /// The number of state machines that were changed so far.
+    /// The number of state machines corrupted so far.
     var count = 0
     /// Whether writes are being sent so that the group reaches checkpoints.
     var isDriving = false
-    /// The latest time at which a changed state machine must have stopped its node.
+    /// The time by which the corrupted node must have stopped.
     var deadline = UInt64.max
 }
 
@@ -53,19 +54,19 @@ extension Simulator {
         // The valid replicas must be a majority of the voters; otherwise no node can tell which
         // state is wrong.
         let voters = leader.membership.voters
-        let sound = voters.count { id in
+        let healthy = voters.count { id in
             let voter = nodes[Int(id.rawValue) - 1]
             return id != node.id && voter.life == .up && !voter.isLost
         }
-        return !leader.membership.isJoint && voters.contains(node.id) && sound * 2 > voters.count
+        return !leader.membership.isJoint && voters.contains(node.id) && healthy * 2 > voters.count
     }
 
-    /// Called while all nodes are healed and equal, except corrupted ones. Returns `true` when
-    /// there is nothing left to do.
+    /// Advances the corruption test once all uncorrupted nodes have converged. Returns `true` when
+    /// the test is complete.
     func fence() -> Bool {
         guard corruptsMachines else { return true }
         for node in nodes where node.isCorrupt && !checker.membership.isVoter(node.id) {
-            // It has been removed meanwhile, so it receives no more attestations.
+            // The node has since been removed, so it receives no more attestations.
             node.isCorrupt = false
             crash(node, restartAfter: nil)
         }
@@ -81,7 +82,7 @@ extension Simulator {
             guard leadingNode != nil else { return false }
             let others = nodes.filter { $0.life == .up && mayCorrupt($0) }
             guard !others.isEmpty else { return true }
-            // It is corrupted at startup.
+            // Restart a node; `start` corrupts its state machine.
             let victim = phases.random.pick(others)
             crash(victim, restartAfter: Time.millisecond)
             return false
@@ -107,7 +108,7 @@ extension Simulator {
         switch reason {
         case .diverged where node.isCorrupt || node.wasCorrupt: break
         case .memoryChanged where node.isCorrupt: break
-        case .newerLevel: return isTooOld(node)
+        case .newerLevel: return upgradeOutdated(node)
         case .violation, .undecodableEntry, .diverged, .memoryChanged:
             return fail("\(node.number) stops: \(reason)")
         }

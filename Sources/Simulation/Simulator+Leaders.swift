@@ -1,13 +1,13 @@
-// Checks a leader at every moment: that enough voters elected it, that no other node holds a lease
-// at that time, and that its followers have the entries that it believes they have. Each of these
-// follows from the rules of Raft, and detects a bug long before it loses an entry.
+// Checks a leader after every turn: a majority elected it, no other node holds a lease, and its
+// followers have the entries up to their match indexes. These invariants follow from the rules of
+// Raft, and expose a bug long before an entry is lost.
 
 import RaftCore
 import Replica
 import SessionMachine
 
 extension Simulator {
-    /// Returns what is wrong with a leader after a turn; `nil` if nothing is.
+    /// Checks a leader after a turn. Returns the violation, or `nil`.
     func brokenLeader(_ raft: RaftNode, _ before: RaftNode, _ node: SimNode) -> String? {
         let isNew = !before.isLeader || before.term != raft.term
         return checker.leads(raft, isNew: isNew, at: now)
@@ -16,8 +16,8 @@ extension Simulator {
             ?? brokenMatch(of: raft)
     }
 
-    /// Checks the votes that were sent, and the leases of earlier leaders, each by its holder's own
-    /// clock: a paused leader may read its clock only later.
+    /// Checks that a majority voted for the new leader and that all earlier leases have expired.
+    /// Each lease is measured on its holder's clock, which a paused holder may not have read yet.
     private func brokenElection(of raft: RaftNode, _ before: RaftNode) -> String? {
         let term = raft.term.rawValue
         let voters = checker.voters(for: raft.id, in: raft.term)
@@ -64,8 +64,8 @@ extension Simulator {
         return nil
     }
 
-    /// Returns what is wrong with an acknowledgement that `raft` sends in the term of its leader:
-    /// the leader has another entry at that index. Returns `nil` if nothing is.
+    /// Checks that an entry that `raft` acknowledges matches its current leader's entry at the same
+    /// index. Returns the violation, or `nil`.
     func brokenAcknowledgement(in message: Message, of raft: RaftNode) -> String? {
         guard case .appendResponse(.accepted(let match)) = message.body, message.term == raft.term,
             let leader = nodes[Int(message.to.rawValue) - 1].process?.replica.raft,
@@ -76,7 +76,7 @@ extension Simulator {
         return "acknowledges entry \(match.rawValue), which is not its leader's"
     }
 
-    /// Whether the nodes that pass are a majority; of both halves in a joint phase.
+    /// Whether a majority of the voters satisfies `passes` (both majorities in a joint phase).
     func isMajority(of membership: Membership, _ passes: (NodeID) -> Bool) -> Bool {
         [Half.new, .old].allSatisfy { half in
             let voters = membership.votersOf(half)
@@ -84,36 +84,37 @@ extension Simulator {
         }
     }
 
-    /// A clock that is off by more than this is wrong.
-    static let rightWithin = 2 * Time.second
+    /// The maximum error of a wall clock that still counts as correct.
+    static let clockTolerance = 2 * Time.second
 
-    func noteWallOffset(of node: SimNode) {
+    func recordWallOffset(of node: SimNode) {
         let offset = node.clock.wallOffset.magnitude
         wallSpread = max(wallSpread, offset)
-        if offset > Self.rightWithin { wrongClocks.insert(node.id) }
+        if offset > Self.clockTolerance { wrongClocks.insert(node.id) }
     }
 
-    /// Checks a time stamp that a leader may write into the log. It is never further off than the
-    /// worst clock of any node was. And while most clocks are correct, a wrong clock can only be
-    /// ahead by the tolerance at startup plus the time since then.
+    /// Checks a time stamp that a leader may write to the log. Its error must not exceed the worst
+    /// clock error so far. While a majority of the clocks is correct, the stamp may be ahead by at
+    /// most the startup tolerance plus the elapsed time.
     func checkStamp(_ time: MachineTime, of node: SimNode) {
-        let right = NodeClock.rightTime(at: now)
+        let right = NodeClock.correctTime(at: now)
         let off = time.difference(from: right).count * Time.millisecond
         stampSpread = max(stampSpread, off)
-        // The error of a clock with the maximum difference in speed.
-        let drift = now / 1_000_000 * options.clocks.fastnessMax.magnitude
-        // A clock that is set from a peer's time rounds down three times: the peer's time, and the
-        // time since twice.
+        // The error accumulated so far by a clock with the maximum drift.
+        let drift = now / 1_000_000 * options.clocks.driftPPMMax.magnitude
+        // Allow 3 ms for rounding: a clock set from a peer rounds down the peer's time once and the
+        // elapsed time twice.
         if off > wallSpread + clockStopTime + drift + 3 * Time.millisecond {
             return fail(
                 "\(node.number) stamps a time with an error of \(off / Time.millisecond) ms"
             )
         }
-        knowsTime = knowsTime && isMajority(of: node.membership) { !wrongClocks.contains($0) }
+        hasCorrectClockMajority =
+            hasCorrectClockMajority && isMajority(of: node.membership) { !wrongClocks.contains($0) }
         let ahead = time.duration(since: right).count * Time.millisecond
         let gain = now + 2 * drift
-        let most = SteadyClock.differenceMax.count * Time.millisecond + Self.rightWithin + gain
-        guard knowsTime, ahead > most else { return }
+        let most = SteadyClock.differenceMax.count * Time.millisecond + Self.clockTolerance + gain
+        guard hasCorrectClockMajority, ahead > most else { return }
         fail("\(node.number) stamps a time that is \(ahead / Time.second) s ahead")
     }
 }

@@ -1,5 +1,5 @@
-// The operator: adds, promotes, replaces and removes nodes while all other faults continue. It asks
-// the current leader for one change at a time, and repeats lost requests.
+// Simulates an operator who adds, promotes, replaces and removes nodes while other faults continue.
+// The operator asks the current leader for one change at a time, and retries lost requests.
 
 import RaftCore
 import Replica
@@ -14,7 +14,7 @@ struct Administration {
 }
 
 extension Simulator {
-    func wantChange() { administration.wanted += 1 }
+    func requestChange() { administration.wanted += 1 }
 
     /// Called regularly: replaces lost nodes, and makes requested changes.
     func administer() {
@@ -34,8 +34,8 @@ extension Simulator {
         deliver(.change(change, token), to: leader.number, leader.epoch)
     }
 
-    /// Whether a majority of the future voters has its disk. (Undetected damage counts as well: the
-    /// group could not be saved anyway.)
+    /// Whether a majority of the voters would have intact disks after the change. A disk with
+    /// undetected damage is not intact, because the group could not recover from it either.
     private func isSafe(_ change: MembershipChange, _ membership: Membership) -> Bool {
         var leaving: NodeID?
         var coming: NodeID?
@@ -95,7 +95,7 @@ extension Simulator {
         }
     }
 
-    /// Returns the addition of a new member. Reuses an id whose addition was not accepted.
+    /// Returns a change that adds a member. Reuses the id from an earlier failed addition, if any.
     private func newMember(_ membership: Membership, replacing: NodeID?) -> MembershipChange? {
         let fresh = nodes.first { node in
             !node.isLost && node.id > membership.highestID && !node.wasMember
@@ -112,7 +112,7 @@ extension Simulator {
 
     private func addIfNew(_ id: NodeID) {
         guard Int(id.rawValue) > nodes.count else { return }
-        // The new node has never met the earlier ones and could not detect an old id on a new disk.
+        // A new node knows no peer incarnations, so it could not detect an old id on a new disk.
         for node in nodes where node.isImpostor { retire(node) }
         addNode(id, membership: .none)
         queue.schedule(
@@ -133,7 +133,7 @@ extension Simulator {
     }
 
     /// Starts a node on an empty disk under its old id.
-    func startAgain(_ node: SimNode) {
+    func startWiped(_ node: SimNode) {
         node.life = .down
         node.isImpostor = true
         note("\(node.number) returns with an empty disk")

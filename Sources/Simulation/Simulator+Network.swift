@@ -1,6 +1,5 @@
-// Messages as bytes: PeerWire encodes them at the sender and decodes them at the receiver. A
-// process introduces itself with a hello before its first message, and is refused if it returns
-// with another disk.
+// Sends messages between nodes as bytes, encoded and decoded by PeerWire. A process sends a hello
+// before its first message, and peers refuse it if its node has restarted with a different disk.
 //
 // A process sends to the nodes whose addresses it knows, from its log or its configuration. To
 // other nodes it can only respond, on a connection that they have opened.
@@ -35,7 +34,7 @@ extension Simulator {
         }
         if case .heartbeat = message.body { aimAtRead(node, process) }
         growLinks(process, to: to)
-        switch way(to, from: node, process) {
+        switch route(to, from: node, process) {
         case .address: break
         case .back: counts[.answeredBack] += 1
         case .none:
@@ -57,17 +56,16 @@ extension Simulator {
     }
 
     /// How a message reaches another node.
-    private enum Way {
+    private enum Route {
         case address
         /// On a connection that the other node has opened.
         case back
     }
 
-    private func way(_ to: Int, from node: SimNode, _ process: Process) -> Way? {
+    private func route(_ to: Int, from node: SimNode, _ process: Process) -> Route? {
         let other = nodes[to - 1]
         let isFounder = node.number <= options.nodes
-        // The configuration is written when the node is set up, so it lists only the nodes of that
-        // time.
+        // A node's configuration lists only the nodes that existed when it was set up.
         let isConfigured =
             isFounder ? to <= options.nodes : options.joinersKnowOthers && to < node.number
         if isConfigured || process.replica.raft.membership[other.id] != nil { return .address }
@@ -76,7 +74,7 @@ extension Simulator {
         return link.peerEpoch == other.epoch && !link.isRefused ? .back : nil
     }
 
-    /// Sends the kept heartbeats, at the end of a turn.
+    /// Sends the heartbeats that the encoders buffered during the turn.
     func flush(_ node: SimNode, _ process: Process) {
         for index in process.links.indices {
             var urgent = ByteBuffer()
@@ -121,14 +119,15 @@ extension Simulator {
                 process.inbox.append(.frame(frame, from: sender.id))
             }
         } catch {
-            // The connection ends and is opened again.
+            // A decoding error closes the connection, which is then reopened.
             process.inbox.append(.lostContact(sender.id))
         }
         scheduleTurn(node, process)
     }
 
-    /// Whether the process that sent a packet may send to this one. Accepts or refuses its hello on
-    /// the first packet. Messages of the previous process can still arrive on the old connection.
+    /// Whether `node` accepts packets from the sender's process of `epoch`. The first packet
+    /// triggers the hello. Packets from the sender's previous process can still arrive on the old
+    /// connection.
     private func isAdmitted(
         _ sender: SimNode,
         _ epoch: UInt64,
@@ -138,8 +137,8 @@ extension Simulator {
         growLinks(process, to: sender.number)
         let link = process.links[sender.number - 1]
         if link.peerEpoch == epoch {
-            if !link.isRefused, now - link.timeToldAt >= Self.timeToldEvery {
-                tellTime(of: sender, to: node, process)
+            if !link.isRefused, now - link.timeSentAt >= Self.timeSendInterval {
+                sendTime(of: sender, to: node, process)
             }
             return !link.isRefused
         }
@@ -159,7 +158,7 @@ extension Simulator {
         case .new:
             process.known = known
             node.disk.known = known.encoded
-            node.met[hello.node] = hello.incarnation
+            node.peerIncarnations[hello.node] = hello.incarnation
         case .refused where options.sabotage == .admitsWipedDisk: break
         case .refused(let refusal):
             counts[.refused] += 1
@@ -167,22 +166,22 @@ extension Simulator {
             note("\(node.number) refuses \(sender.number): \(refusal)")
             process.links[sender.number - 1].isRefused = true
             if case .firstLevelOnly = refusal {
-                isTooOld(sender, isMember: process.replica.raft.membership[sender.id] != nil)
+                upgradeOutdated(sender, isMember: process.replica.raft.membership[sender.id] != nil)
             }
             return false
         }
         process.links[sender.number - 1].isRefused = false
         process.versions.opened(by: hello)
         process.replica.setLevel(hello.level, of: sender.id)
-        tellTime(of: sender, to: node, process)
+        sendTime(of: sender, to: node, process)
         return true
     }
 
-    private static let timeToldEvery = 5 * Time.second
+    private static let timeSendInterval = 5 * Time.second
 
     /// Sends a node's time to its peer, when a link opens and regularly afterwards.
-    private func tellTime(of sender: SimNode, to node: SimNode, _ process: Process) {
-        process.links[sender.number - 1].timeToldAt = now
+    private func sendTime(of sender: SimNode, to node: SimNode, _ process: Process) {
+        process.links[sender.number - 1].timeSentAt = now
         process.clock.receive(
             sender.clock.wallTime(at: now),
             from: sender.id,
@@ -198,7 +197,8 @@ extension Simulator {
         var bytes = ByteBuffer()
         encoder.encode(hello, to: node.id, into: &bytes)
         if !(hello.version > .v1 || hello.incarnation != nil) {
-            // An older release sends no supplement: its hello is returned with its first message.
+            // An older release sends no hello supplement, so the decoder returns the hello only
+            // when the first message follows.
             let first = Message(
                 from: sender.id,
                 to: node.id,

@@ -1,4 +1,4 @@
-// How processes start from their disk, crash, and pause.
+// Starts processes from their disks, crashes them, and pauses them.
 
 import Bytes
 import PeerWire
@@ -13,7 +13,7 @@ extension Simulator {
         var random = Stream(seed: options.seed, .clocks, id.rawValue)
         let clock = NodeClock(
             start: random.between(Time.second...1_000 * Time.second),
-            fastness: drawFastness(id, &random),
+            driftPPM: drawDrift(id, &random),
             wallOffset: drawWallOffset(&random)
         )
         let isOld = options.mixesCodecs && random.chance(permille: 500)
@@ -30,7 +30,7 @@ extension Simulator {
                 seed: options.seed
             )
         )
-        noteWallOffset(of: nodes[nodes.count - 1])
+        recordWallOffset(of: nodes[nodes.count - 1])
     }
 
     static func newDisk(_ id: NodeID, membership: Membership, salt: UInt64) -> SimDisk {
@@ -44,10 +44,10 @@ extension Simulator {
         )
     }
 
-    func drawFastness(_ id: NodeID, _ random: inout Stream) -> Int64 {
-        let bound = options.clocks.fastnessMax
+    func drawDrift(_ id: NodeID, _ random: inout Stream) -> Int64 {
+        let bound = options.clocks.driftPPMMax
         if let slowest = options.clocks.slowest { return id == slowest ? -bound : bound }
-        // The exact bounds are more interesting than the values in between.
+        // Favor the extremes, which are the most likely to expose bugs.
         switch random.below(4) {
         case 0: return bound
         case 1: return -bound
@@ -89,7 +89,7 @@ extension Simulator {
             startedAt: node.clock.instant(at: now)
         )
         if machine.level > node.release {
-            // Its data directory has a newer level, so it does not start.
+            // The old release would refuse this data directory, so the operator upgrades the node.
             counts[.tooOld] += 1
             node.release = .latest
         }
@@ -199,10 +199,9 @@ extension Simulator {
         }
     }
 
-    // MARK: Dying
+    // MARK: Crashing
 
-    /// Ends the process at once. Restarts it after `delay`; if that is `nil`, only another event
-    /// does.
+    /// Kills the process and schedules a restart after `delay`, unless `delay` is `nil`.
     func crash(_ node: SimNode, restartAfter delay: UInt64?) {
         guard node.life == .up, let process = node.process else { return }
         counts[.crashes] += 1
@@ -225,12 +224,12 @@ extension Simulator {
             case 0:
                 counts[.lostBatches] += 1
             case 1:
-                // Interrupted: the checksum detects it, and the incomplete transaction is ignored.
+                // A torn write fails its checksum, so the incomplete transaction is ignored.
                 counts[.tornWrites] += 1
-                if node.diskRandom.chance(permille: 500) { node.disk.keepVote(batch.hardState) }
+                if node.diskRandom.chance(permille: 500) { node.disk.storeVote(batch.hardState) }
             default:
-                let marksIt = node.diskRandom.chance(permille: 500)
-                stored(batch, on: node, marksIt: marksIt)
+                let updatesMark = node.diskRandom.chance(permille: 500)
+                stored(batch, on: node, updatesMark: updatesMark)
             }
         }
         if let file = process.cutting {
@@ -253,7 +252,7 @@ extension Simulator {
                 at: now + delay
             )
         }
-        // In the order in which they came.
+        // Fail the pending requests in arrival order.
         for token in process.requests.keys.sorted(by: { $0.rawValue < $1.rawValue }) {
             guard let request = process.requests[token] else { continue }
             sendReply(.broken, to: request)
@@ -271,7 +270,7 @@ extension Simulator {
             counts[.clockStops] += 1
             clockStopTime += duration
             node.clock.stop(at: now, until: node.pausedUntil)
-            noteWallOffset(of: node)
+            recordWallOffset(of: node)
         }
         note("\(node.number) is paused\(stopsClocks ? ", with its clocks" : "")")
         queue.schedule(.resume(node.number), at: node.pausedUntil)

@@ -45,12 +45,13 @@ extension Simulator {
         queue.schedule(.checkPhase, at: now + 100 * Time.millisecond)
     }
 
-    /// Elections can tie, votes may be withheld, and snapshots are sent in small chunks.
+    /// The time limit of a phase. Allows for split votes, withheld votes, and snapshots sent in
+    /// small chunks.
     private var phaseTimeout: UInt64 {
         20 * Time.second + 40 * options.electionTimeout + 10 * options.votesWithheldFor
     }
 
-    // MARK: The core
+    // MARK: Core phase
 
     private func beginCore() {
         phase = .core
@@ -59,7 +60,7 @@ extension Simulator {
         note("only \(phases.core) are healed")
         endFaults()
         // Healing a node heals its links to all others, so the others must be broken afterwards.
-        for node in nodes where phases.core.contains(node.number) { mend(node) }
+        for node in nodes where phases.core.contains(node.number) { healNode(node) }
         for node in nodes where !phases.core.contains(node.number) { breakPermanently(node) }
         for number in phases.core { network.isCalm[number] = true }
         clients[clients.count - 1].script = [
@@ -69,7 +70,7 @@ extension Simulator {
         queue.schedule(.wake(client: clients.count - 1), at: now)
     }
 
-    /// Returns random nodes with a majority of every membership that may be current on some node.
+    /// Returns a random set of nodes that includes a majority of each of `currentMemberships()`.
     private func drawCore() -> [Int] {
         var candidates = nodes.filter(\.isIntact).map(\.number)
         phases.random.shuffle(&candidates)
@@ -106,8 +107,8 @@ extension Simulator {
         isMajority(of: membership) { numbers.contains(Int($0.rawValue)) }
     }
 
-    private func mend(_ node: SimNode) {
-        // If a disk hangs, only ending the process helps.
+    private func healNode(_ node: SimNode) {
+        // A write to a permanently hung disk never completes, so restart the process.
         if node.trouble.hungUntil == .max { crash(node, restartAfter: Time.millisecond) }
         node.trouble = DiskTrouble()
         endPause(of: node)
@@ -125,7 +126,7 @@ extension Simulator {
     /// healed nodes must work nevertheless.
     private func breakPermanently(_ node: SimNode) {
         switch phases.random.below(5) {
-        // Its process continues and answers requests that need no disk.
+        // With a hung disk, the process still answers requests that need no write.
         case 0 where options.diskStallTicks != .max: node.trouble.hungUntil = .max
         case 0, 4: stopPermanently(node)
         case 1: cutOff(node, from: true, to: true)
@@ -147,7 +148,7 @@ extension Simulator {
         }
     }
 
-    /// Called when the probing client got a reply.
+    /// Called when the probe client receives a reply.
     func probed() {
         guard clients[clients.count - 1].script?.isEmpty == true else { return }
         switch phase {
@@ -157,7 +158,7 @@ extension Simulator {
         }
     }
 
-    // MARK: The whole
+    // MARK: Whole phase
 
     private func beginWhole() {
         phase = .whole
@@ -166,7 +167,7 @@ extension Simulator {
         network.healAll()
         for node in nodes {
             network.isCalm[node.number] = true
-            mend(node)
+            healNode(node)
         }
     }
 
@@ -213,7 +214,7 @@ extension Simulator {
         .joined(separator: "; ")
     }
 
-    // MARK: The last look
+    // MARK: Settled phase
 
     private func beginSettled() {
         phase = .settled

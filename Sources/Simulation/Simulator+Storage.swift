@@ -1,6 +1,5 @@
-// Does what the server's disk thread does: writes one batch at a time, and snapshots in parallel. A
-// failed write ends the process at once: it is unknown whether it took effect, and it is never
-// retried.
+// Models the server's disk thread, which writes one batch at a time, and snapshots in parallel. A
+// failed write is never retried: its outcome is unknown, so the process exits immediately.
 
 import Bytes
 import RaftCore
@@ -13,7 +12,7 @@ extension Simulator {
     func persist(_ batch: PersistBatch, _ node: SimNode, _ process: Process) {
         if let unsynced = process.writing, options.sabotage == .answersBeforeSync {
             process.writing = nil
-            stored(unsynced, on: node, marksIt: true)
+            stored(unsynced, on: node, updatesMark: true)
         }
         guard process.writing == nil else {
             return fail("\(node.number) writes a batch while it writes another one")
@@ -66,14 +65,14 @@ extension Simulator {
         }
         process.writing = nil
         counts[.syncs] += 1
-        stored(batch, on: node, marksIt: true)
+        stored(batch, on: node, updatesMark: true)
         if options.sabotage != .answersBeforeSync {
             deliver(.persisted(batch.mark), to: number, epoch)
         }
     }
 
-    /// Makes the batch durable, whether or not the process will learn that.
-    func stored(_ batch: PersistBatch, on node: SimNode, marksIt: Bool) {
+    /// Makes the batch durable, even if the process crashes before it is notified.
+    func stored(_ batch: PersistBatch, on node: SimNode, updatesMark: Bool) {
         guard node.isDamaged || node.disk.fits(batch) else {
             return fail("\(node.number) stores a batch that does not follow its log")
         }
@@ -81,17 +80,17 @@ extension Simulator {
         // next startup detects.
         let isGap =
             batch.base.map { node.shadow.continues($0) && !node.disk.continues($0) } ?? false
-        node.disk.keepVote(batch.hardState)
+        node.disk.storeVote(batch.hardState)
         if node.disk.fits(batch), !isGap {
-            node.disk.store(batch, marksIt: marksIt)
+            node.disk.store(batch, updatesMark: updatesMark)
         } else {
-            node.disk.markWhatIsMissing()
+            node.disk.writeMismatchedMark()
         }
         if node.isImpostor { return }
         var previous: Term?
         if let first = batch.entries.first, let raft = node.process?.replica.raft {
             previous = raft.log.term(at: first.index.previous)
-            // If the log was cut meanwhile, its previous entry does not belong to this batch.
+            // If the log has since been truncated, `previous` may not be this batch's predecessor.
             if raft.log.term(at: first.index) != first.term { previous = nil }
         }
         if let broken = checker.stored(batch, after: previous) { return fail(broken) }
@@ -106,7 +105,7 @@ extension Simulator {
         }
     }
 
-    // MARK: Its own snapshots
+    // MARK: Local snapshots
 
     func write(_ cut: SnapshotCut, _ node: SimNode, _ process: Process) {
         counts[.snapshotsCut] += 1
@@ -157,9 +156,9 @@ extension Simulator {
         )
     }
 
-    // MARK: A leader's snapshot
+    // MARK: Snapshots from the leader
 
-    func keep(_ chunk: ReceivedChunk, _ node: SimNode, _ process: Process) {
+    func storeChunk(_ chunk: ReceivedChunk, _ node: SimNode, _ process: Process) {
         counts[.chunks] += 1
         if chunk.offset == 0 {
             process.incoming = Process.IncomingFile(mark: chunk.mark, bytes: [])
@@ -203,7 +202,7 @@ extension Simulator {
         let file = SnapshotFile(mark: incoming.mark, bytes: incoming.bytes)
         let wait = node.diskRandom.between(options.disk.snapshot)
         queue.schedule(
-            .snapshotKept(
+            .incomingWritten(
                 node.number,
                 epoch: node.epoch,
                 serial: process.incomingSerial,
@@ -214,7 +213,7 @@ extension Simulator {
         )
     }
 
-    func snapshotKept(
+    func incomingWritten(
         _ number: Int,
         _ epoch: UInt64,
         _ serial: UInt64,
@@ -226,14 +225,14 @@ extension Simulator {
         if node.trouble.hungUntil > now {
             let later = node.trouble.retry
             queue.schedule(
-                .snapshotKept(number, epoch: epoch, serial: serial, file, machine),
+                .incomingWritten(number, epoch: epoch, serial: serial, file, machine),
                 at: later
             )
             return
         }
         // Another snapshot has started to arrive, so this one was abandoned.
         guard process.incomingSerial == serial else { return }
-        guard machine.level <= node.release else { return isTooOld(node) }
+        guard machine.level <= node.release else { return upgradeOutdated(node) }
         node.disk.store(file)
         counts[.snapshotsInstalled] += 1
         note("\(number) has the leader's snapshot at \(file.mark.position.text)")

@@ -1,6 +1,6 @@
-// Does what the server's reactor does with a group: inputs, `endTurn`, effects. All of these are
-// steps, and the process may be paused before any of them: between reading the clock and the end of
-// the turn, between the end of the turn and a lookup, between the lookup and the reply.
+// Models a turn of the server's reactor: feed the inputs, call `endTurn`, execute the effects. Each
+// action is a step, and the process may be paused before any step: for example after reading the
+// clock, before a lookup, or between the lookup and the reply.
 
 import Bytes
 import PeerWire
@@ -30,8 +30,8 @@ extension Simulator {
         queue.schedule(.tick(node.number, epoch: node.epoch), at: now + wait)
     }
 
-    /// Handles a timer, which may be late, and after a pause much later. A missed tick is never
-    /// repeated.
+    /// Handles the tick timer, which may fire late, especially after a pause. Missed ticks are
+    /// skipped.
     func tick(_ number: Int, _ epoch: UInt64) {
         guard let process = process(number, epoch) else { return }
         let node = nodes[number - 1]
@@ -58,7 +58,7 @@ extension Simulator {
         process.inbox.removeAll(keepingCapacity: true)
         process.steps.append(.readClocks)
         process.before = process.replica.raft
-        process.roomBefore = process.replica.space
+        process.spaceBefore = process.replica.space
         counts[.turns] += 1
         runSteps(node, process)
     }
@@ -76,13 +76,13 @@ extension Simulator {
                 process.isStalled = true
                 counts[.stalls] += 1
                 note("\(node.number) stalls")
-                // The step itself is executed afterwards, without another draw.
+                // `stalledAt` keeps this step from stalling again when the process resumes.
                 queue.schedule(.unstall(node.number, epoch: node.epoch), at: now + stall)
                 process.stalledAt = process.position
                 return
             }
             process.position += 1
-            take(step, node, process)
+            perform(step, node, process)
         }
         guard node.process === process, failure == nil else { return }
         if !process.inbox.isEmpty { scheduleTurn(node, process) }
@@ -101,7 +101,7 @@ extension Simulator {
         return node.stallRandom.magnitude(options.stalls.length)
     }
 
-    private func take(_ step: Step, _ node: SimNode, _ process: Process) {
+    private func perform(_ step: Step, _ node: SimNode, _ process: Process) {
         switch step {
         case .input(let input): feed(input, node, process)
         case .readClocks:
@@ -116,7 +116,7 @@ extension Simulator {
         case .changed(let token, let answer): changed(token, answer, node)
         case .cut(let cut): write(cut, node, process)
         case .fetch(let fetch): read(fetch, node, process)
-        case .keep(let chunk): keep(chunk, node, process)
+        case .storeChunk(let chunk): storeChunk(chunk, node, process)
         }
     }
 
@@ -124,7 +124,7 @@ extension Simulator {
         let clock = node.clock.instant(at: now)
         switch input {
         case .tick:
-            process.replica.space = node.trouble.room(at: now)
+            process.replica.space = node.trouble.space(at: now)
             process.replica.tick(at: clock, into: &process.effects)
         case .frame(let frame, let peer): feed(frame, from: peer, at: clock, process)
         case .request(let request):
@@ -214,10 +214,10 @@ extension Simulator {
         for (token, answer) in effects.answers { process.steps.append(.answer(token, answer)) }
         for (token, answer) in effects.changes { process.steps.append(.changed(token, answer)) }
         for fetch in effects.fetch { process.steps.append(.fetch(fetch)) }
-        for chunk in effects.chunks { process.steps.append(.keep(chunk)) }
+        for chunk in effects.chunks { process.steps.append(.storeChunk(chunk)) }
         if let cut = effects.cut { process.steps.append(.cut(cut)) }
         if let loss = effects.loss, !node.isImpostor {
-            // These disks detect every loss at startup.
+            // Simulated disks detect every loss at startup, so a later report is a bug.
             return fail("\(node.number) reports the loss of entry \(loss.acknowledged.rawValue)")
         }
         if effects.isUnfinished { process.inbox.append(.nothing) }
@@ -301,7 +301,7 @@ extension Simulator {
             )
         }
         guard let reply else { return fail("\(request.work) was answered as a read") }
-        // Right after the lookup, but a pause can happen between the two.
+        // The reply is a separate step, so that the process can be paused after the lookup.
         let step = Step.reply(request, .done(reply), validUntil: validUntil)
         process.steps.insert(step, at: process.position)
     }

@@ -1,8 +1,8 @@
-// A rolling upgrade: nodes run the first or the latest release, each restart may change that, and
-// an operator repeatedly requests the latest cluster level. The group may raise its level only when
-// all its members run the latest release. If nodes never go back, none may ever receive a level
-// that it does not support. If they do, a node may, and must have all its data after the next
-// upgrade.
+// Simulates a rolling upgrade: nodes restart with the first or the latest release, while an
+// operator repeatedly requests the latest cluster level. The group may raise its level only when
+// all members run the latest release. Without downgrades, no member may ever receive a level that
+// it does not support. With downgrades this can happen, and the node must still have all its data
+// when it is upgraded again.
 
 import Bytes
 import PeerWire
@@ -35,9 +35,9 @@ extension Simulator {
         crash(node, restartAfter: delay)
     }
 
-    /// Handles a node that a peer refuses, or that has stopped, because of its level: the operator
-    /// upgrades it.
-    func isTooOld(_ node: SimNode, isMember: Bool = true) {
+    /// Upgrades a node that has stopped, or was refused by a peer, because its release is too old.
+    /// Fails the run if the node is a member and no downgrade explains this.
+    func upgradeOutdated(_ node: SimNode, isMember: Bool = true) {
         counts[.tooOld] += 1
         guard node.release == .first, options.goesBack || !isMember else {
             return fail("\(node.number) receives a level that it does not support")

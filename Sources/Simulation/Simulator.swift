@@ -9,9 +9,9 @@
 //     whole    all nodes are healed: all members must reach the same state
 //     settled  after an idle period all keys are read; then the history is checked
 //
-// This file has the state and dispatches events. `+Nodes`: processes start, crash, pause. `+Turns`:
-// what the server's reactor does. `+Storage`: what its disk thread does. Others: `+Network`,
-// `+Clients`, `+Faults`, `+Membership`, `+Phases`.
+// This file holds the state and dispatches events. `+Nodes` starts, crashes and pauses processes,
+// `+Turns` models the server's reactor, and `+Storage` its disk thread. The other extensions add
+// the network, clients, faults and checks.
 //
 // It must never: use randomness except from its streams, or depend on the order of a dictionary.
 
@@ -33,7 +33,7 @@ enum Event {
     case packet(Packet)
     case synced(Int, epoch: UInt64)
     case snapshotWritten(Int, epoch: UInt64, SnapshotFile)
-    case snapshotKept(Int, epoch: UInt64, serial: UInt64, SnapshotFile, SessionMachine)
+    case incomingWritten(Int, epoch: UInt64, serial: UInt64, SnapshotFile, SessionMachine)
     case start(Int, epoch: UInt64)
     case request(Int, ClientRequest)
     case reply(client: Int, attempt: UInt64, NodeReply)
@@ -52,7 +52,7 @@ enum Phase: Int, Comparable {
     static func < (left: Phase, right: Phase) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// One run.
+/// A single run of the simulation.
 final class Simulator {
     static let cluster = ClusterID(high: 0x5349_4d55, low: 0x4c41_5445)
     static let group = GroupID(0)
@@ -63,7 +63,7 @@ final class Simulator {
     var phase = Phase.safety
     var failure: String?
     var counts = Counts()
-    /// A hash of the events: equal for equal runs.
+    /// A hash of the events, used to verify that a seed always produces the same run.
     var fingerprint: UInt64 = 0
     /// Receives the lines of the trace; `nil` for no trace.
     let trace: ((String) -> Void)?
@@ -84,13 +84,15 @@ final class Simulator {
     var operations = 0
     /// The maximum error of a leader's clock when it stamped an entry, in nanoseconds.
     var stampSpread: UInt64 = 0
-    /// The maximum error of any node's clock, and how long clocks were stopped, in nanoseconds.
+    /// The maximum error of any wall clock, and the total time that clocks were stopped, in
+    /// nanoseconds.
     var wallSpread: UInt64 = 0
     var clockStopTime: UInt64 = 0
     /// Nodes whose clocks were ever wrong.
     var wrongClocks: Set<NodeID> = []
-    /// Whether every leader so far had a group in which most nodes always had correct clocks.
-    var knowsTime = true
+    /// Whether, at every time stamp so far, a majority of the leader's voters had never had a wrong
+    /// clock.
+    var hasCorrectClockMajority = true
 
     init(options: Options, trace: ((String) -> Void)?) {
         self.options = options
@@ -108,14 +110,14 @@ final class Simulator {
         for number in 0..<options.clients.count {
             clients.append(Client(number: number, seed: options.seed))
         }
-        // The last client is the probe, which sends requests in the later phases.
+        // The last client is the probe, which tests for progress after the safety phase.
         clients.append(Client(number: options.clients.count, seed: options.seed))
     }
 
     /// Runs to the end, or to the first failure.
     func run() -> RunResult {
         begin()
-        while failure == nil, phase < .over, takeNextEvent() {}
+        while failure == nil, phase < .over, handleNextEvent() {}
         if failure == nil, phase < .over { fail("there are no more events") }
         if failure == nil { checkHistory() }
         return RunResult(
@@ -129,7 +131,7 @@ final class Simulator {
     }
 
     /// Handles the next event. Returns `false` if there is none.
-    func takeNextEvent() -> Bool {
+    func handleNextEvent() -> Bool {
         guard let (time, event) = queue.next() else { return false }
         now = time
         counts[.events] += 1
@@ -167,29 +169,29 @@ final class Simulator {
         case .synced(let number, let epoch): synced(number, epoch)
         case .snapshotWritten(let number, let epoch, let file):
             snapshotWritten(number, epoch, file)
-        case .snapshotKept(let number, let epoch, let serial, let file, let machine):
-            snapshotKept(number, epoch, serial, file, machine)
+        case .incomingWritten(let number, let epoch, let serial, let file, let machine):
+            incomingWritten(number, epoch, serial, file, machine)
         case .start(let number, let epoch):
             if nodes[number - 1].epoch == epoch { start(nodes[number - 1]) }
-        case .request(let number, let request): take(request, at: nodes[number - 1])
+        case .request(let number, let request): receive(request, at: nodes[number - 1])
         case .reply(let client, let attempt, let reply): answered(client, attempt, reply)
         case .wake(let client): wake(client)
         case .timeout(let client, let attempt): timedOut(client, attempt)
-        case .fault(let kind): strike(kind)
+        case .fault(let kind): inject(kind)
         case .heal(let serial): heal(serial)
-        case .aimed(let step): take(step)
+        case .aimed(let step): perform(step)
         case .administer: administer()
         case .checkPhase: checkPhase()
         }
     }
 
-    /// Returns the process of a node, if it is still the one of `epoch`.
+    /// Returns a node's process, or `nil` if the process of `epoch` is no longer running.
     func process(_ number: Int, _ epoch: UInt64) -> Process? {
         let node = nodes[number - 1]
         return node.epoch == epoch ? node.process : nil
     }
 
-    /// The leader with the highest term: others may not know yet that they were replaced.
+    /// The leader with the highest term. Deposed leaders may not have stepped down yet.
     var leadingNode: SimNode? {
         nodes.filter { $0.termLed != nil }
             .max { ($0.termLed ?? .zero) < ($1.termLed ?? .zero) }
@@ -216,12 +218,12 @@ final class Simulator {
 /// The result of a run.
 package struct RunResult: Sendable {
     package var seed: UInt64
-    /// What was wrong; `nil` if nothing was.
+    /// The reason for the failure; `nil` if the run passed.
     package var failure: String?
     package var counts: Counts
-    /// Nanoseconds.
+    /// The simulated duration, in nanoseconds.
     package var simulated: UInt64
-    /// Equal for equal runs.
+    /// A hash of the events. The same options always produce the same hash.
     package var fingerprint: UInt64
     /// The number of voters at the start.
     package var nodes: Int

@@ -1,5 +1,5 @@
-// The log on a simulated disk, as bytes with a checksum and a chain, similar to LogStore: enough to
-// detect any damage.
+// The records on a simulated disk. As in LogStore, each log row has a checksum and is hash-chained
+// to the previous row, so that any damage is detected.
 
 import Bytes
 import RaftCore
@@ -40,7 +40,7 @@ struct StoredRow: Equatable, Sendable {
         chain(UInt32(truncatingIfNeeded: base.term.rawValue &* 31 &+ base.index.rawValue), after: 1)
     }
 
-    /// Returns the entry if the row is as it was written after `chain`; `nil` if it is damaged.
+    /// Returns the entry, or `nil` if the row is damaged or does not follow `chain`.
     func entry(after chain: UInt32) -> Entry? {
         guard CRC32C.checksum(bytes) == checksum, Self.chain(checksum, after: chain) == self.chain
         else { return nil }
@@ -69,7 +69,7 @@ struct StoredRow: Equatable, Sendable {
 /// A small record with a checksum: hard state, base, durable mark.
 struct Sealed<Value: Hashable & Sendable>: Sendable {
     private(set) var value: Value
-    /// Replaces a checksum: `false` after a bit was flipped.
+    /// Stands in for a checksum: `false` after a bit flip.
     private(set) var isValid = true
 
     init(_ value: Value) { self.value = value }

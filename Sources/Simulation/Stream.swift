@@ -1,5 +1,6 @@
-// All randomness of a run. A seed produces one stream for each concern, so that an additional draw
-// in one does not shift the draws of the others, and a run with other faults keeps its clients.
+// The source of all randomness in a run. Each concern has its own stream derived from the seed, so
+// an extra draw in one stream does not shift the others. For example, changing the faults does not
+// change the clients' random numbers.
 
 import RaftCore
 
@@ -31,7 +32,7 @@ struct Stream: Sendable {
 
     mutating func next() -> UInt64 { random.next() }
 
-    /// Returns a number below `bound`; the bias of the remainder does not matter here.
+    /// Returns a number below `bound`. Modulo bias does not matter here.
     mutating func below(_ bound: UInt64) -> UInt64 {
         precondition(bound >= 1)
         return next() % bound
@@ -54,17 +55,17 @@ struct Stream: Sendable {
 
     mutating func pick<Item>(_ items: [Item]) -> Item { items[below(items.count)] }
 
-    /// Returns the index of one of the weights.
+    /// Returns a random index, with a probability proportional to its weight.
     mutating func weighted(_ weights: [Int]) -> Int {
         var rest = below(weights.reduce(0, +))
         for (index, weight) in weights.enumerated() {
             if rest < weight { return index }
             rest -= weight
         }
-        preconditionFailure("the weights' sum was drawn below")
+        preconditionFailure("the draw must be below the sum of the weights")
     }
 
-    /// Returns a number, with all orders of magnitude equally likely: both short and long times.
+    /// Returns a roughly log-uniform number: all orders of magnitude are equally likely.
     mutating func magnitude(_ range: ClosedRange<UInt64>) -> UInt64 {
         var low = max(range.lowerBound, 1)
         let doublings = 63 - low.leadingZeroBitCount

@@ -7,12 +7,12 @@ import RaftCore
 import Replica
 import SessionMachine
 
-/// An operation of a client, in terms of the checkers.
+/// A client operation, as the checkers model it.
 enum Work: Hashable, Sendable {
     case key(Int, RegisterCall, bytes: Int)
     case session(subject: Int, SessionCall)
 
-    /// Whether it has no effect, so that it need not be checked if it has no reply.
+    /// Whether the operation is read-only. Unanswered reads need not be checked.
     var isRead: Bool {
         switch self {
         case .key(_, let call, _): call == .get
@@ -21,7 +21,7 @@ enum Work: Hashable, Sendable {
         }
     }
 
-    /// Whether it only restarts the session's idle timeout.
+    /// Whether the operation validates a session, which at most restarts its idle timeout.
     var isValidate: Bool { if case .session(_, .validate) = self { true } else { false } }
 }
 
@@ -31,8 +31,8 @@ struct ClientRequest {
     /// The number of the client's attempt.
     var attempt: UInt64
     var work: Work
-    /// The highest index that was committed anywhere when the request reached the node: a read must
-    /// see all of it.
+    /// The highest index committed on any node when the request arrived. A read must reflect all
+    /// entries up to this index.
     var floor = LogIndex.zero
     /// When it was last submitted to the replica.
     var askedAt: UInt64 = 0
@@ -101,8 +101,7 @@ extension Work {
     /// The maximum number of subjects in any run.
     static let subjectsMax = 8
 
-    /// Returns the initial state machine of all replicas: with a policy for each subject, which
-    /// limits nothing.
+    /// Returns the initial state machine of all replicas. Each subject has a policy without limits.
     static func firstMachine() -> SessionMachine {
         var machine = SessionMachine(seed: HashSeed(low: 0x686f_6c64, high: 0x6661_7374))
         for subject in 0..<subjectsMax {
@@ -112,7 +111,7 @@ extension Work {
         return machine
     }
 
-    // MARK: Asking
+    // MARK: Requests
 
     var request: Request {
         switch self {
@@ -229,11 +228,11 @@ extension Work {
                 RevokeSubject(subject: name(ofSubject: subject), except: except.map(handle))
             )
         case .endPolicy: return .endPolicy(EndPolicy(name: name(ofSubject: subject)))
-        case .validate, .list: preconditionFailure("a read is no command")
+        case .validate, .list: preconditionFailure("a read is not a command")
         }
     }
 
-    // MARK: Answering
+    // MARK: Replies
 
     /// Returns the reply for the outcome of a command; `nil` if the outcome is impossible.
     func reply(to outcome: Outcome) -> WorkReply? {

@@ -29,8 +29,8 @@ struct Workload {
     private var sessions: [Session] = []
     private var lastValue: UInt64 = 0
     private var lastRequest: UInt64 = 0
-    /// Keys that only client 0 writes, with increasing values; it switches to the next key after a
-    /// write with an unknown outcome.
+    /// The first of the keys that `FloorOracle` checks. Only client 0 writes them, with increasing
+    /// values, and it moves to the next key after a write with an unknown outcome.
     static let firstFloorKey = 1_000
     static let probeKey = 999
     private var floorKey = Workload.firstFloorKey
@@ -39,7 +39,7 @@ struct Workload {
 
     mutating func next(for client: Int, _ random: inout Stream) -> Work {
         let drawn = random.weighted(options.weights)
-        guard let kind = Kind(rawValue: drawn) else { preconditionFailure("a weight for each") }
+        guard let kind = Kind(rawValue: drawn) else { preconditionFailure("too many weights") }
         switch kind {
         case .create: return create(&random)
         case .validate, .look, .renew, .revoke, .rotate, .setField, .takeField:
@@ -65,7 +65,7 @@ struct Workload {
             + (0..<options.subjects).map { .session(subject: $0, .list) }
     }
 
-    /// Notes an operation with an unknown outcome.
+    /// Records an operation with an unknown outcome.
     mutating func lost(_ work: Work) {
         if case .key(floorKey, .set, _) = work { floorKey += 1 }
     }
@@ -80,8 +80,8 @@ struct Workload {
         sessions.append(session)
         var create = SessionCreate(
             session: session.id,
-            idle: random.chance(permille: 700) ? whole(random.between(options.idle)) : 0,
-            life: whole(random.between(options.life))
+            idle: random.chance(permille: 700) ? rounded(random.between(options.idle)) : 0,
+            life: rounded(random.between(options.life))
         )
         if random.chance(permille: options.capPermille) {
             let cap = random.between(1...4)
@@ -92,7 +92,7 @@ struct Workload {
 
     private mutating func onSession(_ kind: Kind, _ random: inout Stream) -> Work {
         guard !sessions.isEmpty else { return create(&random) }
-        // Usually one of the newest: the others have ended.
+        // Prefer recent sessions, because most older ones have ended.
         let window = random.chance(permille: 850) ? min(sessions.count, 8) : sessions.count
         let session = sessions[sessions.count - 1 - random.below(window)]
         let call: SessionCall
@@ -113,8 +113,8 @@ struct Workload {
         default:
             call = .renew(
                 session.id,
-                idle: random.chance(permille: 300) ? whole(random.between(options.idle)) : nil,
-                life: random.chance(permille: 500) ? whole(random.between(options.life)) : nil
+                idle: random.chance(permille: 300) ? rounded(random.between(options.idle)) : nil,
+                life: random.chance(permille: 500) ? rounded(random.between(options.life)) : nil
             )
         }
         return .session(subject: session.subject, call)
@@ -125,7 +125,7 @@ struct Workload {
     private mutating func rotate(_ session: Session, _ random: inout Stream) -> SessionCall {
         let next = Session(id: sessions.count + 1, subject: session.subject)
         sessions.append(next)
-        let grace = random.chance(permille: 200) ? 0 : whole(random.between(options.idle))
+        let grace = random.chance(permille: 200) ? 0 : rounded(random.between(options.idle))
         return .rotate(session.id, to: next.id, grace: grace)
     }
 
@@ -145,7 +145,7 @@ struct Workload {
         case .delete: call = .delete
         case .take: call = .take
         case .getExpiring: call = .getExpiring(expiry(&random))
-        case .expire: call = .expire(whole(random.between(options.keyLife)))
+        case .expire: call = .expire(rounded(random.between(options.keyLife)))
         case .persist: call = .persist
         default: call = .get
         }
@@ -170,12 +170,12 @@ struct Workload {
         switch random.below(10) {
         case 0..<5: .clear
         case 5: .keep
-        default: .after(whole(random.between(options.keyLife)))
+        default: .after(rounded(random.between(options.keyLife)))
         }
     }
 
-    /// Rounds down to whole milliseconds, the unit of the system.
-    private func whole(_ nanoseconds: UInt64) -> UInt64 {
+    /// Rounds down to whole milliseconds, the resolution of the state machine.
+    private func rounded(_ nanoseconds: UInt64) -> UInt64 {
         nanoseconds / Time.millisecond * Time.millisecond
     }
 }

@@ -33,7 +33,8 @@ struct LeaderCheckTests {
         options.aimed.plots = nil
         let simulator = Simulator(options: options, trace: nil)
         simulator.begin()
-        while simulator.failure == nil, simulator.now < 20 * Time.second, simulator.takeNextEvent()
+        while simulator.failure == nil, simulator.now < 20 * Time.second,
+            simulator.handleNextEvent()
         {
             for node in simulator.nodes {
                 guard let raft = node.process?.replica.raft, raft.isLeader,

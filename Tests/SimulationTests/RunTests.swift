@@ -34,7 +34,7 @@ struct RunTests {
             options.operations = 20
             let simulator = Simulator(options: options, trace: nil)
             simulator.begin()
-            while simulator.phase <= .core, simulator.failure == nil, simulator.takeNextEvent() {
+            while simulator.phase <= .core, simulator.failure == nil, simulator.handleNextEvent() {
                 guard simulator.phase == .core else { continue }
                 let core = simulator.phases.core
                 for node in simulator.nodes where node.life == .up && !core.contains(node.number) {
@@ -56,11 +56,11 @@ struct RunTests {
         options.aimed.plots = nil
         let simulator = Simulator(options: options, trace: nil)
         simulator.begin()
-        while simulator.now < Time.second, simulator.takeNextEvent() {}
+        while simulator.now < Time.second, simulator.handleNextEvent() {}
         let node = simulator.nodes[0]
         simulator.crash(node, restartAfter: Time.second)
         simulator.stopPermanently(node)
-        while simulator.now < 4 * Time.second, simulator.takeNextEvent() {}
+        while simulator.now < 4 * Time.second, simulator.handleNextEvent() {}
         #expect(simulator.failure == nil)
         #expect(simulator.phase == .safety)
         #expect(node.life == .down)

@@ -79,13 +79,13 @@ struct SabotageTests {
         let beyond = find(.claimsBeyondDrift) {
             change(&$0)
             $0.exceedsDrift = true
-            $0.clocks.fastnessMax = 400_000
+            $0.clocks.driftPPMMax = 400_000
         }
         #expect(beyond != nil)
         let within = find(.claimsBeyondDrift, seeds: 1...10) {
             change(&$0)
             $0.exceedsDrift = false
-            $0.clocks.fastnessMax = 1_000
+            $0.clocks.driftPPMMax = 1_000
         }
         #expect(within == nil)
     }

@@ -79,7 +79,7 @@ struct SimDiskTests {
     @Test("Rows beyond the durable mark are recovered, and may be missing")
     func beyondMark() throws {
         var disk = filled()
-        disk.store(batch([entry(4, 2)], term: 2), marksIt: false)
+        disk.store(batch([entry(4, 2)], term: 2), updatesMark: false)
         let found = try #require(disk.recover())
         #expect(found.entries.count == 4)
     }
@@ -87,11 +87,11 @@ struct SimDiskTests {
     @Test(
         "Losing unacknowledged rows is no damage, and simulated damage always loses more"
     )
-    func unsaid() {
+    func unmarkedRows() {
         var random = Stream(seed: 2, .faults)
         for _ in 0..<50 {
             var disk = filled()
-            disk.store(batch([entry(4, 2), entry(5, 2)], term: 2), marksIt: false)
+            disk.store(batch([entry(4, 2), entry(5, 2)], term: 2), updatesMark: false)
             let isLost = disk.loseTail(&random)
             #expect(isLost)
             #expect(disk.recover() == nil)
@@ -100,8 +100,8 @@ struct SimDiskTests {
         for index in 1...31 as ClosedRange<UInt64> {
             disk.store(batch([entry(index, 1)], term: 1))
         }
-        disk.store(batch([entry(32, 1)], term: 1), marksIt: false)
-        let isBack = disk.putBack()
+        disk.store(batch([entry(32, 1)], term: 1), updatesMark: false)
+        let isBack = disk.restoreOutdatedCopy()
         #expect(!isBack)
         #expect(disk.recover()?.entries.count == 32)
     }
@@ -114,7 +114,7 @@ struct SimDiskTests {
         #expect(isLost)
         let next = batch([entry(4, 2)], term: 2)
         #expect(!disk.fits(next))
-        disk.markWhatIsMissing()
+        disk.writeMismatchedMark()
         #expect(disk.recover() == nil)
         // A new leader's entries replace the lost ones.
         disk.store(batch([entry(1, 3)], term: 3))
@@ -178,7 +178,7 @@ struct SimDiskTests {
         for index in 1...70 as ClosedRange<UInt64> {
             disk.store(batch([entry(index, 1)], term: 1))
         }
-        let isBack = disk.putBack()
+        let isBack = disk.restoreOutdatedCopy()
         #expect(isBack)
         #expect(disk.recover() == nil)
         let isSalvaged = disk.salvage(origin: origin)
@@ -190,8 +190,8 @@ struct SimDiskTests {
 struct NodeClockTests {
     @Test("A timer of a fast or a slow clock is never early")
     func timers() {
-        for fastness in [-250_000, -1, 0, 1, 250_000] as [Int64] {
-            let clock = NodeClock(start: 500, fastness: fastness, wallOffset: 0)
+        for driftPPM in [-250_000, -1, 0, 1, 250_000] as [Int64] {
+            let clock = NodeClock(start: 500, driftPPM: driftPPM, wallOffset: 0)
             let start = clock.instant(at: 1_000)
             let wait = clock.trueTime(of: 12_345)
             #expect(clock.instant(at: 1_000 + wait).rawValue >= start.rawValue + 12_345)
@@ -200,9 +200,9 @@ struct NodeClockTests {
 
     @Test("A change of speed does not move the clock")
     func change() {
-        var clock = NodeClock(start: 0, fastness: 100_000, wallOffset: 0)
+        var clock = NodeClock(start: 0, driftPPM: 100_000, wallOffset: 0)
         let before = clock.instant(at: 5_000_000)
-        clock.setFastness(-100_000, at: 5_000_000)
+        clock.setSpeed(driftPPM: -100_000, at: 5_000_000)
         #expect(clock.instant(at: 5_000_000) == before)
         #expect(clock.instant(at: 6_000_000).rawValue == before.rawValue + 900_000)
     }
