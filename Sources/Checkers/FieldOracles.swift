@@ -9,13 +9,13 @@ package enum AppendCall: Hashable, Sendable {
 
 package enum AppendReply: Hashable, Sendable {
     case appended
-    /// The reply said that nothing was done.
+    /// The server replied that the value was not appended.
     case refused
     case list([UInt64])
 }
 
-/// Checks that a list contains every acknowledged value once, in an order that real time allows,
-/// and no refused value, and that later reads never see less.
+/// Checks that a list contains every acknowledged value exactly once, in an order consistent with
+/// real time, and no refused value. A later read must never return a shorter list.
 package enum AppendOracle {
     package typealias Attempt = Operation<AppendCall, AppendReply>
 
@@ -43,7 +43,7 @@ package enum AppendOracle {
     /// before it.
     private static func order(of list: [UInt64], _ calls: [UInt64: Attempt]) -> String? {
         var seen: Set<UInt64> = []
-        // The earliest reply among the values from here to the end.
+        // The earliest reply time of the values later in the list.
         var acknowledged = UInt64.max
         for value in list.reversed() {
             guard let call = calls[value] else { return "\(value) was never appended" }
@@ -108,7 +108,7 @@ package struct LockOracle {
     private struct Grant {
         var fence: UInt64
         var attempt: Attempt
-        /// Until then the lease certainly lasts.
+        /// The earliest time at which the lease can have ended.
         var end: UInt64
     }
 
@@ -127,7 +127,7 @@ package struct LockOracle {
             grants.append(Grant(fence: fence, attempt: attempt, end: end))
         }
         grants.sort { $0.fence < $1.fence }
-        // The grant with the latest call among those with smaller numbers.
+        // Of the grants with smaller fencing numbers, the one that was requested last.
         var before: Grant?
         for (first, second) in zip(grants, grants.dropFirst()) {
             if first.fence == second.fence { return broken(second, "was granted twice") }

@@ -1,12 +1,12 @@
 // The history of client operations, as the checkers need it. The simulator and the chaos scripts
 // both produce it.
 //
-// One operation is one *attempt*: a retry is another operation, since each attempt can take effect
-// on its own. Times are nanoseconds of any clock that all clients share.
+// One operation is one *attempt*: a retry is a separate operation, since each attempt can take
+// effect on its own. Times are in nanoseconds, on a clock that all clients share.
 
 /// One attempt of one client.
 package struct Operation<Call: Sendable, Reply: Sendable>: Sendable {
-    /// The client. Only for reports, and for checks that follow one client.
+    /// The client's number. Used only in reports and per-client checks.
     package var process: Int
     /// When the call was sent.
     package var called: UInt64
@@ -48,7 +48,7 @@ package struct Operation<Call: Sendable, Reply: Sendable>: Sendable {
 /// The result of a check.
 package enum Verdict: Equatable, Sendable {
     case valid
-    /// No order of the operations explains the replies; with a description.
+    /// No order of the operations explains the replies. The string describes the violation.
     case broken(String)
     /// The search reached its limit without a result.
     case undecided
@@ -71,8 +71,8 @@ package struct ClockBounds: Hashable, Sendable {
         self.lateBy = lateBy
     }
 
-    /// Returns the earliest and the latest end of a record that was created within `moment` and
-    /// lives for `life`.
+    /// Returns the earliest and latest expiry time of a record created within `moment` with the
+    /// lifetime `life`.
     func end(after life: UInt64, within moment: Window) -> Window {
         Window(
             from: minus(plus(moment.from, life), spread),
@@ -86,13 +86,14 @@ package struct ClockBounds: Hashable, Sendable {
         plus(latest, spread) >= window.from
     }
 
-    /// Whether it must have expired for an operation called at `called`, if the leader first
-    /// advances machine time to its own clock.
+    /// Whether the record must have expired for an operation called at `called`, if the leader
+    /// first advances the state machine's time to its own clock.
     func mustHaveExpired(_ window: Window, at called: UInt64) -> Bool {
         minus(called, spread) >= window.to
     }
 
-    /// Whether it must have expired even for a plain read, which does not advance machine time.
+    /// Whether the record must have expired even for a plain read, which does not advance the state
+    /// machine's time.
     func mustBeGone(_ window: Window, at called: UInt64) -> Bool {
         called >= settled && minus(called, lateBy) >= plus(window.to, spread)
     }
@@ -108,13 +109,13 @@ package struct Window: Hashable, Sendable {
         self.to = to
     }
 
-    /// The earlier of two such times.
+    /// Returns the bounds on the earlier of the two times.
     func earlier(_ other: Window?) -> Window {
         guard let other else { return self }
         return Window(from: min(from, other.from), to: min(to, other.to))
     }
 
-    /// The same time, moved into the future.
+    /// Returns the window shifted later by `duration`.
     func advanced(by duration: UInt64) -> Window {
         Window(from: plus(from, duration), to: plus(to, duration))
     }
@@ -126,7 +127,7 @@ func plus(_ left: UInt64, _ right: UInt64) -> UInt64 {
     return overflow ? .max : sum
 }
 
-/// Subtracts, saturating at 0; the maximum means "never" and stays.
+/// Subtracts, saturating at 0. `UInt64.max` means "never" and is returned unchanged.
 func minus(_ left: UInt64, _ right: UInt64) -> UInt64 {
     left == .max ? .max : left - min(left, right)
 }

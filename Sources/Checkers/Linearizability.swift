@@ -1,12 +1,12 @@
 // Checks linearizability: is there an order of the operations, each taking effect between its call
 // and its reply, in which a single copy of the object would have given the same replies?
 //
-// The search is that of Wing and Gong (1993) with the memory of Lowe (2017). Events are in a list,
-// ordered by time. An operation whose call precedes every remaining reply can be the next one: it
-// is removed from the list, and the search continues until no reply is left. Each combination of
-// completed operations and state is tried only once. An operation with an unknown end has no reply
-// in the list: it can take effect at any time, or never. Such open operations are in a separate
-// list and are only tried if no other operation can be next, because most of them explain nothing.
+// Uses the search of Wing and Gong (1993) with the memoization of Lowe (2017). Calls and replies
+// form a list, ordered by time. An operation whose call precedes every remaining reply can be
+// linearized next: it is removed from the list, and the search continues until no reply is left.
+// Each combination of completed operations and state is tried only once. An open operation, one
+// with an unknown outcome, can take effect at any time after its call, or never. Open operations
+// have a separate list and are tried last, because few are needed to explain the replies.
 //
 // It must never report `broken` for a history that some order explains, however long the search.
 
@@ -18,10 +18,10 @@ package protocol SequentialModel {
 
     var initial: State { get }
 
-    /// Returns every possible state after `operation`, if it takes effect within `moment` (from its
-    /// call to the next remaining reply), finds the object in `state` and gives its recorded reply
-    /// (any, if there is none). Returns an empty list if that is impossible, and `nil` if there are
-    /// too many states.
+    /// Returns every state that can result from applying `operation` to `state` with the recorded
+    /// reply (or any reply, if none was recorded). The operation takes effect within `moment`,
+    /// which spans from its call to the next remaining reply. Returns an empty array if the reply
+    /// is impossible, and `nil` if there are too many states.
     func states(
         after operation: Operation<Call, Reply>,
         within moment: Window,
@@ -30,9 +30,9 @@ package protocol SequentialModel {
 }
 
 package enum Limits {
-    /// States to try for one object before the search gives up: a few seconds.
+    /// Maximum search steps for one object. Reaching the limit takes a few seconds.
     package static let searchStepsMax = 400_000
-    /// Sessions of one subject that may or may not have expired, tried in all combinations.
+    /// Maximum sessions per subject whose expiry is uncertain. All combinations are tried.
     package static let uncertainSessionsMax = 12
 }
 
@@ -55,7 +55,7 @@ private struct Search<Model: SequentialModel> {
         var previous: Int
     }
 
-    /// An operation of the current order, and its other possible states.
+    /// A linearized operation, with the resulting states that are left to try when backtracking.
     private struct Step {
         var operation: Int
         var before: Model.State
@@ -69,8 +69,8 @@ private struct Search<Model: SequentialModel> {
 
     private let model: Model
     private let history: [Operation<Model.Call, Model.Reply>]
-    /// Event 0 is the head of the list, and `openHead` that of the open operations; the others are
-    /// events.
+    /// Two circular linked lists. Index 0 is the sentinel of the completed operations, and
+    /// `openHead` is the sentinel of the open operations.
     private var events: [Event] = []
     private let openHead = 1
     private var callEvent: [Int]
@@ -81,8 +81,8 @@ private struct Search<Model: SequentialModel> {
     private var seen: Set<Seen> = []
     /// Whether the model returned too many states.
     private var hasTooManyStates = false
-    /// The most operations that an order explained so far, and the operation whose reply ended that
-    /// order. Only for the report.
+    /// The length of the longest valid order so far, and the operation whose reply blocked it. Used
+    /// only in the report.
     private var longest = 0
     private var blocked = 0
 
@@ -157,7 +157,7 @@ private struct Search<Model: SequentialModel> {
         return .valid
     }
 
-    /// Makes an operation the next one, if that leads to a new combination.
+    /// Linearizes `operation` next. Returns `false` if that leads to no untried state.
     private mutating func advance(_ operation: Int, _ state: inout Model.State) -> Bool {
         // The operation's time stamp can be as old as its call, however late it takes effect.
         let moment = Window(from: history[operation].called, to: nextReply())
@@ -205,7 +205,7 @@ private struct Search<Model: SequentialModel> {
         return nil
     }
 
-    /// The next operation must take effect before the first remaining reply.
+    /// Returns the time of the first remaining reply, by which the next operation must take effect.
     private func nextReply() -> UInt64 {
         var index = events[0].next
         while index != 0, !events[index].isReply { index = events[index].next }

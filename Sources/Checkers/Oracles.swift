@@ -1,10 +1,10 @@
-// Checks the histories of keys and sessions by simple rules, which look at each operation once or
-// twice. They find less than the search for an order (`Linearizability.swift`), but they always
+// Checks the histories of keys and sessions with simple rules that visit each operation once or
+// twice. These oracles find fewer bugs than the search in `Linearizability.swift`, but they always
 // finish, and their reports are easy to read.
 
-/// Checks a key that one client writes with increasing values and without expiry: no read returns
-/// an older value than the last write acknowledged before it, or than a read completed before it.
-/// Ignores everything from the first write without a reply on.
+/// Checks a key that one client writes with increasing values and no expiry. A read must not return
+/// a value older than any that was acknowledged or read before its call. Only operations that
+/// completed before the first unanswered write are checked.
 package enum FloorOracle {
     package static func check(
         _ history: [Operation<RegisterCall, RegisterReply>]
@@ -38,8 +38,7 @@ package enum FloorOracle {
         return .valid
     }
 
-    /// Returns the lowest value that a read may return, by the time after which it is called; in
-    /// order of time.
+    /// Returns the floors, sorted by time: a read called after `time` must return at least `value`.
     private static func floors(
         in history: [Operation<RegisterCall, RegisterReply>]
     ) -> [(time: UInt64, value: UInt64)] {
@@ -73,7 +72,7 @@ package struct SessionOracle {
         self.rules = rules
     }
 
-    /// What the history shows of one session.
+    /// The facts that the history establishes about one session.
     private struct Evidence {
         /// When the session's end was first acknowledged or seen.
         var endSeen = UInt64.max
@@ -88,7 +87,7 @@ package struct SessionOracle {
         var isRenewed = false
         /// The session has, or may have, a successor under which it continues.
         var isRotated = false
-        /// When each answered use was answered and called.
+        /// The reply time and call time of each successful use.
         var uses: [(returned: UInt64, called: UInt64)] = []
 
         mutating func addLogin(at time: UInt64) { firstLogin = min(firstLogin, time) }
@@ -146,8 +145,8 @@ package struct SessionOracle {
             } else {
                 session.created = (birth, returned)
             }
-            // The end that was seen may be that of an earlier session with this id, whose login was
-            // perhaps never answered.
+            // The observed end may belong to an earlier session with this id, whose login may never
+            // have been answered.
             if canBeSecond { session.endSeen = .max }
         case (.validate(let id, isUse: true), .valid):
             sessions[id, default: Evidence()].uses.append((returned, attempt.called))
@@ -156,8 +155,8 @@ package struct SessionOracle {
             (.renew(let id, _, _), .expired):
             sessions[id, default: Evidence()].addEnd(at: returned)
         case (.revokeAll(let except), .count):
-            // Only sessions that certainly existed before and were not rotated: the exception may
-            // be the successor of a rotated one.
+            // Count only sessions that certainly existed before the call. Skip rotated sessions,
+            // because `except` may be their successor.
             for id in created(before: attempt.called, in: sessions) where id != except {
                 sessions[id]?.addEnd(at: returned)
             }
@@ -178,8 +177,8 @@ package struct SessionOracle {
         }
     }
 
-    /// Whether a delayed login may have created the session again, after the first one had ended
-    /// and was forgotten.
+    /// Whether a delayed login may have recreated the session after the original expired and its
+    /// tombstone was removed.
     private func canBeRecreated(_ create: SessionCreate, _ first: UInt64, _ latest: UInt64) -> Bool
     {
         let shortest = create.idle == 0 ? create.life : min(create.idle, create.life)

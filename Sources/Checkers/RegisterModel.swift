@@ -80,8 +80,8 @@ package struct RegisterModel: SequentialModel {
         return results
     }
 
-    /// Returns the states that the call may find: the value may exist, have expired, or both are
-    /// possible.
+    /// Returns the states that the call may observe: the value present, expired, or both if its
+    /// expiry is uncertain.
     private func found(
         _ call: RegisterCall,
         _ moment: Window,

@@ -1,4 +1,4 @@
-// The rotation of session ids, and the one session field that is checked.
+// Models the rotation of session ids, and operations on a single session field.
 
 extension SessionModel {
     func rotate(
@@ -59,7 +59,8 @@ extension SessionModel {
 }
 
 extension SessionModel.State {
-    /// Returns the live session that an id leads to: its own, or a successor's.
+    /// Returns the index of the live session that `id` resolves to, following rotations. With
+    /// `inGrace`, follows only rotations whose grace period has not ended.
     func liveSession(of id: Int, inGrace: Bool) -> Int? {
         var id = id
         while let index = index(of: id) {
@@ -75,7 +76,7 @@ extension SessionModel.State {
         return nil
     }
 
-    /// Whether `id` is that of `session` or of a predecessor.
+    /// Whether `id` identifies `session` or one of its predecessors.
     func leads(from id: Int, to session: SessionModel.Session) -> Bool {
         var id: Int? = id
         while let found = id {

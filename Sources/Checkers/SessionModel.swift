@@ -1,5 +1,5 @@
-// The model of all sessions of one subject: logins, uses, ends. They are checked together, because
-// a revoke-all, a list and a session limit concern all of them.
+// Models the life cycle of all sessions of one subject. They are checked together, because
+// revoke-all, list and the session limit involve all of them.
 //
 //     (none) -- create --> live -- revoke, revoke-all, limit --> revoked
 //                           |---- a timeout -----------------> expired --- grace ---> (none)
@@ -12,7 +12,7 @@
 
 package enum SessionCall: Hashable, Sendable {
     case create(SessionCreate)
-    /// A use, or a check that does not restart the idle timeout.
+    /// Validates a session. Restarts its idle timeout only if `isUse` is set.
     case validate(Int, isUse: Bool)
     case renew(Int, idle: UInt64?, life: UInt64?)
     case revoke(Int)
@@ -20,9 +20,9 @@ package enum SessionCall: Hashable, Sendable {
     /// Ends all sessions of the policy, which only this subject uses.
     case endPolicy
     case list
-    /// `grace` in nanoseconds.
+    /// Replaces a session's id. `grace` is in nanoseconds.
     case rotate(Int, to: Int, grace: UInt64)
-    /// Sets the field to the request's number, if the session has this version.
+    /// Sets the field to the request's number. If `ifVersion` is given, the version must match.
     case set(Int, request: UInt64, ifVersion: UInt64?)
     /// Reads and removes the field.
     case take(Int, request: UInt64)
@@ -37,7 +37,7 @@ package struct SessionCreate: Hashable, Sendable {
 
     /// The id of the session, chosen by the caller.
     package var session: Int
-    /// Nanoseconds; 0 for no idle timeout.
+    /// The idle timeout in nanoseconds; 0 for none.
     package var idle: UInt64
     package var life: UInt64
     package var cap: Cap
@@ -64,7 +64,7 @@ package enum SessionReply: Hashable, Sendable {
     case rotated(Int)
     /// The successor's id belongs to another session.
     case handleTaken
-    /// The end of a policy's sessions, without a count.
+    /// The reply to `endPolicy`, which reports no count.
     case ended
     case version(UInt64)
     case conflict(UInt64)
@@ -79,7 +79,7 @@ package struct SessionModel: SequentialModel {
             case live, revoked, expired
             /// The session continues under another id; `lifeEnd` is the end of the grace period.
             case rotated(Int)
-            /// The same after the grace period.
+            /// The id was rotated, and its grace period has ended.
             case graceEnded(Int)
 
             /// The id under which the session continues.
@@ -114,7 +114,7 @@ package struct SessionModel: SequentialModel {
         var end: Window { lifeEnd.earlier(idleEnd) }
     }
 
-    /// All sessions that were created and are not forgotten, oldest first.
+    /// All live sessions and tombstones, oldest first.
     package struct State: Hashable, Sendable {
         var sessions: [Session] = []
 
@@ -155,7 +155,7 @@ package struct SessionModel: SequentialModel {
         return results
     }
 
-    /// An unknown creation time matches any.
+    /// Whether the observed reply matches the model's. An unknown creation time (0) matches any.
     private func agrees(_ seen: SessionReply, _ reply: SessionReply) -> Bool {
         guard case .created(let birth, let evicted) = seen,
             case .created(let known, let gone) = reply
@@ -163,7 +163,7 @@ package struct SessionModel: SequentialModel {
         return evicted == gone && (known == 0 || known == birth)
     }
 
-    /// Adds the creation time that the reply contains.
+    /// Records the creation time from the reply in the state.
     private func learn(_ attempt: Attempt, _ state: State) -> State {
         guard case .created(let birth, _)? = attempt.reply, case .create(let create) = attempt.call,
             let index = state.index(of: create.session)
@@ -175,8 +175,8 @@ package struct SessionModel: SequentialModel {
 
     // MARK: Time
 
-    /// Returns the states that the call may find: each session that may or may not have expired is
-    /// expired in one half of them.
+    /// Returns the states that the call may observe. Each session whose expiry is uncertain doubles
+    /// their number. Returns `nil` if there are too many.
     private func possibleStates(_ call: SessionCall, _ moment: Window, _ state: State) -> [State]? {
         var possible = [state]
         var uncertain = 0
@@ -202,8 +202,9 @@ package struct SessionModel: SequentialModel {
         return possible
     }
 
-    /// Returns the state after a list, which shows for each session whether it has expired and does
-    /// not advance machine time. Returns `nil` if the list is impossible.
+    /// Returns the state after a list call that returned `ids`, or `nil` if that reply is
+    /// impossible. A list reveals which sessions have expired, but does not advance the state
+    /// machine's time.
     private func listed(_ ids: [Int], _ moment: Window, _ state: State) -> State? {
         var after = state
         var live: [Int] = []
@@ -220,7 +221,7 @@ package struct SessionModel: SequentialModel {
         return live == ids ? after : nil
     }
 
-    /// Whether the reply can depend on whether the session has expired.
+    /// Whether the expiry of `session` can affect the reply to `call`.
     private func concerns(_ call: SessionCall, _ session: Session, _ state: State) -> Bool {
         switch call {
         case .create(let create):
@@ -348,8 +349,8 @@ package struct SessionModel: SequentialModel {
         if let index = state.liveSession(of: id, inGrace: true) {
             let session = state.sessions[index]
             guard isUse, let end = session.idleEnd else { return [(state, .valid)] }
-            // The use may not have been logged: then the deadline does not move, but it is at least
-            // a full idle timeout after this use.
+            // If the use was not logged, the deadline does not move. Either way, the deadline is at
+            // least a full idle timeout after this use.
             let used = clocks.end(after: session.idle, within: moment)
             let logged = used.advanced(by: rules.granularity(session.idle))
             var after = state

@@ -3,15 +3,16 @@
 
 /// The rules of the tested system, in nanoseconds.
 package struct SessionRules: Hashable, Sendable {
-    /// A use is logged if the last logged one is older than this fraction of the idle timeout, ...
+    /// Divides the idle timeout to give the touch granularity. A use is logged only if the last
+    /// logged use is older than the granularity.
     package var granularityDivisor: UInt64
-    /// ... but at most this old.
+    /// The maximum touch granularity.
     package var granularityMax: UInt64
     /// How long an expired session is reported as expired instead of unknown.
     package var expiredGrace: UInt64
-    /// The same for a revoked session, at least.
+    /// The minimum time for which a revoked session is reported as revoked instead of unknown.
     package var tombstoneFloor: UInt64
-    /// The number of answers that a session remembers.
+    /// The maximum number of replies that a session keeps to deduplicate retries.
     package var requestsRemembered = 16
 
     package init(
