@@ -7,7 +7,7 @@ import Simulation
 @main
 struct Simulate: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Runs a whole cluster in one thread, decided by a seed.",
+        abstract: "Simulates a whole cluster in one thread, deterministically from a seed.",
         discussion: """
             Exit codes: 0 all seeds passed; 1 a seed failed: the output says why and how to run it \
             again; 64 the arguments are invalid; 70 the code under test trapped.

@@ -1,5 +1,5 @@
-// Prints the seed if the code under test traps, for example on a failed precondition: that ends the
-// process, and the seed would be lost.
+// Prints the current seed if the code under test traps, for example on a failed precondition.
+// Otherwise the process would exit without showing which seed failed.
 
 import Glibc
 
@@ -10,8 +10,8 @@ enum Trap {
     static func install() {
         for number in [SIGILL, SIGTRAP, SIGSEGV, SIGABRT, SIGBUS] {
             _ = signal(number) { _ in
-                // A signal handler may only do little: this formats digits by hand and calls
-                // `write`.
+                // Only async-signal-safe calls are allowed here, so format the digits by hand and
+                // call `write`.
                 var digits: (UInt8, UInt8) = (0, 0)
                 Trap.write("seed ")
                 var divisor: UInt64 = 10_000_000_000_000_000_000
