@@ -9,7 +9,7 @@ import FoundationEssentials
 struct CheckHistory: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check-history",
-        abstract: "Checks the history of the clients of scripts/chaos.",
+        abstract: "Checks a client history recorded by scripts/chaos.",
         discussion: """
             Prints one JSON object. Exit codes: 0 some order of the operations explains every \
             reply, 1 none does, 2 the search for an order reached its limit, 64 the history cannot \
@@ -17,7 +17,7 @@ struct CheckHistory: ParsableCommand {
             """
     )
 
-    @Argument(help: "The history.")
+    @Argument(help: "The history file, with one JSON object per line.")
     var file: String
 
     @Option(help: "Milliseconds by which the clocks of nodes and clients may differ.")

@@ -8,7 +8,7 @@ import Checkers
 
 /// One attempt of one client.
 struct Line: Decodable {
-    /// The kind and the number of the object.
+    /// The object's kind and number, such as `register-7`.
     var object: String
     var client: Int
     /// When the call was sent, in nanoseconds.
@@ -22,7 +22,7 @@ struct Line: Decodable {
     /// A call or a reply: its name, then its arguments.
     struct Message: Decodable {
         var name: String
-        /// -1 means none.
+        /// An absent optional argument is encoded as -1.
         var arguments: [Int64]
 
         init(from decoder: any Decoder) throws {
@@ -32,7 +32,7 @@ struct Line: Decodable {
             while !list.isAtEnd { arguments.append(try list.decode(Int64.self)) }
         }
 
-        /// Returns the argument at `index`; `nil` if it means none.
+        /// Returns the argument at `index`, or `nil` if it is negative.
         func optionalNumber(_ index: Int) throws -> UInt64? {
             guard arguments.indices.contains(index) else { throw Unreadable(message: self) }
             return arguments[index] < 0 ? nil : UInt64(arguments[index])
@@ -70,7 +70,7 @@ struct Line: Decodable {
     }
 
     private static let second: UInt64 = 1_000_000_000
-    /// The values in docs/SESSIONS.md, not those of the tested code.
+    /// Copied from docs/SESSIONS.md, to stay independent of the code under test.
     private static let rules = SessionRules(
         granularityDivisor: 16,
         granularityMax: 60 * second,
