@@ -80,6 +80,17 @@ struct SnapshotFileTests {
         #expect(status.st_size == 1)
     }
 
+    @Test("a hard link to a removed file stays whole")
+    func removalOfLinkedFile() throws {
+        let directory = TemporaryDirectory()
+        let path = try large(in: directory)
+        #expect(link(path, path + ".copy") == 0)
+        let copy = Glibc.open(path + ".copy", O_RDONLY | O_CLOEXEC)
+        defer { close(copy) }
+        try removeFile(path)
+        #expect(lseek(copy, 0, SEEK_END) == off_t(Limits.removalStepBytes * 3 + 1))
+    }
+
     @Test("a file that is being removed cannot be opened")
     func removalMeanwhile() throws {
         let directory = TemporaryDirectory()

@@ -74,15 +74,15 @@ final class UnfinishedFile {
 }
 
 /// Removes a file, if it still exists. Freeing a large file at once keeps the file system busy for
-/// so long that commits must wait. So if no process reads the file, it is first truncated step by
-/// step.
+/// so long that commits must wait. So if no process reads the file and it has no other hard link,
+/// it is first truncated step by step.
 func removeFile(_ path: String) throws(LogStoreError) {
     let descriptor = open(path, O_RDWR | O_CLOEXEC)
     defer { if descriptor >= 0 { Glibc.close(descriptor) } }
     guard unlink(path) == 0 || errno == ENOENT else { throw .systemError("removal of \(path)") }
     var status = stat()
     guard descriptor >= 0, flock(descriptor, LOCK_EX | LOCK_NB) == 0,
-        fstat(descriptor, &status) == 0
+        fstat(descriptor, &status) == 0, status.st_nlink == 0
     else { return }
     // The file is already unlinked: if it cannot be truncated, closing the descriptor frees the
     // rest.
