@@ -19,6 +19,14 @@ struct GatewayTests {
         #expect(values("") == [] && values(";;=;") == [])
     }
 
+    @Test("an empty or invalid level admits no login")
+    func levels() {
+        #expect(["", "x=1", "x=1&aal=2"].map(GatewayCheck.requiredLevel) == [0, 0, 2])
+        for query in ["aal=", "aal", "aal=&x=1", "aal=two"] {
+            #expect(GatewayCheck.requiredLevel(query) == UInt64.max)
+        }
+    }
+
     @Test("text of users becomes one visible word")
     func encoded() {
         let pairs: [(String?, String)] = [

@@ -97,12 +97,11 @@ struct GatewayCheck {
     }
 
     /// Returns the authentication level that the page requires, such as 2 for `aal=2` in the query.
-    private static func requiredLevel(_ query: String) -> UInt64 {
+    static func requiredLevel(_ query: String) -> UInt64 {
         let pairs = query.split(separator: "&").map { $0.split(separator: "=", maxSplits: 1) }
-        guard let pair = pairs.first(where: { $0.first == "aal" }), pair.count == 2 else {
-            return 0
-        }
-        // An invalid number requires more than any login provides.
+        guard let pair = pairs.first(where: { $0.first == "aal" }) else { return 0 }
+        // An invalid or empty number, as from a proxy's unset variable, admits no login.
+        guard pair.count == 2 else { return .max }
         return UInt64(pair[1]) ?? .max
     }
 
