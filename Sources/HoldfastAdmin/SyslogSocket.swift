@@ -57,7 +57,7 @@ package final class SyslogSocket {
         package let description: String
 
         /// Creates a failure from `errno`.
-        fileprivate init(_ call: String, _ code: CInt = errno) {
+        fileprivate init(_ call: String, _ code: CInt) {
             description = "\(call): \(String(cString: strerror(code)))"
         }
 
@@ -124,7 +124,7 @@ package final class SyslogSocket {
                     Glibc.connect(socket, $0, socklen_t(MemoryLayout<sockaddr_un>.size))
                 }
             }
-            guard result == 0 else { throw Failure(path) }
+            guard result == 0 else { throw Failure(path, errno) }
         case .udp(let host, let port): try connect(host, port, SOCK_DGRAM, until: end)
         case .tcp(let host, let port): try connect(host, port, SOCK_STREAM, until: end)
         }
@@ -133,7 +133,7 @@ package final class SyslogSocket {
     private func open(_ family: CInt, _ type: __socket_type) throws(Failure) {
         let flags = CInt(SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
         socket = Glibc.socket(family, CInt(type.rawValue) | flags, 0)
-        guard socket >= 0 else { throw Failure("socket") }
+        guard socket >= 0 else { throw Failure("socket", errno) }
     }
 
     private func connect(
@@ -156,7 +156,7 @@ package final class SyslogSocket {
                 disconnect()
                 try open(info.ai_family, type)
                 if Glibc.connect(socket, info.ai_addr, info.ai_addrlen) == 0 { return }
-                guard errno == EINPROGRESS else { throw Failure("\(host):\(port)") }
+                guard errno == EINPROGRESS else { throw Failure("\(host):\(port)", errno) }
                 try wait(for: POLLOUT, until: end)
                 let code = pendingError
                 if code == 0 { return }
@@ -196,7 +196,7 @@ package final class SyslogSocket {
             } else if errno == EAGAIN || errno == ENOBUFS {
                 try wait(for: POLLOUT, until: end)
             } else if errno != EINTR {
-                throw Failure("the server does not accept messages")
+                throw Failure("the server does not accept messages", errno)
             }
         }
     }
@@ -215,7 +215,7 @@ package final class SyslogSocket {
         while true {
             var unacknowledged: CInt = 0
             guard ioctl(socket, UInt(TIOCOUTQ), &unacknowledged) == 0 else {
-                throw Failure("cannot query the state of the connection")
+                throw Failure("cannot query the state of the connection", errno)
             }
             if unacknowledged == 0 { break }
             guard ContinuousClock.now < end else {

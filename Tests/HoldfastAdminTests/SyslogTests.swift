@@ -119,7 +119,10 @@ struct SyslogTests {
         try withDirectory { directory in
             let path = directory + "/log"
             let socket = SyslogSocket(.unix(path), limit: 200)
-            #expect(throws: SyslogSocket.Failure.self) { try socket.send(messages(0..<1)[...]) }
+            let failure = #expect(throws: SyslogSocket.Failure.self) {
+                try socket.send(messages(0..<1)[...])
+            }
+            #expect(failure?.description == "\(path): No such file or directory")
             var received: [[UInt8]] = []
             do {
                 let server = try #require(LogReceiver(path: path))
