@@ -16,7 +16,7 @@ package struct GlobPattern: Hashable, Sendable {
 
     package init(_ pattern: some Sequence<UInt8>, ignoringCase: Bool = false) {
         ignoresCase = ignoringCase
-        let bytes = Array(pattern)
+        let bytes = pattern.map { Self.fold($0, ignoringCase) }
         var elements: [Element] = []
         var index = 0
         while index < bytes.count {
@@ -30,10 +30,10 @@ package struct GlobPattern: Hashable, Sendable {
             case UInt8(ascii: "["):
                 elements.append(Self.set(bytes, &index))
             case UInt8(ascii: "\\") where index < bytes.count:
-                elements.append(.byte(Self.fold(bytes[index], ignoringCase)))
+                elements.append(.byte(bytes[index]))
                 index += 1
             default:
-                elements.append(.byte(Self.fold(byte, ignoringCase)))
+                elements.append(.byte(byte))
             }
         }
         self.elements = elements

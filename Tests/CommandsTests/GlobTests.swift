@@ -28,6 +28,7 @@ struct GlobTests {
 
     @Test func ignoresCase() {
         #expect(GlobPattern("SAVE".utf8, ignoringCase: true).matches(Array("save".utf8)))
+        #expect(GlobPattern("[S][A-C]ve".utf8, ignoringCase: true).matches(Array("save".utf8)))
         #expect(!GlobPattern("SAVE".utf8).matches(Array("save".utf8)))
     }
 }
