@@ -113,7 +113,11 @@ struct Line: Decodable {
     }
 
     private static func appendCall(_ message: Message) throws -> AppendCall {
-        message.name == "append" ? .append(try message.number(0)) : .read
+        switch message.name {
+        case "append": .append(try message.number(0))
+        case "read": .read
+        default: throw Unreadable(message: message)
+        }
     }
 
     private static func appendReply(_ message: Message) throws -> AppendReply {
@@ -126,8 +130,11 @@ struct Line: Decodable {
     }
 
     private static func lockCall(_ message: Message) throws -> LockCall {
-        let number = try message.number(0)
-        return message.name == "lock" ? .lock(lease: number) : .unlock(fence: number)
+        switch message.name {
+        case "lock": .lock(lease: try message.number(0))
+        case "unlock": .unlock(fence: try message.number(0))
+        default: throw Unreadable(message: message)
+        }
     }
 
     private static func lockReply(_ message: Message) throws -> LockReply {
