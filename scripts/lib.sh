@@ -50,7 +50,11 @@ build() {
 
 # build_release ARGUMENTS OF swift build: the programs contain the Swift runtime, so they run on machines without Swift.
 # They do not check whether accesses to a variable overlap, which tests do: that saves 5 % of the processor time.
-build_release() { build -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked "$@"; }
+# They also contain jemalloc, which is faster than the C library's allocator and returns the memory of compacted logs.
+build_release() {
+    need libjemalloc-dev
+    build -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked -Xlinker -l:libjemalloc_pic.a "$@"
+}
 
 # Names the checkout that the programs in BUILD_DIR were built from, and is as old as that build's start.
 BUILT=$BUILD_DIR/holdfast.built
