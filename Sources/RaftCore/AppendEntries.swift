@@ -2,7 +2,7 @@
 // Receiver implementation", and section 5.3.
 
 extension RaftNode {
-    /// Processes a request of this term's leader.
+    /// Processes an AppendEntries request from the current leader.
     mutating func appendEntries(
         _ request: AppendRequest,
         from sender: NodeID,
@@ -10,8 +10,8 @@ extension RaftNode {
     ) {
         guard isWellFormed(request) else { return }
         if request.previous.index <= commit, !log.contains(request.previous) {
-            // The previous entry is compacted or before the commit index. The leader has all
-            // entries that are committed here; this response moves it past its outdated probe.
+            // The leader has every entry that is committed here. If the previous entry is
+            // compacted, the probe is outdated: report the commit index so the leader skips ahead.
             if request.previous.index >= log.base.index {
                 effects.violation = .committedEntryReplaced(request.previous)
                 return
@@ -30,7 +30,7 @@ extension RaftNode {
             return
         }
         guard merge(request.entries, &effects) else { return }
-        // The request proves the logs equal up to here; this log may continue after it.
+        // The request only proves that the logs match up to here; this log may be longer.
         let match = request.entries.last?.index ?? request.previous.index
         // Figure 2: "set commitIndex = min(leaderCommit, index of last new entry)".
         advanceCommit(to: min(request.commit, match))
@@ -86,9 +86,8 @@ extension RaftNode {
         from sender: NodeID,
         _ effects: inout Effects
     ) {
-        // The leader sends at most the index up to which it knows the logs to be equal. But this
-        // log may have lost its end since then: it must not commit past its end, nor an outdated
-        // entry.
+        // The leader caps `heartbeat.commit` at this node's match index. But this node may have
+        // lost its log tail since then, and must not commit missing or outdated entries.
         advanceCommit(to: min(heartbeat.commit, agreedEnd))
         let answer = HeartbeatResponse(round: heartbeat.round)
         effects.send.append(envelope(to: sender, .heartbeatResponse(answer)))

@@ -2,12 +2,11 @@
 // be sent once their term, vote and entries are durable. So these messages wait here, and the
 // driver does not see them before `.persisted`.
 //
-// At most one batch is being written at a time. Changes that arrive meanwhile form the next one, so
-// one sync serves all that arrived during the previous one (group commit without timers). A held
-// message is released with the next batch; if a batch is being written and there are no further
-// changes, it is released with that one.
+// At most one batch is written at a time. Changes that arrive meanwhile form the next batch and
+// share one sync (group commit without timers). A held message is released when the next batch is
+// durable, or with the batch in flight if there are no further changes.
 
-/// The differences between memory and disk.
+/// Tracks the state that is not durable yet, and the messages that wait for it.
 struct Durability: Sendable {
     /// The batch that is being written, and the messages that wait for it.
     struct InFlight: Sendable {
@@ -26,7 +25,7 @@ struct Durability: Sendable {
     /// Whether the disk needs `base` before the next vote or acknowledgement: an installed snapshot
     /// has replaced entries.
     var isBaseNeeded = false
-    /// How long the batch in flight has been written.
+    /// Ticks since the write of the batch in flight started.
     var ticksInFlight = 0
 
     init(stored: HardState) { self.stored = stored }
@@ -113,7 +112,7 @@ extension RaftNode {
     }
 
     /// Whether there are changes to write before the next vote or acknowledgement. A new commit
-    /// index alone is not one: it is a hint, and is written with the next batch.
+    /// index alone does not count: it is a hint, and is written with the next batch.
     private var isDirty: Bool {
         let handedOut = durability.handedOut
         return term != handedOut.term || vote != handedOut.vote || log.handedOut < log.last.index
@@ -126,7 +125,7 @@ extension RaftNode {
         durability.inFlight != nil && durability.ticksInFlight >= configuration.diskStallTicks
     }
 
-    /// Whether this node's votes and acknowledgements would be durable soon.
+    /// Whether the disk can persist votes and entries without a long delay.
     var canStore: Bool { !isDiskStalled && !isDiskFull }
 
     mutating func persisted(_ mark: PersistMark, _ effects: inout Effects) {

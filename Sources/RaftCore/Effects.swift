@@ -1,6 +1,7 @@
-// The requests of a step to its driver, as data. The driver can execute them at once and in any
-// order, with two exceptions: `restore` comes before `applyThrough`, and `chunks` are handled in
-// order. A message that depends on a write is held back until `.persisted` arrives.
+// Describes the work that a Raft node asks its driver to do. The driver can execute effects
+// immediately and in any order, with two exceptions: `restore` comes before `applyThrough`, and
+// `chunks` are handled in order. A message that depends on a write is held back until `.persisted`
+// arrives.
 
 /// A write that must be durable, in one transaction, before the driver passes `.persisted(mark)`.
 package struct PersistBatch: Hashable, Sendable {
@@ -8,10 +9,10 @@ package struct PersistBatch: Hashable, Sendable {
     package var hardState: HardState
     /// The new start of the log: a durable snapshot covers everything up to this position. If the
     /// stored log contains this entry, the entries before it can be removed at any time; if not,
-    /// the whole stored log must be removed. `nil` if the start is unchanged. To be done before
-    /// `entries` are added.
+    /// the whole stored log must be removed. `nil` if the start is unchanged. Apply this before
+    /// appending `entries`.
     package var base: LogPosition?
-    /// Consecutive entries. They replace all stored entries from the first one's index on.
+    /// Consecutive entries. They replace all stored entries at or after their first index.
     package var entries: [Entry]
 
     package init(
@@ -53,9 +54,8 @@ package struct Readable: Hashable, Sendable {
     package var token: ReadToken
     /// The read can be served as soon as all entries up to here are applied.
     package var index: LogIndex
-    /// Set if a lease replaces the quorum: the state must be *read* before this time of the node's
-    /// clock. Read first, then check the clock, then reply; if it is too late, request a new
-    /// barrier.
+    /// The lease deadline on the node's clock, if a lease confirmed the barrier. Read the state
+    /// first, then check the clock, then reply. If the deadline has passed, request a new barrier.
     package var validUntil: Instant?
 
     package init(token: ReadToken, index: LogIndex, validUntil: Instant? = nil) {
@@ -73,13 +73,13 @@ package enum ChangeAnswer: Hashable, Sendable {
     case refused(MembershipRefusal)
 }
 
-/// The reason for refusing a proposal. The proposal certainly has no effect.
+/// The reason for refusing a proposal. A refused proposal never takes effect.
 package enum Refusal: Hashable, Sendable {
     /// Another node leads; its id, if known.
     case notLeader(NodeID?)
     /// Leadership is being transferred.
     case transferring
-    /// Too many payload bytes are not committed yet.
+    /// The uncommitted entries would exceed `Limits.uncommittedBytesMax`.
     case overloaded
 }
 
@@ -159,8 +159,7 @@ package struct Effects: Sendable {
     package var restore: SnapshotMark?
     /// Fingerprints of the state machines of this and other nodes. Only on a leader.
     package var fingerprints: [(node: NodeID, fingerprint: Fingerprint)] = []
-    /// A loss that was detected just now. The node is repairing until it has the lost entries
-    /// again.
+    /// A newly detected loss. The node is repairing until it has recovered the lost entries.
     package var loss: Loss?
     package var violation: Violation?
 

@@ -3,8 +3,8 @@
 // CheckQuorum).
 
 extension RaftNode {
-    /// Processes one tick: heartbeats and the quorum check of a leader, the election timeout of
-    /// others.
+    /// Processes one tick. A leader sends heartbeats and checks its quorum; other nodes check their
+    /// election timeout.
     mutating func tick(_ effects: inout Effects) {
         electionElapsed += 1
         switch role {
@@ -15,7 +15,7 @@ extension RaftNode {
             checkForLoss(&effects)
             requestRepair(&effects)
         }
-        // A full disk is not a stalled one: the batch waits for free space.
+        // A full disk does not count as stalled: the batch is waiting for free space.
         if durability.inFlight != nil, !isDiskFull { durability.ticksInFlight += 1 }
         snapshotBudget = configuration.limits.snapshotBytesPerTickMax
     }
@@ -24,8 +24,8 @@ extension RaftNode {
         // A node with a stalled or full disk could not lead: even its own vote would wait.
         guard canCampaign, canStore, !isWithholdingVotes else {
             leader = nil
-            // A non-voter has had its one campaign. A voter with a stalled disk may still win its
-            // election.
+            // A non-voter gets only one campaign, so it steps down. A voter with a stalled disk
+            // keeps its role, because it may still win the election.
             if role != .follower, !canCampaign { becomeFollower(term: term, leader: nil) }
             return
         }
@@ -40,12 +40,12 @@ extension RaftNode {
 
     /// Dissertation section 4.2.2: "a server that is not part of its own latest configuration
     /// should still start new elections, as it might still be needed until the C_new entry is
-    /// committed". It may be the only node with that entry. Its own vote does not count then.
+    /// committed". It may be the only node with that entry. Its own vote does not count.
     ///
-    /// A node that is not a voter yet must campaign in a similar case: a voter counts on this
-    /// node's vote because of an entry that was never committed, but its log is behind this one's.
-    /// Then neither that voter nor any node that needs its vote can win. Each such vote request
-    /// allows one campaign.
+    /// A node that is not a voter yet may also have to campaign. An uncommitted membership entry
+    /// can make a candidate depend on this node's vote. If the candidate's log is behind this
+    /// node's, neither the candidate nor any node that needs the candidate's vote can win. So each
+    /// vote request from a stale candidate allows this node one campaign.
     var canCampaign: Bool {
         guard !isRepairing, !membership.voters.isEmpty else { return false }
         return membership.isVoter(id) || history.membership(at: commit).isVoter(id)
@@ -53,14 +53,14 @@ extension RaftNode {
     }
 
     private mutating func tickLeader(_ effects: inout Effects) {
-        // Its heartbeats would keep others from replacing a leader that can commit nothing on its
-        // own.
+        // Step down if the disk is stalled. Otherwise heartbeats would keep the followers from
+        // replacing a leader that cannot persist entries.
         guard !isDiskStalled else { return becomeFollower(term: term, leader: nil) }
         if electionElapsed >= configuration.electionTicks {
             electionElapsed = 0
             leading.endAtCheck = log.last.index
             leading.transfer = nil
-            guard takeActiveQuorum() else {
+            guard checkQuorum() else {
                 isCutOff = true
                 becomeFollower(term: term, leader: nil)
                 return
@@ -77,7 +77,7 @@ extension RaftNode {
 
     /// Dissertation section 6.2: "a leader in Raft steps down if an election timeout elapses
     /// without a successful round of heartbeats to a majority of its cluster".
-    private mutating func takeActiveQuorum() -> Bool {
+    private mutating func checkQuorum() -> Bool {
         let own = id
         let isReached = quorum.isReached(
             by: leading.progress.lazy.map { $0.id == own || $0.isActive }
@@ -90,7 +90,7 @@ extension RaftNode {
     }
 
     /// Whether a leader may be alive: its last message is more recent than the shortest election
-    /// timeout, or this node still withholds its votes for one.
+    /// timeout, or this node is still withholding its votes to protect a lease.
     var hasLiveLeader: Bool {
         role == .leader || isWithholdingVotes
             || (leader != nil && electionElapsed < configuration.electionTicks)
@@ -106,9 +106,9 @@ extension RaftNode {
         electionTimeout = configuration.electionTicks + random.below(spread)
     }
 
-    /// Notes that the connection to the leader broke, as it does when the leader's process dies.
-    /// The other voters notice that too, so they need no random timeouts to avoid a tie: they
-    /// campaign one tick apart, as soon as none of them withholds its vote any more.
+    /// Handles a broken connection to the leader, which suggests that its process died. The other
+    /// voters notice too, so they need no random timeouts to avoid a split vote: they campaign one
+    /// tick apart, as soon as they all stop withholding votes.
     package mutating func suspectLeader() {
         guard role == .follower, let leader else { return }
         let rivals = membership.voters.filter { $0 != leader }
@@ -150,7 +150,7 @@ extension RaftNode {
 
     /// Section 5.2: "To begin an election, a follower increments its current term and transitions
     /// to candidate state. It then votes for itself and issues RequestVote RPCs." The vote for
-    /// itself counts, and the requests leave, once term and vote are durable.
+    /// itself is counted, and the requests are sent, once the term and vote are durable.
     mutating func startElection(isTransfer: Bool, _ effects: inout Effects) {
         resetElectionTimer()
         role = .candidate
@@ -197,20 +197,19 @@ extension RaftNode {
         _ effects: inout Effects
     ) {
         let isBehind = !request.last.isAtLeastAsUpToDate(as: log.last)
-        if isBehind, !hasLiveLeader { noteStaleCandidate() }
+        if isBehind, !hasLiveLeader { recordStaleCandidate() }
         let granted = !hasLiveLeader && !isRepairing && request.proposedTerm > term && !isBehind
         let answer = PreVoteResponse(proposedTerm: request.proposedTerm, granted: granted)
         effects.send.append(envelope(to: candidate, .preVoteResponse(answer)))
     }
 
-    private mutating func noteStaleCandidate() {
+    private mutating func recordStaleCandidate() {
         guard !sawStaleCandidate else { return }
         sawStaleCandidate = true
         // A non-voter's timeout starts only now. The voters' timeouts are already running, so they
         // go first.
         guard !membership.isVoter(id) else { return }
-        // There is no message from the previous leader. Without this, the reset timer would look
-        // like one.
+        // Forget the previous leader, or resetting the timer would make it appear alive.
         leader = nil
         resetElectionTimer()
     }
@@ -233,8 +232,8 @@ extension RaftNode {
 
     /// Section 5.2: "Each server will vote for at most one candidate in a given term, on a
     /// first-come-first-served basis"; section 5.4.1: "the voter denies its vote if its own log is
-    /// more up-to-date than that of the candidate". A repairing node cannot tell, so it does not
-    /// vote. The response waits until the vote is durable.
+    /// more up-to-date than that of the candidate". A repairing node cannot trust its own log, so
+    /// it does not vote. The response waits until the vote is durable.
     mutating func answerVote(_ request: VoteRequest, from candidate: NodeID) {
         // The new term may have reached this node while it still withholds its votes for an earlier
         // leader.

@@ -5,8 +5,8 @@
 //       dropped ^ first                           and is freed a few chunks at a time
 //
 // A flat array would move all entries when it grows, and free all entries that a snapshot covers in
-// the turn in which the snapshot becomes durable: for a million entries, that took 0.2 s. No call
-// may do more work than its own entries and a few chunks require.
+// the turn in which the snapshot becomes durable: 0.2 s for a million entries. Each call may only
+// touch the entries that it was asked for, plus a few chunks.
 
 /// A queue of entries, in the order of their indexes, accessed by their offset from the first one.
 struct EntryChunks: Sendable {
@@ -37,7 +37,7 @@ struct EntryChunks: Sendable {
         return (chunk, chunk == 0 ? index - head : index)
     }
 
-    /// Copies of the entries in `range`, which must be there.
+    /// Returns copies of the entries in `range`, which must be in bounds.
     func copy(_ range: Range<Int>) -> [Entry] {
         precondition(range.upperBound <= count)
         var copied: [Entry] = []

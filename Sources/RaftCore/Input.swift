@@ -22,7 +22,7 @@ package enum Input: Sendable {
     case snapshotStored(SnapshotMark)
     /// A chunk of this node's snapshot that `Effects.fetch` requested.
     case fetched(SnapshotFetch, FetchedChunk)
-    /// The driver has stored the chunks of the snapshot at this position up to this offset.
+    /// The driver has stored the incoming snapshot up to the byte offset `through`.
     case chunkStored(LogPosition, through: UInt64)
     /// The chunks of `mark` from `Effects.chunks` form a valid snapshot, which is durable. The
     /// driver loads it into the state machine when `Effects.restore` says so, not before.

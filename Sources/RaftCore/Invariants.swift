@@ -1,5 +1,5 @@
-// Defines what must be true of a node at any time, and of each change of its state. Tests check it
-// after every step; invariants of several nodes (figure 3 of the paper) are checked in the tests.
+// Checks the invariants of a single node and of its state transitions. Tests run these checks after
+// every step. Invariants that span nodes (figure 3 of the paper) are defined in the tests.
 
 extension RaftNode {
     /// Describes the first broken invariant of this state; `nil` if all hold.

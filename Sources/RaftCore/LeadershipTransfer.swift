@@ -12,7 +12,7 @@ extension RaftNode {
     mutating func transferLeadership(to target: NodeID, _ effects: inout Effects) {
         guard role == .leader, target != id, membership.isVoter(target) else { return }
         if leading.transfer?.target == target { return }
-        // The transfer ends at the next quorum check. Another target must not postpone that.
+        // The transfer times out at the next quorum check; a new target must not extend it.
         if leading.transfer == nil { electionElapsed = 0 }
         leading.transfer = Transfer(target: target, isTimeoutNowSent: false)
         sendTimeoutNowIfCaughtUp(&effects)

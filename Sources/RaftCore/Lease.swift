@@ -1,11 +1,11 @@
 // Serves reads without a round trip while no other leader can have been elected: dissertation
 // section 6.4.1, with later corrections from practice.
 //
-// A follower that receives from a leader withholds its votes from all other nodes for a fixed time
-// of its own clock. A node that has just started does the same, because it may have received from a
-// leader before. If a majority responds to a leader's heartbeat, no other leader can be elected
-// before the first of these periods ends. The leader counts from the moment at which it *sent* that
-// heartbeat, on its own clock, and shortens the period by the possible difference in clock speed.
+// After each message from a leader, a follower refuses to vote for other nodes for a fixed period,
+// measured on its own clock. So does a node that has just started, because it may have responded to
+// a leader before the restart. Once a majority responds to a heartbeat, no other leader can be
+// elected until the first of these periods ends. The leader measures its lease from the time it
+// *sent* the heartbeat, and shortens it to allow for clock drift.
 //
 // There is no lease before the first commit of the term, because the leader does not know yet what
 // is committed. Nor is there one after a leadership transfer has begun, until the term ends: the
@@ -60,9 +60,8 @@ extension RaftNode {
         effects.readable.removeAll { $0.validUntil != nil }
     }
 
-    /// Returns the part of `period` that has certainly not ended on a clock that is slower than
-    /// true time by `drift`, measured on a clock that is faster by the same amount: period * (1 -
-    /// drift) / (1 + drift).
+    /// Shortens `period` so that the lease ends in time even if the clocks of the leader and a
+    /// follower drift in opposite directions: `period * (1 - drift) / (1 + drift)`.
     static func leaseLength(_ period: UInt64, driftPermille drift: UInt64) -> UInt64 {
         precondition(drift < 1_000)
         let (product, overflow) = period.multipliedReportingOverflow(by: 1_000 - drift)
@@ -73,7 +72,7 @@ extension RaftNode {
     /// Whether this node must not vote for other nodes yet.
     var isWithholdingVotes: Bool { now < votesWithheldUntil }
 
-    /// Extends the period without votes, after a message from a leader.
+    /// Restarts the period in which this node withholds votes, after a message from a leader.
     mutating func withholdVotes() {
         votesWithheldUntil = max(
             votesWithheldUntil,

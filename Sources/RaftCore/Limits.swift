@@ -2,56 +2,57 @@
 
 /// The limits of one group's queues, windows and messages.
 package struct Limits: Sendable {
-    /// Payload bytes in one AppendEntries. Larger messages delay the heartbeat behind them. A
-    /// single larger entry is still sent, on its own.
+    /// Maximum payload bytes in one AppendEntries. Larger messages would delay the heartbeats
+    /// behind them. An entry that exceeds the limit is sent on its own.
     package var appendBytesMax = 512 * 1024
-    /// Entries in one AppendEntries. This also limits a run of empty entries.
+    /// Maximum entries in one AppendEntries. Unlike the byte limit, this also bounds empty entries.
     package var appendEntriesMax = 1_024
-    /// AppendEntries in flight to one follower. Covers a round trip of 250 ms at 1,000 messages/s.
+    /// Maximum AppendEntries in flight to one follower. Covers a round trip of 250 ms at 1,000
+    /// messages/s.
     package var inflightMessagesMax = 256
-    /// Payload bytes in flight to one follower: the memory that a slow peer can occupy in the send
-    /// queues.
+    /// Maximum payload bytes in flight to one follower. Bounds the memory that a slow peer can
+    /// occupy in the send queues.
     package var inflightBytesMax = 8 * 1024 * 1024
-    /// Uncommitted payload bytes at which a leader refuses proposals as overloaded. Limits memory
-    /// while a quorum is unreachable and the leader has not detected it yet.
+    /// Maximum uncommitted payload bytes before a leader refuses proposals as overloaded. Bounds
+    /// memory while the leader has lost its quorum but has not detected that yet.
     package var uncommittedBytesMax = 64 * 1024 * 1024
-    /// Read barriers waiting in one group. Callers batch reads, so one barrier can serve many.
+    /// Maximum pending read barriers per group. Callers batch many reads behind one barrier.
     package var waitingReadsMax = 65_536
 
-    /// Payload bytes of one snapshot chunk: like an append, it must not delay the heartbeat behind
-    /// it. One is in flight at a time, which gives 17 MB/s at a round trip of 30 ms.
+    /// Maximum bytes in one snapshot chunk, so that it does not delay heartbeats. One chunk is in
+    /// flight at a time, which gives 17 MB/s at a round trip of 30 ms.
     package var snapshotChunkBytesMax = 512 * 1024
-    /// Snapshot bytes that a group's leader sends in one tick, to all followers together: 80 MB/s
-    /// at a tick of 50 ms. A returning follower must not take all the bandwidth. The driver limits
-    /// how many groups of a node send at the same time.
+    /// Maximum snapshot bytes that a group's leader sends per tick, across all followers: 80 MB/s
+    /// at a tick of 50 ms. A follower that is catching up must not use all the bandwidth. The
+    /// driver limits how many of a node's groups send at once.
     package var snapshotBytesPerTickMax = 4 * 1024 * 1024
-    /// Followers of one group that receive a snapshot at the same time; others wait for their turn.
+    /// Maximum concurrent snapshot transfers per group; further transfers are queued.
     package var snapshotStreamsMax = 2
-    /// Entries that stay in the log before the snapshot's last one, so that a follower that is
+    /// Maximum entries retained in the log after a snapshot covers them, so that a follower that is
     /// slightly behind needs no snapshot.
     package var trailingEntries = 4_096
-    /// Payload bytes of these entries.
+    /// Maximum payload bytes of the trailing entries.
     package var trailingBytesMax = 4 * 1024 * 1024
-    /// Entries that a learner may lack when it becomes a voter, whatever the load.
+    /// Maximum lag, in entries, at which a learner counts as caught up regardless of load.
     package var promotionLagMax = 64
 
-    /// Rounds of heartbeats whose send times a leader remembers. A response to an older round
-    /// proves nothing about the present.
+    /// Number of heartbeat rounds whose send times a leader remembers. A response to an older round
+    /// does not extend the lease.
     package static let trackedRounds = 128
     /// Entries in one chunk of the log in memory.
     static let chunkEntries = 256
-    /// Chunks freed in one turn: this takes some tenths of a millisecond.
+    /// Maximum chunks freed per turn. Freeing them takes a fraction of a millisecond.
     static let chunksReleased = 4
-    /// Members of a group, learners included. No cluster needs more than seven voters; the rest
-    /// allows replacing all of them at once.
+    /// Maximum members of a group, including learners. No cluster needs more than seven voters; the
+    /// headroom allows replacing all of them at once.
     package static let membersMax = 16
-    /// The size of a member's contact: a host name and a few ports.
+    /// Maximum size of a member's contact address: a host name and a few ports.
     package static let contactBytesMax = 512
     /// The highest accepted term; messages of later terms are ignored. At a thousand elections per
     /// second it takes 146 million years to reach. Terms just above it can still be encoded.
     package static let highestTerm = Term(1 << 62 - 1)
-    /// How far the term of an accepted message can be ahead. No node misses that many elections,
-    /// and one damaged message must not use up the remaining terms.
+    /// Maximum amount by which a message's term may exceed this node's. No node misses that many
+    /// elections, and one corrupt message must not use up the remaining terms.
     package static let termStepMax: UInt64 = 1 << 40
 
     /// The highest accepted index; messages that would extend the log further are ignored. Index
@@ -62,12 +63,12 @@ package struct Limits: Sendable {
     package init() {}
 }
 
-/// The way in which a leader ensures that its reads are current.
+/// How a leader ensures that its reads are current.
 package enum ReadRule: Hashable, Sendable {
-    /// By a round of heartbeats to a majority (dissertation section 6.4).
+    /// Confirms reads with a round of heartbeats to a majority (dissertation section 6.4).
     case quorum
-    /// By a lease from the latest such round, if no clock differs in speed from true time by more
-    /// than `drift` permille. Without a lease, by a new round.
+    /// Uses a lease from the latest heartbeat round, or starts a new round if there is no lease.
+    /// Assumes that no clock drifts from true time by more than `driftPermille`.
     case lease(driftPermille: UInt64)
 }
 
@@ -90,12 +91,12 @@ package struct RaftConfiguration: Sendable {
     /// The seed of the election timeouts. It must differ between nodes and groups, or elections
     /// tie.
     package var seed: UInt64
-    /// How long this node votes for no other node after a message from a leader and after its own
-    /// start, in nanoseconds of its clock. Leases depend on it. The same on all nodes.
+    /// How long this node withholds its votes after startup and after each message from a leader,
+    /// in nanoseconds. Leases depend on this period, which must be the same on all nodes.
     package var votesWithheldFor: UInt64
     package var reads: ReadRule
     package var priority: Priority
-    /// Ticks that the disk may take for one batch before the node stops leading. Otherwise a
+    /// Maximum ticks that writing one batch may take before a leader steps down. Otherwise a
     /// stalled disk would block the group.
     package var diskStallTicks: Int
     package var limits: Limits

@@ -1,37 +1,37 @@
-// Repairs the log of a node that knows that it lost a part of what it had stored. Its term and its
-// vote are stored apart from the log and are not lost (otherwise it would have to rejoin as a new
-// node), but entries that it has acknowledged may be missing. Compare "Protocol-Aware Recovery for
-// Consensus-Based Storage" (Alagappan et al., FAST 2018).
+// Repairs the log of a node that has detected data loss. Entries that the node acknowledged may be
+// missing. Its term and vote are stored separately and are intact (otherwise it would have to
+// rejoin as a new node). See "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et
+// al., FAST 2018).
 //
-// A repairing node grants no vote and does not campaign. Otherwise it follows, stores and
-// acknowledges like any other. The repair ends when the node has every entry again that it can ever
-// have acknowledged:
+// A repairing node neither votes nor campaigns, but stores and acknowledges entries like any other
+// follower. The repair ends when the node has recovered every entry that it could have
+// acknowledged:
 //
-//     repairing              it asks its leader for the last entry, repeatedly
-//     repairing, has target  its log becomes equal to that leader's up to there, durably
-//     repaired               it votes again
+//     repairing              repeatedly asks the leader for its last index (the target)
+//     repairing, has target  replicates and persists the leader's log up to the target
+//     repaired               votes again
 //
 // Why this is enough: let e be an entry that the node had acknowledged in term t. The leader that
 // responds has a term of at least t, because the node remembers its term. If it is t, the leader
 // already had e when it received the request. If it is later and e is or will be committed, the
 // leader has e by Leader Completeness (Raft figure 3): every majority that elected a leader since
 // then contains a voter that has e and is not repairing, which is why repairing nodes do not vote.
-// And the node has all entries that it acknowledges while it is repairing.
+// Entries that the node acknowledges during the repair are on its disk as usual.
 //
 // Only the process that sent a request accepts the response: a response to an earlier process
 // predates the latest loss.
 //
 // A node may also have lost entries without knowing it: somebody restored an outdated disk copy, or
-// a disk reported a completed sync and then lost the data. So each node asks each leader that it
-// follows which entries it has acknowledged to it (the loss check), and starts a repair if any are
-// missing. Until the leader responds, a heartbeat only commits entries that are known to be equal
-// in both logs. If no leader remembers the acknowledgements, the loss stays undetected. As such a
-// node has also forgotten terms, the proof above does not cover it: the loss check makes a loss
-// harmless in most cases, not in all.
+// a disk reported a completed sync and then lost the data. So a follower asks each new leader for
+// the match index that the leader has recorded (the loss check), and starts a repair if entries are
+// missing. Until the leader responds, a heartbeat only commits entries that are known to match in
+// both logs. If no leader remembers the acknowledgements, the loss goes undetected. Such a node may
+// also have forgotten terms, so the proof above does not apply: the loss check makes most losses
+// harmless, but not all.
 
 /// The loss check of a node that is not repairing.
 struct LossCheck: Hashable, Sendable {
-    /// Identifies this process's request: its seed.
+    /// Identifies this process's request. Equal to the configured seed.
     let token: UInt64
     /// Whether the term's leader has responded.
     var isAnswered = false
@@ -45,7 +45,7 @@ struct LossCheck: Hashable, Sendable {
 struct LogRepair: Hashable, Sendable {
     /// Identifies this process's request.
     let token: UInt64
-    /// The last entry of the term's leader when it responded.
+    /// The current leader's last index when it responded.
     var target: LogIndex?
     /// Ticks until the request is repeated.
     var ticksLeft = 0
@@ -57,7 +57,8 @@ extension RaftNode {
     /// Whether this node may lack entries that it has acknowledged: then it does not vote.
     package var isRepairing: Bool { repair != nil }
 
-    /// Resets what was agreed with the previous leader: in a new term, both requests start again.
+    /// Forgets how far the log matched the previous leader's, and restarts the repair or loss check
+    /// for the new term.
     mutating func forgetAgreement() {
         agreed = commit
         repair?.target = nil
@@ -66,11 +67,11 @@ extension RaftNode {
         lossCheck?.ticksLeft = 0
     }
 
-    /// Notes that this log equals the leader's up to `index`.
+    /// Records that this log matches the leader's up to `index`.
     mutating func agree(through index: LogIndex) { agreed = max(agreed, index) }
 
-    /// The end of the part of this log that can be committed without comparing it. Without a
-    /// completed loss check, entries after `agreed` may be ones that were replaced before the loss.
+    /// The highest index that a heartbeat may commit. Until the loss check completes, entries after
+    /// `agreed` may be stale entries from an outdated disk copy.
     var agreedEnd: LogIndex {
         if let lossCheck, lossCheck.isAnswered { return log.last.index }
         return agreed
@@ -92,8 +93,8 @@ extension RaftNode {
         lossCheck = check
     }
 
-    /// Responds to a loss check, as the leader. The follower's progress stays as it is: this
-    /// response may be lost, and a repairing node sends another request.
+    /// Responds to a loss check, as the leader. Leaves the follower's progress unchanged, because
+    /// the response may be lost. A follower that detects a loss reports it in a repair request.
     mutating func answerLossCheck(
         _ request: LossCheckRequest,
         from follower: NodeID,
@@ -116,7 +117,7 @@ extension RaftNode {
         guard let check = lossCheck, check.token == response.token, sender == leader else {
             return
         }
-        guard !holds(response.acknowledged) else {
+        guard !hasDurableEntry(response.acknowledged) else {
             lossCheck?.isAnswered = true
             return
         }
@@ -125,8 +126,9 @@ extension RaftNode {
         effects.loss = Loss(acknowledged: response.acknowledged.index, durable: log.durable)
     }
 
-    /// Whether the entry is durable here. An outdated disk copy may have another one at its index.
-    private func holds(_ position: LogPosition) -> Bool {
+    /// Whether the entry is durable here. An outdated disk copy may have a different entry at the
+    /// same index.
+    private func hasDurableEntry(_ position: LogPosition) -> Bool {
         guard log.durable >= position.index else { return false }
         let isCompacted = position.index <= log.base.index || position.term == .zero
         return isCompacted || log.contains(position)
@@ -134,9 +136,8 @@ extension RaftNode {
 
     // MARK: Known losses
 
-    /// Requests the end of the leader's log. Called each tick. The request also tells the leader
-    /// which entries are lost, and the leader then forgets that they were acknowledged: so it waits
-    /// until this node's disk stores that the node is repairing.
+    /// Requests the leader's last index. Called each tick. The request makes the leader forget that
+    /// the lost entries were acknowledged, so it is only sent once `isRepairing` is durable.
     mutating func requestRepair(_ effects: inout Effects) {
         guard var pending = repair, durability.stored.isRepairing, role == .follower, let leader
         else {
@@ -169,8 +170,7 @@ extension RaftNode {
         guard let pending = repair, pending.token == response.token, sender == leader else {
             return
         }
-        // Any response of this leader to this process is enough; the earliest has the lowest
-        // target.
+        // Any response from this leader gives a valid target, so keep the lowest.
         repair?.target = min(pending.target ?? response.last, response.last)
     }
 

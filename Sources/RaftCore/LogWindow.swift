@@ -3,8 +3,8 @@
 //
 // Indexes: base.index <= durable <= last.index, and base.index <= handedOut <= last.index, where
 // (durable, handedOut] is what the batch in flight writes. Truncating the log at i lowers both
-// below i. So the completion of an earlier write cannot mark the entries as durable that replaced
-// the written ones (the ABA race of overlapping appends).
+// below i. So a write that completes after a truncation cannot mark the replacement entries as
+// durable (the ABA race of overlapping appends).
 
 /// A group's log in memory.
 package struct LogWindow: Sendable {
@@ -132,14 +132,14 @@ package struct LogWindow: Sendable {
     /// Frees some of the memory of compacted entries. Called in every turn.
     package mutating func releaseSome() { entries.releaseSome() }
 
-    /// Notes that the unsaved entries are being written.
+    /// Records that the unsaved entries are being written.
     package mutating func markHandedOut() { handedOut = last.index }
 
-    /// Notes that the batch in flight is durable: its entries are, except those removed since.
+    /// Marks the entries of the batch in flight as durable, except any that were truncated since.
     package mutating func markDurable() { durable = max(durable, handedOut) }
 
-    /// Returns the last position at or before `index` with a term of at most `term`: the first
-    /// candidate for where two logs that differ at `index` agree.
+    /// Returns the last position at or before `index` with a term of at most `term`. If two logs
+    /// conflict at `index`, this is the highest position at which they can match.
     package func lastPosition(atOrBefore index: LogIndex, termAtMost term: Term) -> LogPosition {
         var candidate = min(index, last.index)
         while candidate > base.index {

@@ -6,7 +6,7 @@
 //
 // While any member is incoming or outgoing, the membership is joint: every decision (votes, commit,
 // reads, leases) needs a majority of the old voters and a majority of the new ones. A learner
-// receives the log and decides nothing, so it is added and removed without a joint phase.
+// receives the log but has no vote, so it is added and removed without a joint phase.
 //
 // A node uses the newest membership in its log, committed or not. If that entry is removed from the
 // log, the previous membership applies again (`MembershipHistory`). Ids are never reused, so that a
@@ -14,7 +14,7 @@
 
 /// The role of a member in its group.
 package enum MemberRole: UInt8, Hashable, Sendable {
-    /// Receives the log, decides nothing, and becomes a voter only on request.
+    /// Receives the log but has no vote. Becomes a voter only on request.
     case learner = 1
     /// A learner that its leader promotes once it has caught up.
     case joining = 2
@@ -127,8 +127,8 @@ package enum MembershipRefusal: Hashable, Sendable, Error {
     case notCaughtUp(entries: Int)
     /// The last voter cannot be removed.
     case lastVoter
-    /// Too many of the remaining voters have not responded recently: the group could not decide
-    /// anything any more, not even undo the change.
+    /// Too many of the remaining voters have not responded recently: the group could no longer
+    /// commit anything, not even an entry that undoes the change.
     case wouldLoseQuorum
     /// The group would have more than `Limits.membersMax` members, or the contact exceeds
     /// `Limits.contactBytesMax`.

@@ -109,8 +109,8 @@ extension RaftNode {
         if membership.isJoint {
             appendMembership(membership.leavingJoint)
         } else if !hasCommittedInTerm {
-            // A leader that is not a voter was elected because of the entries in its log: the
-            // others need them first.
+            // Wait for the first commit. Even a leader that is not a voter must replicate the
+            // entries that got it elected before it steps down.
             return
         } else if !membership.isVoter(id) {
             leaveGroup(&effects)
@@ -136,9 +136,9 @@ extension RaftNode {
         membership.members.first { $0.role == .joining && isCaughtUp($0.id) }?.id
     }
 
-    /// Whether a learner would keep up as a voter. Under load, the newest entries are always still
-    /// on their way to it: then it must have the entries that existed at most an election timeout
-    /// ago (dissertation section 4.2.1).
+    /// Whether a learner would keep up as a voter. Under load the newest entries are always in
+    /// flight, so it is enough to have the log as of the last quorum check, at most an election
+    /// timeout ago (dissertation section 4.2.1).
     package func isCaughtUp(_ id: NodeID) -> Bool {
         guard let follower = progressOf(id), case .replicate = follower.state else { return false }
         let isNear = lag(of: id) <= configuration.limits.promotionLagMax

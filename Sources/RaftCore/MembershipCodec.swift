@@ -1,5 +1,5 @@
-// Encodes a membership: in the same way for the log, the network and snapshots. That is why the
-// core contains this format and no other. Little-endian, fixed widths.
+// Encodes memberships. The log, the network and snapshots share this format, which is why it is the
+// only codec in the core. Integers are little-endian and fixed-width.
 //
 //     version u8 (1) | highest id u64 | count u8
 //     each member:  id u64 | role u8 | replaces u64 (0: none) | contact length u16 | contact
@@ -34,12 +34,12 @@ extension Membership {
     /// peer.
     package init?(encoded bytes: ArraySlice<UInt8>) {
         var rest = bytes
-        guard rest.popFirst() == Self.formatVersion, let highest = Self.takeWord(&rest),
+        guard rest.popFirst() == Self.formatVersion, let highest = Self.readWord(&rest),
             let count = rest.popFirst(), count <= Limits.membersMax
         else { return nil }
         var members: [Member] = []
         for _ in 0..<count {
-            guard let member = Self.takeMember(&rest) else { return nil }
+            guard let member = Self.readMember(&rest) else { return nil }
             if let last = members.last, last.id >= member.id { return nil }
             members.append(member)
         }
@@ -49,9 +49,9 @@ extension Membership {
         self.init(members: members, highestID: NodeID(highest))
     }
 
-    private static func takeMember(_ rest: inout ArraySlice<UInt8>) -> Member? {
-        guard let id = takeWord(&rest), id > 0, let role = rest.popFirst().flatMap(MemberRole.init),
-            let replaces = takeWord(&rest), let low = rest.popFirst(), let high = rest.popFirst()
+    private static func readMember(_ rest: inout ArraySlice<UInt8>) -> Member? {
+        guard let id = readWord(&rest), id > 0, let role = rest.popFirst().flatMap(MemberRole.init),
+            let replaces = readWord(&rest), let low = rest.popFirst(), let high = rest.popFirst()
         else { return nil }
         let length = Int(low) | Int(high) << 8
         guard length <= Limits.contactBytesMax, rest.count >= length else { return nil }
@@ -71,7 +71,7 @@ extension Membership {
         }
     }
 
-    private static func takeWord(_ rest: inout ArraySlice<UInt8>) -> UInt64? {
+    private static func readWord(_ rest: inout ArraySlice<UInt8>) -> UInt64? {
         guard rest.count >= 8 else { return nil }
         var word: UInt64 = 0
         for shift in stride(from: 0, to: 64, by: 8) {

@@ -1,8 +1,8 @@
-// Keeps the memberships that a node may still need: that of its snapshot, and all in the log after
-// it. The newest is in force, committed or not (dissertation section 4.1: "a server always uses the
-// latest configuration in its log, regardless of whether the entry is committed"). When entries are
-// removed from the end of the log, their memberships are removed, too, and the previous one is in
-// force again. The oldest is never removed, so there is always one.
+// Tracks the memberships that a node may still need: the snapshot's, and those in later log
+// entries. The newest is in force (dissertation section 4.1: "a server always uses the latest
+// configuration in its log, regardless of whether the entry is committed"). Truncating the log
+// rolls back the memberships in the removed entries. The oldest membership is never rolled back, so
+// the history is never empty.
 
 /// The memberships of a log, by the index from which each is in force.
 struct MembershipHistory: Hashable, Sendable {
@@ -30,7 +30,7 @@ struct MembershipHistory: Hashable, Sendable {
         (changes.last { $0.index <= index } ?? changes[0]).membership
     }
 
-    /// Notes an appended entry. Returns `false` if it does not change the membership.
+    /// Records an appended entry. Returns `false` if it does not change the membership.
     mutating func append(_ entry: Entry) -> Bool {
         guard case .membership(let membership) = entry.content else { return false }
         precondition(entry.index > currentIndex)

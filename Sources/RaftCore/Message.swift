@@ -110,8 +110,8 @@ package enum AppendResponse: Hashable, Sendable {
 /// Shows that the leader is alive. Also confirms its leadership for waiting reads (Raft
 /// dissertation 6.4).
 package struct Heartbeat: Hashable, Sendable {
-    /// The commit index, but at most what the leader knows the receiver to have: then the receiver
-    /// can commit without comparing logs.
+    /// The leader's commit index, capped at the receiver's match index so that the receiver can
+    /// commit without comparing logs.
     package var commit: LogIndex
     /// The read round that a response confirms.
     package var round: ReadRound
@@ -158,9 +158,8 @@ package struct SnapshotChunk: Hashable, Sendable {
 package struct SnapshotResponse: Hashable, Sendable {
     /// The snapshot that the response is about.
     package var position: LogPosition
-    /// The next offset that the receiver needs; it has all bytes before it. 0 restarts the
-    /// transfer. The receiver reports the stored snapshot with `AppendResponse.accepted`, not with
-    /// this.
+    /// The next offset that the receiver needs; it has all earlier bytes. 0 restarts the transfer.
+    /// A completed installation is reported separately, with `AppendResponse.accepted`.
     package var wanted: UInt64
 
     package init(position: LogPosition, wanted: UInt64) {
@@ -169,8 +168,8 @@ package struct SnapshotResponse: Hashable, Sendable {
     }
 }
 
-/// Asks the leader how far a node that lost a part of its log must catch up to have every entry
-/// that it can have acknowledged (`LogRepair.swift`).
+/// Asks the leader how far a repairing node must catch up to recover every entry that it could have
+/// acknowledged (`LogRepair.swift`).
 package struct RepairRequest: Hashable, Sendable {
     /// Echoed in the response.
     package var token: UInt64
@@ -196,8 +195,7 @@ package struct RepairResponse: Hashable, Sendable {
     }
 }
 
-/// Asks a newly followed leader up to where the sender has acknowledged its log
-/// (`LogRepair.swift`).
+/// Asks a new leader for the last entry that the sender has acknowledged (`LogRepair.swift`).
 package struct LossCheckRequest: Hashable, Sendable {
     /// Echoed in the response.
     package var token: UInt64
@@ -208,7 +206,7 @@ package struct LossCheckRequest: Hashable, Sendable {
 package struct LossCheckResponse: Hashable, Sendable {
     package var token: UInt64
     /// The highest entry of this leader's log that the receiver has acknowledged and not reported
-    /// as lost since. Its term is 0 if the leader's log starts later.
+    /// as lost since. The term is 0 if the leader has compacted the entry.
     package var acknowledged: LogPosition
 
     package init(token: UInt64, acknowledged: LogPosition) {

@@ -23,7 +23,8 @@ package struct Progress: Hashable, Sendable {
 
     package enum Probe: Hashable, Sendable {
         case ready
-        /// An append was sent; nothing else is until the follower responds to it or to a heartbeat.
+        /// An append was sent. Sending is paused until the follower responds to an append or a
+        /// heartbeat.
         case waiting
     }
 
@@ -35,13 +36,13 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var state: State
     /// Whether the follower has responded since the leader's last quorum check.
     package internal(set) var isActive: Bool
-    /// Whether it had responded between the two quorum checks before.
+    /// The value of `isActive` at the last quorum check.
     var wasActive = false
     /// The newest round of heartbeats that the follower confirmed, and the time at which it was
     /// sent.
     package internal(set) var round: ReadRound
     package internal(set) var confirmedAt: Instant
-    /// Among the first nodes that confirmed the latest reads, just enough for a majority.
+    /// Whether this node was in the first majority to confirm the latest reads.
     var isQuickest = false
     /// `match` at the leader's last heartbeat. If it has not changed since, a message may be lost.
     package internal(set) var matchAtHeartbeat: LogIndex
@@ -59,10 +60,9 @@ package struct Progress: Hashable, Sendable {
 
     var isRecentlyActive: Bool { isActive || wasActive }
 
-    /// The follower needs no entry up to here: it has them, or gets them with the snapshot that is
-    /// being sent. `nil` if it has not received any part of a snapshot yet: then it gets the newest
-    /// one.
-    var lastInHand: LogIndex? {
+    /// The last index that the follower has, or will have after the current snapshot transfer.
+    /// `nil` if the transfer has sent no chunk yet, and so can still switch to a newer snapshot.
+    var expectedMatch: LogIndex? {
         guard case .snapshot(let transfer) = state else { return match }
         return transfer.lastSent == nil ? nil : transfer.mark.position.index
     }
@@ -92,7 +92,7 @@ package struct Progress: Hashable, Sendable {
         }
     }
 
-    /// Notes that the follower's log equals the leader's up to `index`. The leader's log starts
+    /// Records that the follower's log equals the leader's up to `index`. The leader's log starts
     /// after `base`.
     mutating func accepted(_ index: LogIndex, base: LogIndex) {
         match = max(match, index)
@@ -113,7 +113,7 @@ package struct Progress: Hashable, Sendable {
         }
     }
 
-    /// Notes that the follower has no entry that matches the one before the sent entries.
+    /// Handles a rejected append: the follower has no matching entry at `previous`.
     mutating func rejected(previous: LogIndex, retryAfter agreement: LogIndex) {
         switch state {
         case .replicate:
@@ -122,7 +122,7 @@ package struct Progress: Hashable, Sendable {
             state = .probe(.ready)
             next = match.next
         case .probe:
-            // Only the response to the current probe counts; others are late repetitions.
+            // Only the response to the current probe counts; others are late duplicates.
             guard previous == next.previous else { return }
             let retry = max(min(previous, agreement.next), match.next)
             // If the follower lacks entries that it has acknowledged, it would send the same
@@ -135,7 +135,7 @@ package struct Progress: Hashable, Sendable {
         }
     }
 
-    /// Notes that the follower may have lost the entries after `index`.
+    /// Records that the follower may have lost the entries after `index`.
     mutating func lost(after index: LogIndex) {
         match = index
         // A snapshot that is already being sent helps more than a probe.
@@ -157,8 +157,8 @@ package struct InflightWindow: Hashable, Sendable {
     }
 
     private var sent: [Sent] = []
-    /// The number of answered appends at the front of `sent`; removed once they are the larger
-    /// part.
+    /// The number of acknowledged appends at the front of `sent`. They are removed once they make
+    /// up more than half of the array.
     private var released = 0
     package private(set) var bytes = 0
 

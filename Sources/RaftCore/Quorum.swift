@@ -67,8 +67,8 @@ struct Ballot: Hashable, Sendable {
     private(set) var granted: [NodeID] = []
     private(set) var refused: [NodeID] = []
 
-    /// Records the first answer of a node; later ones are ignored. `outcome` checks whether it is a
-    /// voter.
+    /// Records a node's first answer and ignores later ones. `Quorum.outcome` filters out
+    /// non-voters.
     mutating func record(_ voter: NodeID, granted isGranted: Bool) {
         guard !hasAnswer(of: voter) else { return }
         if isGranted { granted.append(voter) } else { refused.append(voter) }

@@ -5,8 +5,9 @@
 // disk), LogRepair (a node that lost a part of its log). This file contains the state and the
 // dispatch.
 //
-// In: `step` takes one input at a time; `flush`, called once after the inputs of a turn, collects
-// the results: appends for followers, the batch for the disk, the commit index. Out: `Effects`.
+// In: `step` takes one input at a time. A turn is a series of steps followed by one `flush`, which
+// collects the results: appends for followers, the batch for the disk, the commit index. Out:
+// `Effects`, which the caller (the driver) executes.
 //
 // It must never: read a clock, do I/O, use randomness other than its configured seed, trap on any
 // message, or send a message that depends on data that is not durable yet.
@@ -39,33 +40,33 @@ package struct RaftNode: Sendable {
     /// Ticks since the last message of a live leader (follower), or since the last quorum check
     /// (leader).
     var electionElapsed = 0
-    /// This node's own timeout, drawn again for each wait (section 5.2).
+    /// The randomized election timeout, redrawn whenever the timer is reset (section 5.2).
     var electionTimeout: Int
     var random: SplitMix64
     /// The time of the current inputs, by this node's clock.
     var now: Instant
-    /// Whether a node whose log is behind this one's has asked for a vote since this node last
-    /// campaigned or received from a leader.
+    /// Whether a candidate with a less up-to-date log has asked for a vote since this node last
+    /// campaigned or received a message from a leader.
     var sawStaleCandidate = false
     /// Until this time the node votes for no other node: see `Lease.swift`.
     var votesWithheldUntil: Instant
 
-    /// Valid in the roles preCandidate and candidate.
+    /// The votes received as a pre-candidate or candidate.
     var ballot = Ballot()
 
-    /// Valid in role leader, empty in the others.
+    /// The leader's state; empty in other roles.
     var leading = LeaderState()
     /// Read barriers of a leadership that ended; reported at the next flush.
     var failedReads: [ReadToken] = []
     /// Snapshot bytes that may still be sent in this tick.
     var snapshotBudget = 0
-    /// Valid in role follower.
+    /// The snapshot that this follower is receiving.
     var incoming: IncomingSnapshot?
-    /// Up to here, this log is known to equal that of the term's leader. Valid in role follower.
+    /// The index up to which this follower's log is known to match the current leader's.
     var agreed: LogIndex
     /// Set while the node is repairing its log.
     var repair: LogRepair?
-    /// Set otherwise.
+    /// Set while the node is not repairing.
     var lossCheck: LossCheck?
 
     /// Whether the disk is full: batches wait, and so do the messages that depend on them. A leader
@@ -77,9 +78,9 @@ package struct RaftNode: Sendable {
     var appliedReported: LogIndex
     var membershipReported: Membership
 
-    /// Creates a node that starts for the first time or again, from the data on its disk: a
-    /// snapshot, and the log after `base`, which is not after the snapshot. At the first start the
-    /// snapshot is empty and at `.origin`, with the initial members of the group.
+    /// Creates a node from its stored state: a snapshot and the log entries after `base`. `base`
+    /// must not be past the snapshot. On first startup, pass an empty snapshot at `.origin` with
+    /// the group's initial members.
     package init(
         configuration: RaftConfiguration,
         hardState: HardState = HardState(),
@@ -101,9 +102,9 @@ package struct RaftNode: Sendable {
             // start.
             log = LogWindow(base: snapshot.position, stored: [])
             durability.base = snapshot.position
-            // A later startup could still use an older snapshot, and this log lacks the entries
-            // between. So the disk must drop this log before the node votes or acknowledges
-            // anything.
+            // A later startup could fall back to an older snapshot, and the stored log lacks the
+            // entries between the snapshots. So the stored log must be dropped before the node
+            // votes or acknowledges anything.
             durability.isBaseNeeded = true
         }
         (term, vote) = Self.hardState(hardState, atLeast: snapshot.position.term)
@@ -124,17 +125,18 @@ package struct RaftNode: Sendable {
             lossCheck = LossCheck(token: configuration.seed)
         }
         now = startedAt
-        // Section 6.4.1: it may have received from a leader just before it stopped.
+        // Section 6.4.1: this node may have extended a leader's lease just before it stopped.
         votesWithheldUntil = startedAt.advanced(by: configuration.votesWithheldFor)
         lastReported = Leadership(role: .follower, term: term, leader: nil)
         appliedReported = snapshot.position.index
         membershipReported = history.current
         resetElectionTimer()
-        // The disk gets a new start of the log only with the next batch, which may not have come.
+        // Compaction is only persisted with the next batch, so the stored log may be too long.
         compactLog()
     }
 
-    /// If a snapshot of a later term was stored before that term was, the node has not voted in it.
+    /// Returns the term and vote to start with. If the snapshot's term is later than the stored
+    /// term, the node has not voted in the later term.
     private static func hardState(
         _ stored: HardState,
         atLeast snapshotTerm: Term
@@ -242,8 +244,8 @@ package struct RaftNode: Sendable {
     }
 }
 
-/// The state that only a leader has (figure 2, "Volatile state on leaders"). Each leadership starts
-/// with a new one.
+/// The state that only a leader has (figure 2, "Volatile state on leaders"). Reset after each
+/// election.
 struct LeaderState: Sendable {
     /// One for each member, in the order of the membership.
     var progress: [Progress] = []
@@ -262,7 +264,7 @@ struct LeaderState: Sendable {
     /// Whether another node may campaign despite withheld votes: then there is no lease for the
     /// rest of this leadership.
     var isLeaseForfeited = false
-    /// The number of turns given to snapshot transfers.
+    /// The last queue number (`SnapshotTransfer.turn`) assigned to a snapshot transfer.
     var snapshotTurns: UInt64 = 0
 
     func progressIndex(of member: NodeID) -> Int? { progress.firstIndex { $0.id == member } }

@@ -17,7 +17,7 @@ struct ReadQueue: Sendable {
     var awaited = ReadRound.none
     /// Confirmed when a majority has responded to `awaited`.
     var inRound: [Waiting] = []
-    /// Requested since `awaited` started; they take the next round.
+    /// Requested after `awaited` started, so they must wait for the next round.
     var next: [Waiting] = []
     /// Requested before the first commit of the term, when the commit index may still be too low
     /// (section 8).
@@ -57,10 +57,9 @@ extension RaftNode {
         // A removed member may have reduced the majority since the round started.
         confirmReads(&effects)
         guard leading.reads.inRound.isEmpty, !leading.reads.next.isEmpty else { return }
-        // Only to the quickest followers, if they suffice for a majority: each message costs both
-        // sides as much as the read itself. If one of them does not respond, the next regular
-        // heartbeat, which goes to all followers, confirms the reads and shows which followers are
-        // quickest now.
+        // Send only to the quickest followers if they form a majority, because each message costs
+        // both sides as much as the read itself. If one of them does not respond, the next regular
+        // heartbeat goes to all followers, confirms the reads and updates `isQuickest`.
         let isEnough = quorum.isReached(by: leading.progress.lazy.map(\.isQuickest))
         broadcastHeartbeat(toQuickestOnly: isEnough, &effects)
         // A leader that is the only voter is the majority.
@@ -85,8 +84,7 @@ extension RaftNode {
 }
 
 extension LeaderState {
-    /// Starts a round. Called just before its heartbeats are sent. Waiting barriers take this
-    /// round.
+    /// Starts a round, just before its heartbeats are sent. Waiting barriers join the round.
     mutating func startRound(of leader: NodeID, at now: Instant) {
         rounds.start(at: now)
         if let own = progressIndex(of: leader) { progress[own].round = rounds.newest }
@@ -95,7 +93,7 @@ extension LeaderState {
         reads.awaited = rounds.newest
     }
 
-    /// Notes a follower's response to a round.
+    /// Records a follower's response to a round.
     mutating func confirm(_ round: ReadRound, by index: Int) {
         guard round <= rounds.newest, round > progress[index].round else { return }
         progress[index].round = round

@@ -1,5 +1,5 @@
-// The checks that apply to every message before its own rules: who may send it, and what its term
-// means (Raft section 5.1, "Rules for Servers: All Servers"; PreVote, dissertation section 9.6).
+// Checks the sender and the term of each incoming message, then dispatches it (Raft section 5.1,
+// "Rules for Servers: All Servers"; PreVote, dissertation section 9.6).
 
 extension RaftNode {
     mutating func receive(_ message: Message, _ effects: inout Effects) {
@@ -63,8 +63,8 @@ extension RaftNode {
         case .voteRequest:
             sendWhenDurable(envelope(to: message.from, .voteResponse(VoteResponse(granted: false))))
         case .preVoteResponse(let response):
-            // The voters may be terms behind the candidate; the response contains the term that it
-            // is about.
+            // A voter's term may lag behind the candidate's. The response still counts if its
+            // `proposedTerm` matches.
             countPreVote(response, from: message.from, &effects)
         case .voteResponse, .appendResponse, .heartbeatResponse, .timeoutNow, .snapshotResponse,
             .fingerprint, .repairRequest, .repairResponse, .lossCheckRequest, .lossCheckResponse:
@@ -113,9 +113,9 @@ extension RaftNode {
         }
     }
 
-    /// A message of this term's leader: section 5.2, "if the leader's term is at least as large as
-    /// the candidate's current term, then the candidate recognizes the leader as legitimate and
-    /// returns to follower state".
+    /// Accepts `sender` as the leader; returns `false` if this term has a different leader. Section
+    /// 5.2: "if the leader's term is at least as large as the candidate's current term, then the
+    /// candidate recognizes the leader as legitimate and returns to follower state".
     private mutating func followLeader(_ sender: NodeID, _ effects: inout Effects) -> Bool {
         if role == .leader || (leader != nil && leader != sender) {
             // Election Safety (figure 3) was violated: there is more than one leader in this term.

@@ -23,7 +23,7 @@ extension RaftNode {
     private func refusal(of payload: ArraySlice<UInt8>) -> Refusal? {
         guard role == .leader else { return .notLeader(leader) }
         if leading.transfer != nil { return .transferring }
-        // One proposal is always accepted, whatever its size: a limit must not block the group.
+        // With nothing uncommitted, accept a proposal of any size, or it could never succeed.
         let isOverLimit =
             leading.uncommittedBytes + payload.count > configuration.limits.uncommittedBytesMax
         return isOverLimit && leading.uncommittedBytes > 0 ? .overloaded : nil
@@ -82,9 +82,9 @@ extension RaftNode {
     }
 
     /// Probes followers that have entries outstanding and acknowledged none of them for a whole
-    /// heartbeat. An empty append asks for the state of the follower's log, and a rejection starts
-    /// the probing. If the sent entries are compacted by now, the follower needs a snapshot; its
-    /// window may be full, so that no other message would reveal it.
+    /// heartbeat interval. Sends an empty append; a rejection moves the follower to the probe
+    /// state. If the outstanding entries have been compacted, starts a snapshot transfer instead:
+    /// with a full window, `replicate` would never notice that the follower needs one.
     mutating func probeStalledFollowers(_ effects: inout Effects) {
         for index in leading.progress.indices where leading.progress[index].id != id {
             let follower = leading.progress[index]
@@ -136,7 +136,7 @@ extension RaftNode {
         confirmReads(&effects)
     }
 
-    /// Notes that a follower has sent a message to this leader. Returns its index in `progress`;
+    /// Records that a follower has sent a message to this leader. Returns its index in `progress`;
     /// `nil` if this node does not lead, or if the follower is not a member.
     mutating func markActive(_ follower: NodeID) -> Int? {
         guard role == .leader, let index = leading.progressIndex(of: follower) else { return nil }

@@ -2,10 +2,9 @@
 // effect of a node's own snapshots on its log.
 //
 // The driver receives the chunks in order and without gaps. The leader is asked for the next chunk
-// when the driver has stored the previous one, so that only one waits in memory. When the driver
-// has made the whole snapshot durable, it replaces the log up to its position. A snapshot never
-// replaces newer state: if it ends at or before the commit index, it is acknowledged and otherwise
-// ignored.
+// when the driver has stored the previous one, so only one chunk is in memory at a time. Once the
+// whole snapshot is durable, it replaces the log up to its position. A snapshot never replaces
+// newer state: if it ends at or before the commit index, it is acknowledged and otherwise ignored.
 
 /// A snapshot that is being received.
 struct IncomingSnapshot: Hashable, Sendable {
@@ -27,7 +26,7 @@ struct IncomingSnapshot: Hashable, Sendable {
 }
 
 extension RaftNode {
-    /// Processes a chunk of this term's leader.
+    /// Processes a snapshot chunk from the current leader.
     mutating func receiveChunk(
         _ chunk: SnapshotChunk,
         from sender: NodeID,
@@ -66,14 +65,14 @@ extension RaftNode {
         )
     }
 
-    /// Notes that the driver has stored the snapshot at `position` up to the offset `end`, and
+    /// Records that the driver has stored the snapshot at `position` up to the offset `end`, and
     /// requests the next chunk.
     mutating func chunkStored(
         _ position: LogPosition,
         through end: UInt64,
         _ effects: inout Effects
     ) {
-        // This may be about a transfer that was restarted meanwhile.
+        // Ignore a completion from a transfer that has since restarted.
         guard var receiving = incoming, receiving.source.position == position,
             receiving.source.term == term, end > receiving.kept, end <= receiving.next
         else { return }
@@ -93,7 +92,7 @@ extension RaftNode {
     }
 
     mutating func snapshotDamaged(_ position: LogPosition) {
-        // The next chunk does not continue anything, so the leader restarts the transfer.
+        // The next chunk is then answered with offset 0, which restarts the transfer.
         if incoming?.source.position == position { incoming = nil }
     }
 
@@ -102,12 +101,11 @@ extension RaftNode {
         if incoming?.source.position == mark.position { incoming = nil }
         let position = mark.position
         guard position.index > commit else { return acknowledgeSnapshot() }
-        // Chunks of later terms are ignored, but a snapshot can have a later term, wherever it came
-        // from.
+        // `receiveChunk` ignores snapshots from later terms, but the driver may still pass one.
         if position.term > term { becomeFollower(term: position.term, leader: nil) }
         let keepsSuffix = log.contains(position)
         if keepsSuffix {
-            // This node may be the leader by now: then its uncommitted bytes are counted.
+            // This node may have become leader; `advanceCommit` updates its uncommitted bytes.
             advanceCommit(to: position.index)
         } else if role == .leader {
             // A leader without entries that were committed before its term: some node has violated
@@ -135,7 +133,7 @@ extension RaftNode {
 
     // MARK: Own snapshots
 
-    /// Notes that the driver's own snapshot at `mark` is stored. Section 7: "Once a server
+    /// Records that the driver's own snapshot at `mark` is stored. Section 7: "Once a server
     /// completes writing a snapshot, it may delete all log entries up through the last included
     /// index". A few entries stay, for followers that are slightly behind.
     mutating func snapshotStored(_ mark: SnapshotMark) {
@@ -158,13 +156,13 @@ extension RaftNode {
     }
 
     /// Whether a snapshot at `index`, which is not after the commit index, would remove entries
-    /// that a live follower needs next. The follower would then need that snapshot; and if sending
-    /// one takes longer than creating the next, it would need one snapshot after another, forever.
+    /// that a live follower needs next. The follower would then need the snapshot, and would never
+    /// catch up if snapshots are created faster than they can be sent.
     package func strandsFollower(snapshotAt index: LogIndex) -> Bool {
         guard role == .leader else { return false }
         let target = compactionTarget(of: index)
         return leading.progress.contains { follower in
-            guard follower.id != id, follower.isRecentlyActive, let last = follower.lastInHand
+            guard follower.id != id, follower.isRecentlyActive, let last = follower.expectedMatch
             else {
                 return false
             }

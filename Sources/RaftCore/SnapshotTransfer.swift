@@ -2,13 +2,13 @@
 // compacted entries receives the leader's newest snapshot instead.
 //
 // One chunk at a time is in flight to a follower. The response contains the next offset that the
-// follower needs, so lost chunks are resent and a transfer continues where it was. A transfer keeps
-// its snapshot as long as the driver still has it and the log reaches back to it. The driver delays
-// its next snapshot, within limits (`strandsFollower`). If the log has moved on anyway, the
-// follower gets the newer snapshot at once, because after the old one it would still lack entries.
+// follower needs, so lost chunks are resent and a transfer resumes where it stopped. A transfer
+// stays with its snapshot as long as the driver has that snapshot and the log has all later
+// entries. The driver delays its next snapshot, within limits (`strandsFollower`). If those entries
+// are compacted anyway, the transfer switches to the newer snapshot immediately.
 //
-// Bytes are limited per tick, streams by number (`Limits`); transfers above the limit wait for
-// their turn. A transfer that stalls or restarts moves to the back of the queue; otherwise a few
+// `Limits` caps the bytes per tick and the number of concurrent transfers; further transfers are
+// queued. A transfer that stalls or restarts moves to the back of the queue; otherwise a few
 // followers that cannot store a snapshot would block all others forever.
 
 /// A snapshot that is being sent to one follower.
@@ -28,7 +28,7 @@ package struct SnapshotTransfer: Hashable, Sendable {
     package var phase = Phase.waiting
     /// Heartbeats since the last progress.
     package var heartbeatsIdle = 0
-    /// Transfers with lower turns go first. No two transfers of a leadership have the same turn.
+    /// The transfer's queue number, unique within a term. Lower numbers go first.
     var turn: UInt64
     /// The chunk that was sent last. Its response may arrive after the transfer has lost its turn.
     package internal(set) var lastSent: Chunk?
@@ -45,7 +45,7 @@ extension RaftNode {
         leading.progress[index].state = .snapshot(nextTransfer())
     }
 
-    /// Creates a transfer of the newest snapshot, behind all others.
+    /// Creates a transfer of the newest snapshot at the back of the queue.
     private mutating func nextTransfer() -> SnapshotTransfer {
         SnapshotTransfer(mark: snapshot, turn: leading.nextTurn())
     }
@@ -71,7 +71,7 @@ extension RaftNode {
         transfer.phase = .fetching
         leading.progress[index].state = .snapshot(transfer)
         let bytesMax = configuration.limits.snapshotChunkBytesMax
-        // Subtracted at the request: several requests in one tick must not all use the same budget.
+        // Charge the budget now, so that several requests in one tick cannot overspend it.
         snapshotBudget -= bytesMax
         effects.fetch.append(
             SnapshotFetch(
@@ -92,7 +92,7 @@ extension RaftNode {
             case .snapshot(var transfer) = leading.progress[index].state,
             transfer.mark == fetch.mark, transfer.acknowledged == fetch.offset
         else { return }
-        // The read may have taken longer than a turn; its result is still valid.
+        // Accept the chunk even if the read was so slow that the transfer was requeued.
         if case .sent = transfer.phase { return }
         switch chunk {
         case .bytes(let bytes, let isLast):
@@ -108,7 +108,7 @@ extension RaftNode {
             )
             effects.send.append(envelope(to: fetch.follower, .snapshotChunk(message)))
         case .gone where fetch.mark == snapshot:
-            // The follower's heartbeats retry the fetch; by then there may be another snapshot.
+            // `retryStalledTransfers` repeats the fetch; a new snapshot may exist by then.
             effects.isSnapshotWanted = true
         case .gone:
             transfer = nextTransfer()
@@ -129,16 +129,15 @@ extension RaftNode {
         case .sent(let end, let isLast) where response.wanted == end:
             transfer.heartbeatsIdle = 0
             transfer.acknowledged = end
-            // After the last chunk, only the follower's acknowledgement of the whole snapshot
-            // continues.
+            // After the last chunk, wait for the follower to acknowledge the whole snapshot.
             if !isLast { transfer.phase = .waiting }
         case .sent where response.wanted == transfer.acknowledged:
-            // A repetition of the response to which the chunk in flight was sent.
+            // A duplicate of the response that requested the chunk in flight.
             return
         case .sent(_, let isLast) where response.wanted == 0:
-            // The follower restarted, or found the complete snapshot damaged. It may be damaged
-            // here, too, and would then fail forever. So this transfer waits for heartbeats to
-            // retry it; by then there may be another snapshot.
+            // The follower restarted, or found the complete snapshot damaged. If the leader's copy
+            // is damaged too, resending it would fail forever. So request a new snapshot and let
+            // `retryStalledTransfers` resume the transfer later.
             let isSuspect = isLast && transfer.mark == snapshot
             transfer = nextTransfer()
             if isSuspect {
@@ -146,13 +145,12 @@ extension RaftNode {
                 transfer.phase = .fetching
             }
         case .sent:
-            // The follower has fewer or more bytes than this transfer assumes: a repeated old
-            // response may have set the transfer back. The follower's offset is right, and it sends
-            // it after each chunk.
+            // The offsets disagree, perhaps because a duplicate of an old response rewound the
+            // transfer. Adopt the follower's offset, which it reports after each chunk.
             transfer.acknowledged = response.wanted
             transfer.phase = .waiting
         case .waiting, .fetching:
-            // The follower took longer than a turn to store the chunk.
+            // The follower stored the chunk so slowly that the transfer was requeued.
             guard let chunk = transfer.lastSent, chunk.end == response.wanted,
                 chunk.end > transfer.acknowledged
             else { return }
@@ -163,8 +161,8 @@ extension RaftNode {
         leading.progress[index].state = .snapshot(transfer)
     }
 
-    /// Switches transfers to a newer snapshot if the follower has no part of the older one yet, or
-    /// if it could not continue after the older one because the log now starts later.
+    /// Switches each transfer to the newest snapshot if no chunk is acknowledged yet, or if the
+    /// entries that follow its current snapshot have been compacted.
     mutating func renewTransfers() {
         for index in leading.progress.indices {
             guard case .snapshot(let transfer) = leading.progress[index].state,
@@ -191,9 +189,8 @@ extension LeaderState {
         return snapshotTurns
     }
 
-    /// Returns the transfer with the next turn after `turn`. Followers that have not responded
-    /// since the last quorum check are left out: they would keep their turns until their transfers
-    /// stall.
+    /// Returns the next transfer in the queue after `turn`. Skips followers that have not responded
+    /// since the last quorum check, because they would block the queue until their transfers stall.
     func transfer(after turn: UInt64) -> (index: Int, transfer: SnapshotTransfer)? {
         var next: (index: Int, transfer: SnapshotTransfer)?
         for index in progress.indices {
@@ -205,7 +202,7 @@ extension LeaderState {
         return next
     }
 
-    /// Restarts stalled transfers, in a new turn. Called at each heartbeat.
+    /// Moves stalled transfers to the back of the queue for a retry. Called at each heartbeat.
     mutating func retryStalledTransfers() {
         for index in progress.indices {
             guard case .snapshot(var transfer) = progress[index].state, transfer.phase != .waiting

@@ -100,9 +100,9 @@ package struct HardState: Hashable, Sendable {
     }
 }
 
-/// A time of the node's monotonic clock, in nanoseconds since an arbitrary moment before the node
-/// started: times of two nodes cannot be compared. The clock must also run while the host is
-/// suspended, because leases are measured with it.
+/// A reading of the node's monotonic clock, in nanoseconds since an arbitrary moment before
+/// startup. Readings from different nodes cannot be compared. The clock must keep running while the
+/// host is suspended, because it measures leases.
 package struct Instant: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
