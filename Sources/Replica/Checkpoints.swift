@@ -1,21 +1,21 @@
-// Detects replicas that differ. State machines that applied the same entries have the same digest.
-// A bug, or a write after a memory error, makes one differ, and then it must not answer any client.
-// (`SessionMachine.scrub` detects memory errors in records that are no longer written: it checks
-// some records at each checkpoint.)
+// Detects replicas that have diverged. State machines that applied the same entries have the same
+// digest. A replica that diverges because of a bug, or a write after a memory error, must stop
+// serving clients. (`SessionMachine.scrub` detects memory errors in records that are no longer
+// written: it checks some records at each checkpoint.)
 //
 //   every replica   after each entry whose index is a multiple of N: stores the digest
 //                   (`Checkpoints`) and sends it to the leader
 //   the leader      collects the digests by index (`FingerprintTally`) and proposes them as one
 //                   `Command.attest`
 //   every replica   when that is applied: if a majority of the voters share a digest that is not
-//                   its own, this replica is the wrong one
+//                   its own, this replica has diverged and stops
 //
-// Only a majority can find a replica wrong, never a single replica or the leader. If there is no
-// majority, as between two replicas, nothing is proposed, and the driver is notified of the
-// dispute. The majority's state is assumed to be right: if a leader with a memory error sends its
-// snapshot to another replica before a third one reports, the two outvote the third. Only multiples
-// of N are compared, so if N is above 1, an attestation, which is an entry itself, does not cause
-// the next one: an idle group stays idle.
+// Only a majority can declare a replica diverged; the leader alone cannot. Without a majority, as
+// when two replicas disagree, nothing is proposed and the driver is notified of the dispute. The
+// majority is assumed to be right: if a leader with a memory error sends its snapshot to a second
+// replica before the third reports, the two outvote the third. An attestation is itself an entry,
+// so N must be above 1: otherwise each attestation would trigger another and the group would never
+// be idle.
 
 import RaftCore
 import SessionMachine
@@ -45,7 +45,7 @@ struct Checkpoints: Sendable {
 
     var hasUnreported: Bool { !unreported.isEmpty }
 
-    /// Notes that the entry at `next` is applied, after which the state machine has `digest`.
+    /// Records the state machine's digest after the entry at `next` was applied.
     mutating func reached(_ digest: StateDigest) {
         let fingerprint = Fingerprint(index: next, value: digest.rawValue)
         if remembered.count == Limits.checkpointsRemembered { remembered.removeFirst() }
@@ -60,14 +60,14 @@ struct Checkpoints: Sendable {
         return unreported
     }
 
-    /// Notes that a snapshot at `index` was loaded: the checkpoints in between were skipped.
+    /// Records that a snapshot at `index` was loaded: the checkpoints in between were skipped.
     mutating func restored(at index: LogIndex) {
         next = Self.multiple(of: interval, above: index)
         unreported.removeAll(keepingCapacity: true)
     }
 
-    /// Whether a majority of the voters had another state than this replica. `false` if the replica
-    /// has skipped or forgotten that checkpoint.
+    /// Whether a majority of the voters agree on a digest that differs from this replica's. `false`
+    /// if this replica has skipped or forgotten the checkpoint.
     func isRefuted(by attestation: Attestation, among membership: Membership) -> Bool {
         guard let own = remembered.last(where: { $0.index.rawValue == attestation.index }) else {
             return false

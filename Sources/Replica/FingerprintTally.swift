@@ -1,5 +1,5 @@
 // Collects the digests that replicas report to their leader until they justify an attestation (see
-// `Checkpoints`): a majority agrees, and the others have reported too, or had the time to.
+// `Checkpoints`): a majority agrees, and the other voters have reported or timed out.
 
 import RaftCore
 import SessionMachine
@@ -29,7 +29,7 @@ struct FingerprintTally: Sendable {
 
     /// Ascending by index.
     private var rounds: [Round] = []
-    /// Digests of entries up to here arrive too late.
+    /// The last attested checkpoint. Digests up to this index are ignored.
     private var settled = LogIndex.zero
 
     var isEmpty: Bool { rounds.isEmpty }
@@ -50,8 +50,8 @@ struct FingerprintTally: Sendable {
         rounds[index].add(Attestation.Vote(node: node.rawValue, digest: digest))
     }
 
-    /// Returns the newest checkpoint with a majority for which all voters have reported or had the
-    /// time to. Forgets earlier ones: a replica that differed then still differs.
+    /// Returns the newest checkpoint at which a majority agrees and all voters have reported or
+    /// timed out. Drops earlier checkpoints, because a diverged replica stays diverged.
     mutating func takeDecided(among membership: Membership, in tick: Int) -> Attestation? {
         let excess = rounds.count - Limits.checkpointsGathered
         for index in rounds.indices.reversed() {
@@ -71,8 +71,8 @@ struct FingerprintTally: Sendable {
         return nil
     }
 
-    /// Returns the newest checkpoint at which replicas differ without a majority, after all had the
-    /// time to report. Each is returned once.
+    /// Returns the newest checkpoint that timed out with conflicting digests and no majority. Each
+    /// dispute is returned only once.
     mutating func takeDispute(among membership: Membership, in tick: Int) -> LogIndex? {
         for index in rounds.indices.reversed() {
             let round = rounds[index]

@@ -1,14 +1,14 @@
-// Holds requests while there is no leader. An election is short: a client that has to retry would
-// wait longer than one whose request is held.
+// Holds requests while there is no leader. Elections are short, so holding a request is faster than
+// making the client retry.
 
-/// Requests without a leader, in the order of their arrival.
+/// Requests that are waiting for a leader, in arrival order.
 struct ParkingLot: Sendable {
     private var parked: [WaitingRequest] = []
 
     var count: Int { parked.count }
 
-    /// Adds a request that arrived at tick `since`, from which its timeout counts even if it is
-    /// parked again. Returns `false` if there are too many.
+    /// Adds a request. Its timeout runs from its arrival at tick `since`, even if it is parked more
+    /// than once. Returns `false` if the queue is full.
     mutating func park(_ request: Request, _ token: RequestToken, since: Int) -> Bool {
         guard parked.count < Limits.parkedRequestsMax else { return false }
         parked.append(WaitingRequest(request: request, token: token, since: since))

@@ -1,11 +1,11 @@
 // Tracks writes on their way through the log. The writes of a turn are gathered and encoded once as
 // the payload of one entry. Then they wait by log position for their commit.
 //
-// Invariant: `pending` is ordered by log index. If an entry with another term commits at a pending
-// index, the pending entry was overwritten and can never commit: its result is certain, not
-// unknown. Until then it is open, even if this node's own log has replaced it: another node may
-// still have it, become leader and commit it. So a leader that was deposed and elected again can
-// have two proposals with different terms pending at one index.
+// Invariant: `pending` is ordered by log index. If an entry with a different term commits at a
+// pending index, the proposal has definitely failed. Until then its outcome is undecided, even if
+// it was overwritten in this node's log: another node may still have the entry, become leader and
+// commit it. So a re-elected leader can have two proposals from different terms pending at one
+// index.
 
 import Bytes
 import RaftCore
@@ -13,12 +13,12 @@ import SessionMachine
 
 /// The requests that wait for one entry.
 struct Waiters: Sendable {
-    /// One for each of the entry's first commands, in order.
+    /// One token per client write, in order. Client writes come first in the entry.
     var writes: [RequestToken] = []
     /// Validations that can be answered once the entry is applied.
     var validates: [(proof: SessionProof, token: RequestToken)] = []
-    /// Validations that are repeated then: only the time in the entry decides what else must be
-    /// logged.
+    /// Validations to repeat once the entry is applied, because its timestamp determines what else
+    /// must be logged.
     var undecided: [(proof: SessionProof, token: RequestToken)] = []
 
     static let none = Waiters()
@@ -26,7 +26,7 @@ struct Waiters: Sendable {
     var tokens: [RequestToken] { writes + (validates + undecided).map(\.token) }
 }
 
-/// The writes of a leader, and those of an earlier leadership whose results are open.
+/// A leader's queued and proposed writes, including undecided proposals from earlier terms.
 struct ProposalQueue: Sendable {
     /// An entry that was proposed.
     private struct Pending: Sendable {
@@ -46,7 +46,7 @@ struct ProposalQueue: Sendable {
     private var gathered: [(command: Command, token: RequestToken)] = []
     private var followUps: [FollowUpWaiting] = []
     private var attestation: Attestation?
-    private var foundations: [Command] = []
+    private var bootstrapCommands: [Command] = []
     private var events: [SessionEvent] = []
     private var needsTimeEntry = false
     /// By log index, then by term.
@@ -58,10 +58,10 @@ struct ProposalQueue: Sendable {
 
     var hasGathered: Bool {
         !gathered.isEmpty || !followUps.isEmpty || attestation != nil
-            || !foundations.isEmpty || !events.isEmpty || needsTimeEntry
+            || !bootstrapCommands.isEmpty || !events.isEmpty || needsTimeEntry
     }
-    /// Whether a proposal of this leadership waits for its commit. Those of earlier ones do not
-    /// count: a lost one may stay until the log has grown past its index.
+    /// Whether a proposal from `term` is waiting to commit. Earlier terms do not count, because a
+    /// lost proposal may stay pending until the log grows past its index.
     func hasPending(in term: Term) -> Bool { oldestTick(in: term) != nil }
     /// The tick of this leadership's oldest proposal that waits for its commit.
     func oldestTick(in term: Term) -> Int? { pending.first { $0.position.term == term }?.tick }
@@ -77,11 +77,13 @@ struct ProposalQueue: Sendable {
         followUps.append(FollowUpWaiting(followUp: followUp, proof: proof, token: token))
     }
 
-    /// Sets the attestation to propose. It replaces an earlier one, because it covers that, too.
+    /// Sets the attestation to propose, superseding any earlier one.
     mutating func gather(_ attestation: Attestation) { self.attestation = attestation }
 
     /// Sets the first commands of a new cluster.
-    mutating func gather(foundations: [Command]) { self.foundations = foundations }
+    mutating func gather(bootstrapCommands: [Command]) {
+        self.bootstrapCommands = bootstrapCommands
+    }
 
     /// Adds events that nodes report. Returns `false` if there are too many.
     mutating func gather(_ events: [SessionEvent]) -> Bool {
@@ -99,7 +101,7 @@ struct ProposalQueue: Sendable {
         gathered.removeAll()
         followUps.removeAll()
         attestation = nil
-        foundations = []
+        bootstrapCommands = []
         events = []
         needsTimeEntry = false
         return requests
@@ -128,7 +130,7 @@ struct ProposalQueue: Sendable {
         var count = waiters.writes.count
         if gathered.isEmpty {
             count += encodeFollowUps(into: &commands, &waiters)
-            count += encodeOwn(into: &commands)
+            count += encodeInternalCommands(into: &commands)
         }
         lastToken += 1
         let token = ProposalToken(rawValue: lastToken)
@@ -178,13 +180,13 @@ struct ProposalQueue: Sendable {
     }
 
     /// Encodes commands that no client requested. Returns the number of commands.
-    private mutating func encodeOwn(into commands: inout ByteWriter) -> Int {
+    private mutating func encodeInternalCommands(into commands: inout ByteWriter) -> Int {
         var own: [Command] = []
         if let attestation { own.append(.attest(attestation)) }
-        own += foundations
+        own += bootstrapCommands
         if !events.isEmpty { own.append(.report(events)) }
         attestation = nil
-        foundations = []
+        bootstrapCommands = []
         events = []
         for command in own { command.encode(into: &commands) }
         return own.count
@@ -197,8 +199,7 @@ struct ProposalQueue: Sendable {
         proposing = nil
         batch.position = accepted.position
         pendingWrites += batch.waiters.writes.count
-        // It goes to the end, except if an earlier leadership lost proposals after the end of the
-        // new log.
+        // This appends, unless proposals from an earlier term are pending at higher indexes.
         let after = pending.lastIndex { $0.position.index <= accepted.position.index }
         pending.insert(batch, at: after.map { $0 + 1 } ?? 0)
     }
@@ -214,7 +215,7 @@ struct ProposalQueue: Sendable {
 
     // MARK: Results
 
-    /// Notes that the entry at `position` is committed, and returns the requests that wait for it.
+    /// Returns the requests that wait for the newly committed entry at `position`.
     /// Passes the requests whose own entry at that index was replaced to `lost`.
     mutating func committed(
         _ position: LogPosition,
@@ -230,9 +231,9 @@ struct ProposalQueue: Sendable {
         return committed(position, lost: lost)
     }
 
-    /// Notes that a snapshot replaced the log up to `position`, without the results of single
-    /// entries. Returns the requests whose entry may be in it, and passes those whose entry cannot
-    /// be to `lost`.
+    /// Resolves the proposals that an installed snapshot at `position` covers. A snapshot has no
+    /// per-entry results, so this returns the requests whose outcome is unknown, and passes those
+    /// that definitely failed to `lost`.
     mutating func replaced(
         by position: LogPosition,
         lost: (RequestToken) -> Void
@@ -254,7 +255,7 @@ struct ProposalQueue: Sendable {
     /// entries stay in the log and may still commit.
     mutating func expire(before start: Int) -> [RequestToken] {
         var expired: [RequestToken] = []
-        // After a second election they are not ordered by age, so all of them are checked.
+        // After a re-election, `pending` is not ordered by age, so check every proposal.
         for index in pending.indices where pending[index].tick < start {
             expired.append(contentsOf: pending[index].waiters.tokens)
             pendingWrites -= pending[index].waiters.writes.count

@@ -1,9 +1,10 @@
-// The cluster level (`ClusterLevel`) of one group. The log must not contain any command that a
-// member cannot apply. So a write that needs a higher level than the group's is refused, and the
-// level is only raised if every member supports the new one according to its links. A member that
-// is down has no links, so it counts as one of the first release.
+// Enforces and raises a group's `ClusterLevel`. The log must not contain a command that any member
+// cannot apply. So a write that needs a higher level is refused, and the level is only raised once
+// every member has announced support in its hello. A disconnected member is assumed to support only
+// level 1.
 //
-// A new cluster has no earlier release to return to, so its leaders raise the level automatically.
+// A new cluster has no earlier release to roll back to, so its leaders raise the level
+// automatically.
 
 package import Bytes
 package import RaftCore
@@ -14,7 +15,7 @@ extension Replica {
     /// closed.
     package mutating func setLevel(_ level: ClusterLevel?, of peer: NodeID) {
         peerLevels[peer] = level
-        // The group was created by two releases, and may be downgraded to the earlier one.
+        // A peer runs the first release, so a downgrade must remain possible.
         if level == .first { isNewCluster = false }
     }
 
@@ -23,7 +24,7 @@ extension Replica {
         guard case .raiseLevel(let wanted) = command.plain else {
             return command.level > machine.level ? .levelTooLow(needed: command.level) : nil
         }
-        // The first level does not have this command itself.
+        // `raiseLevel` itself does not exist at level 1.
         let behind = members(below: max(wanted, .second))
         return behind.isEmpty ? nil : .notUnderstood(by: behind)
     }
@@ -36,10 +37,10 @@ extension Replica {
         }
     }
 
-    /// Whether only local clients of the nodes are served until there are users.
+    /// Whether the cluster serves only local clients until a user is created.
     package var isClosed: Bool {
-        // The other nodes may have continued without this one, and admitted all clients. Clients
-        // that connected since then have no user, and must not be locked out.
+        // `startsClosed` only applies early on: the other nodes may have started without this one
+        // and admitted all clients. Those clients have no user and must not be locked out.
         let isYoung = machine.isUnused || ticks < 10 * tuning.parkingTicks
         return machine.isClosed || isNewCluster && startsClosed && isYoung
     }
@@ -53,7 +54,7 @@ extension Replica {
         levelRaisedIn = raft.term
         let isClosed = isClosed
         proposals.gather(
-            foundations: [.raiseLevel(latestLevel)] + (isClosed ? [.user(.close)] : [])
+            bootstrapCommands: [.raiseLevel(latestLevel)] + (isClosed ? [.user(.close)] : [])
         )
     }
 }

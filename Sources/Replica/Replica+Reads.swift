@@ -33,8 +33,8 @@ extension Replica {
             effects.answer(waiting.token, .validated(validation, validUntil: validUntil))
         case .logTouch, .logTime, .logMisuse:
             if let refusal = refusalToLog {
-                // Uses that only cause an event are not logged now; the next use will cause the
-                // event.
+                // If logging would only emit an event, skip it: the session's next use emits the
+                // event instead.
                 let answer: Answer =
                     validation.mustBeLogged
                     ? refusal : .validated(validation, validUntil: validUntil)

@@ -32,22 +32,22 @@ extension Replica {
     }
 
     /// Requests a snapshot that covers the entry at `index`, which must be applied. `raft.snapshot`
-    /// shows when it exists.
+    /// advances once the snapshot is stored.
     package mutating func requestSnapshot(through index: LogIndex) {
         precondition(index <= applied)
         snapshots.request(through: index)
     }
 
-    /// Notes that the newest snapshot is unreadable: a new one is created, even at the same entry.
+    /// Requests a new snapshot, even at the same entry, because the newest is unreadable.
     package mutating func snapshotLost() { snapshots.request() }
 
-    /// Notes that the snapshot of `effects.cut` is durable, so the log up to it can be removed.
+    /// Records that the snapshot of `effects.cut` is durable, so the log up to it can be removed.
     package mutating func snapshotStored(_ mark: SnapshotMark) {
         snapshots.stored()
         raft.step(.snapshotStored(mark), into: &raftEffects)
     }
 
-    /// Notes that the snapshot of `effects.cut` was abandoned: it was superseded by a newer one
+    /// Records that the snapshot of `effects.cut` was abandoned: it was superseded by a newer one
     /// from the leader, or the disk was full. The log stays. The next snapshot is created when it
     /// is due, or after a pause if a follower needs one.
     package mutating func snapshotAbandoned() { snapshots.abandoned(in: ticks) }
@@ -57,20 +57,20 @@ extension Replica {
         raft.step(.fetched(fetch, chunk), into: &raftEffects)
     }
 
-    /// Notes that the chunks from `effects.chunks` of the snapshot at `position` are stored up to
+    /// Records that the chunks from `effects.chunks` of the snapshot at `position` are stored up to
     /// the offset `end`.
     package mutating func chunkStored(_ position: LogPosition, through end: UInt64) {
         raft.step(.chunkStored(position, through: end), into: &raftEffects)
     }
 
-    /// Notes that the snapshot at `mark` is complete and durable, with the state `machine`. It is
+    /// Records that the snapshot at `mark` is complete and durable, with the state `machine`. It is
     /// ignored if this replica has committed later entries meanwhile.
     package mutating func snapshotReceived(_ mark: SnapshotMark, _ machine: SessionMachine) {
         raft.step(.snapshotReceived(mark), into: &raftEffects)
         if raftEffects.restore == mark { received = SnapshotCut(mark: mark, machine: machine) }
     }
 
-    /// Notes that the received snapshot at `position` is invalid.
+    /// Records that the received snapshot at `position` is invalid.
     package mutating func snapshotDamaged(_ position: LogPosition) {
         raft.step(.snapshotDamaged(position), into: &raftEffects)
     }

@@ -29,15 +29,13 @@ package struct Replica: Sendable {
     package internal(set) var machine: SessionMachine
     /// The last entry that the state machine contains, applied or from a snapshot.
     package internal(set) var applied: LogIndex
-    /// The last entry that can be applied. It is ahead of `applied` if one turn could not apply
-    /// all.
+    /// The last committed entry. Ahead of `applied` if a turn used up its `budget`.
     var committed: LogIndex
     /// Commands that can still be applied in this turn; an entry without commands counts as one.
     var budget = 0
 
-    /// A leader whose connection broke, until a message from it arrives or another node leads.
-    /// Requests wait for the election that is likely to follow instead of being sent to a dead
-    /// node.
+    /// The leader, if the connection to it broke and it has sent nothing since. Requests wait for
+    /// the likely election instead of being redirected to a dead node.
     private var suspect: NodeID?
     /// The reason to stop. Once set, this replica has no more effects.
     private var stopped: StopReason?
@@ -47,7 +45,7 @@ package struct Replica: Sendable {
     package var isMemoryFull = false
     /// Whether the group was created by this process, so that no earlier release has served it.
     package var isNewCluster = false
-    /// Whether a new cluster serves only clients on its own machines until it has users.
+    /// Whether a new cluster serves only local clients until a user is created.
     package var startsClosed = false
 
     /// Whether a leader refuses new entries because its proposals wait too long. Updated each tick.
@@ -62,7 +60,7 @@ package struct Replica: Sendable {
     var levelRaisedIn = Term.zero
     /// Ticks since the start.
     var ticks = 0
-    /// The node's clock at the last input with a time.
+    /// The latest reading of the node's monotonic clock.
     var clock = Instant.zero
 
     var raftEffects = Effects()
@@ -110,7 +108,7 @@ package struct Replica: Sendable {
         handle(request, token, since: ticks - waited, &effects)
     }
 
-    /// Handles a request that arrived at tick `since` according to the present leadership.
+    /// Admits, redirects or parks a request that arrived at tick `since`.
     mutating func handle(
         _ request: Request,
         _ token: RequestToken,
@@ -126,7 +124,7 @@ package struct Replica: Sendable {
             return
         }
         // This node has just been elected, or a transfer was cancelled: earlier requests go first.
-        if parking.count > 0 { leaveParking(&effects) }
+        if parking.count > 0 { unparkAll(&effects) }
         admit(request, token, since: since, into: &effects)
     }
 
@@ -139,7 +137,7 @@ package struct Replica: Sendable {
     ) {
         switch request {
         case .write(let asked):
-            // The first release has no event for it and does not store who made the request.
+            // Level 1 does not record the requesting user, so strip the user from the command.
             let isPlain = machine.level == .first && asked.level == .first
             let command = isPlain ? asked.plain : asked
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
@@ -157,18 +155,16 @@ package struct Replica: Sendable {
     /// wait.
     private var isLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
 
-    /// Checks whether the oldest proposal has waited so long for its commit that the client of a
-    /// new one would give up first. Clients that retry would keep the queue at its length, and no
-    /// write would be answered in time. Proposals of an earlier leadership say nothing about the
-    /// present one.
+    /// Checks whether commits are so slow that a new proposal would time out. Without this check,
+    /// client retries would keep the queue full and no write would be answered in time. Proposals
+    /// from earlier terms are ignored.
     private mutating func checkBacklog() {
         let limit = max(1, tuning.pendingTicks / Limits.backlogShare)
         let oldest = raft.isLeader ? proposals.oldestTick(in: raft.term) : nil
         isBacklogged = oldest.map { $0 < ticks - limit } ?? false
     }
 
-    /// The answer to a request that must be logged first, if that is impossible; `nil` if it can be
-    /// logged.
+    /// The error for requests that need a log entry; `nil` if entries can be proposed.
     var refusalToLog: Answer? {
         if space == .exhausted { return .noSpace }
         return isBacklogged ? .overloaded : nil
@@ -180,21 +176,21 @@ package struct Replica: Sendable {
         return leader
     }
 
-    /// Notes that the connection to a node broke. If that node leads, it may have died.
+    /// Records that the connection to a node broke. If that node leads, it may have died.
     package mutating func lostContact(with node: NodeID) {
         guard raft.leader == node else { return }
         suspect = node
         raft.suspectLeader()
     }
 
-    /// Processes a message that arrived at `now` of the node's clock.
+    /// Processes a message that arrived at monotonic time `now`.
     package mutating func receive(_ message: Message, at now: Instant) {
         if message.from == suspect { suspect = nil }
         setClock(now)
         raft.step(.received(message), into: &raftEffects)
     }
 
-    /// Notes that the latest batch is durable.
+    /// Records that the latest batch is durable.
     package mutating func persisted(_ mark: PersistMark) {
         raft.step(.persisted(mark), into: &raftEffects)
     }
@@ -221,7 +217,7 @@ package struct Replica: Sendable {
         return proposals.gather(events)
     }
 
-    /// Processes a tick at `now` of the node's clock.
+    /// Processes a tick at monotonic time `now`.
     package mutating func tick(at now: Instant, into effects: inout ReplicaEffects) {
         setClock(now)
         raft.step(.tick, into: &raftEffects)
@@ -250,8 +246,8 @@ package struct Replica: Sendable {
 
     // MARK: The end of a turn
 
-    /// Ends a turn at the time of day `now` and `clock` of the node's clock: proposes gathered
-    /// writes, applies committed entries, and answers requests.
+    /// Ends a turn: proposes gathered writes, applies committed entries, and answers requests.
+    /// `now` is the time of day; `clock` is the monotonic time.
     package mutating func endTurn(
         at now: MachineTime,
         clock: Instant,
@@ -270,11 +266,10 @@ package struct Replica: Sendable {
     private mutating func runTurn(at now: MachineTime, _ effects: inout ReplicaEffects) {
         // The transfer was cancelled, or the suspected leader is alive: requests that waited for a
         // new leader go to the old one.
-        if raft.isLeader ? !raft.isTransferring : leaderElsewhere != nil { leaveParking(&effects) }
+        if raft.isLeader ? !raft.isTransferring : leaderElsewhere != nil { unparkAll(&effects) }
         finishRound(at: now, &effects)
-        // A confirmed barrier may have requested touches, an election may have admitted parked
-        // requests, and a checkpoint may have been passed: these are sent in this turn, not in the
-        // next.
+        // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
+        // a second pass so that this work does not wait for the next turn.
         if proposals.hasGathered || barriers.hasGathered || checkpoints.hasUnreported {
             finishRound(at: now, &effects)
         }
@@ -295,7 +290,7 @@ package struct Replica: Sendable {
             if let token = barriers.startRound() { raft.step(.read(token), into: &raftEffects) }
         }
         raft.flush(into: &raftEffects)
-        takeRaftEffects(at: now, &effects)
+        processRaftEffects(at: now, &effects)
     }
 
     mutating func stop(_ reason: StopReason) {
@@ -311,7 +306,7 @@ package struct Replica: Sendable {
         }
     }
 
-    private mutating func leaveParking(_ effects: inout ReplicaEffects) {
+    private mutating func unparkAll(_ effects: inout ReplicaEffects) {
         for waiting in parking.leave() { handle(waiting, &effects) }
     }
 
@@ -356,7 +351,7 @@ package struct Replica: Sendable {
         }
     }
 
-    private mutating func takeRaftEffects(
+    private mutating func processRaftEffects(
         at now: MachineTime,
         _ effects: inout ReplicaEffects
     ) {
@@ -397,10 +392,10 @@ package struct Replica: Sendable {
             for waiting in barriers.takeAll() { handle(waiting, &effects) }
             parkGathered(&effects)
         }
-        if leadership.leader != nil { leaveParking(&effects) }
+        if leadership.leader != nil { unparkAll(&effects) }
     }
 
-    /// Handles a request that has waited, according to the present leadership.
+    /// Admits, redirects or parks a request that was already waiting.
     mutating func handle(_ waiting: WaitingRequest, _ effects: inout ReplicaEffects) {
         handle(waiting.request, waiting.token, since: waiting.since, &effects)
     }

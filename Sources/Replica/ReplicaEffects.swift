@@ -1,4 +1,4 @@
-// The requests of a replica's turn to its driver, as data.
+// Describes the work that a replica asks its driver to do after a turn.
 
 package import Bytes
 package import RaftCore
@@ -45,8 +45,8 @@ extension StopReason: CustomStringConvertible {
     }
 }
 
-/// A request to create a snapshot of the state machine after the entry at `mark`. The copy is free
-/// at first and shares its memory with the active state machine; release it soon.
+/// A request to snapshot the state machine as of `mark`. `machine` shares memory with the live
+/// state machine (copy-on-write), so release it promptly.
 package struct SnapshotCut: Sendable {
     package var mark: SnapshotMark
     package var machine: SessionMachine
@@ -72,18 +72,17 @@ package struct ReplicaEffects: Sendable {
     package var cut: SnapshotCut?
     /// Chunks to read from this node's snapshot. Call `fetched` with each.
     package var fetch: [SnapshotFetch] = []
-    /// Chunks of a leader's snapshot to store in this order. Call `chunkStored` after each. After the
+    /// Chunks of a leader's snapshot to store in order. Call `chunkStored` after each. After the
     /// last, call `snapshotReceived` with the decoded state as soon as the snapshot is durable, or
     /// `snapshotDamaged`.
     package var chunks: [ReceivedChunk] = []
-    /// An entry after which replicas differ, while too few have reported to form a majority. The
-    /// operator should be notified, start all nodes that are down, and not replace any node before
-    /// that.
+    /// A checkpoint at which replicas disagree and no digest has a majority. The driver should warn
+    /// the operator to start all nodes that are down before replacing any node.
     package var dispute: LogIndex?
     /// A loss of entries that this replica had acknowledged. It does not vote until it has them
     /// again.
     package var loss: Loss?
-    /// Whether there is more work than one turn can do: end another turn soon, even without inputs.
+    /// Whether work remains. If so, call `endTurn` again soon, even without new inputs.
     package var isUnfinished = false
     /// The node to which all requests are redirected until the next input.
     package var redirect: NodeID?
@@ -121,18 +120,18 @@ package struct Tuning: Sendable {
     /// How long a proposed write waits for its commit before the client is informed that the
     /// outcome is unknown. Also how long a read waits for its barrier.
     package var pendingTicks: Int
-    /// A snapshot is created when so many entries, or so many bytes, were applied since the last
-    /// one (for a large state, more: see `SnapshotPolicy`). Until then all of them stay in memory,
-    /// for each group of the node.
+    /// The number of entries, or bytes, applied since the last snapshot that triggers the next.
+    /// `SnapshotPolicy` raises both thresholds for a large state. Each group keeps these entries in
+    /// memory until then.
     package var snapshotEntries = 100_000
     package var snapshotBytes = 16 * 1024 * 1024
     /// Digests are compared after each entry whose index is a multiple of this. The same on all
     /// nodes; at least 2, because otherwise each comparison would cause the next one.
     package var fingerprintEntries = 4_096
-    /// Commands that one turn applies; it also finishes its last entry. A node that catches up, or
-    /// has collected entries during a slow write, must not delay heartbeats.
+    /// Maximum commands applied per turn, rounded up to a whole entry. Keeps a node from delaying
+    /// heartbeats while it catches up or works off a backlog after a slow write.
     package var appliedPerTurnMax = 4_096
-    /// Committed entries that are not applied yet, above which a leader accepts no proposals.
+    /// Maximum committed but unapplied entries before a leader refuses proposals.
     package var applyLagMax = 65_536
 
     package init(parkingTicks: Int, pendingTicks: Int) {

@@ -57,16 +57,16 @@ package enum Answer: Sendable {
     /// The write is committed and applied, with this outcome.
     case applied(Outcome)
     /// The state machine can be read now: no newer write was acknowledged anywhere when the read
-    /// arrived. If `validUntil` is set, a lease replaces the quorum: read the state machine, then
-    /// the node's clock. From that time on, submit the request again instead of replying.
+    /// arrived. If `validUntil` is set, the read relies on a lease: read the state machine, then
+    /// check the node's clock. If the lease has expired, resubmit the request instead of replying.
     case readable(validUntil: Instant?)
     /// The result of a validation; everything that must be logged first is in the log. `validUntil`
     /// as above: the state machine was read, but the clock must still be checked.
     case validated(Validation, validUntil: Instant?)
     /// Another node leads; nothing was done here.
     case redirect(NodeID)
-    /// No node led, or could prove that it leads, within the timeout; or the entry was refused or
-    /// replaced before it committed. Certainly nothing was done.
+    /// No leader was found or confirmed within the timeout, or the entry was refused or replaced
+    /// before it committed. Nothing was done.
     case noLeader
     /// Too many requests are waiting; nothing was done.
     case overloaded

@@ -1,11 +1,11 @@
-// Decides when to create a snapshot: after a number of entries or bytes, if they are a fair part of
-// the snapshot's own size, and never while the previous one is being stored. Entries that were
-// applied before the node started count from its snapshot, so that the log of a node that restarts
-// often does not grow forever.
+// Decides when to create a snapshot: once the log has grown by enough entries or bytes, both in
+// absolute terms and relative to the snapshot's size, and never while a snapshot is being stored.
+// Growth is measured from the last snapshot, not from startup, so frequent restarts cannot make the
+// log grow forever.
 //
-// A snapshot removes the log before it. A leader delays it while a follower needs that log, until
-// the log is as large as the state: any follower that can catch up at all receives a snapshot in
-// less time than the log takes to grow by that much.
+// A snapshot compacts the log. A leader therefore postpones the snapshot while a follower needs
+// those entries, but only until the log is as large as the state. Any follower that can catch up at
+// all can receive a snapshot before the log grows that much.
 
 import RaftCore
 
@@ -57,8 +57,8 @@ struct SnapshotPolicy: Sendable {
         return logBytes(at: applied) >= stateBytes / Limits.snapshotCostRatio
     }
 
-    /// Whether a due snapshot can wait for a follower that needs the log. Not after an abandoned
-    /// one, because the log still contains the entries before that.
+    /// Whether a due snapshot can wait for a follower that needs the log. `false` after an
+    /// abandoned snapshot, because the log is then longer than `logBytes` reports.
     func canWait(at applied: LogIndex, stored: LogIndex, stateBytes: Int) -> Bool {
         !isRequested(stored: stored) && retryTick == 0 && logBytes(at: applied) < stateBytes
     }
@@ -70,7 +70,7 @@ struct SnapshotPolicy: Sendable {
         bytes + applied.distance(from: last) * Limits.entryOverheadBytes
     }
 
-    /// Notes that a follower needs the log: it is checked again in the next tick.
+    /// Postpones the snapshot until the next tick, because a follower needs the log.
     mutating func postpone(in tick: Int) { postponedIn = tick }
 
     mutating func cut(at applied: LogIndex) {
@@ -86,22 +86,21 @@ struct SnapshotPolicy: Sendable {
         requestedThrough = max(requestedThrough, index)
     }
 
-    /// Notes that the snapshot is stored, so the disk has free space.
+    /// Records that the snapshot is stored, so the disk has free space.
     mutating func stored() {
         isStoring = false
         retryTick = 0
     }
 
-    /// Notes that the driver abandoned the snapshot in `tick`. The entries before it no longer
-    /// count, and requests for another one wait, because otherwise a full disk would be filled
-    /// again and again.
+    /// Records that the driver abandoned the snapshot in `tick`. The counters stay reset and
+    /// requested snapshots are delayed, so that retries do not keep filling the disk.
     mutating func abandoned(in tick: Int) {
         isStoring = false
         retryTick = tick + Limits.snapshotRetryTicks
     }
 
-    /// Notes that a received snapshot was loaded. If the driver is still storing an own one, it
-    /// will report the result.
+    /// Resets the counters after a received snapshot was loaded. Leaves `isStoring` unchanged: the
+    /// driver still reports the result of a local snapshot in progress.
     mutating func restored(at index: LogIndex) { restart(from: index) }
 
     private mutating func restart(from index: LogIndex) {

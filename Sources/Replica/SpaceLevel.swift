@@ -1,5 +1,4 @@
-// The free space on a node's disk, as far as replicas need it. The driver measures it; this file
-// decides which requests are refused.
+// Decides which commands to refuse when disk space is low. The driver measures the free space.
 
 import SessionMachine
 

@@ -1,10 +1,10 @@
-// Finds the right time when a node starts. The host's clock may be wrong: local time instead of
-// UTC, an empty battery, no synchronization yet. The time that a leader logs ends sessions
-// permanently, so nodes send each other their host's time when their links open:
+// Determines the time of day at startup. The host's clock may be wrong: set to local time instead
+// of UTC, reset by a dead battery, or not yet synchronized. A wrong timestamp in the log can end
+// sessions permanently, so nodes exchange their host times when they connect:
 //
 //     asking      the earliest known time is used, this host's included
-//     settled     most hosts agree on a time. Later reports are ignored: no peer can change the
-//                 time of a node that has found its own
+//     settled     a majority of hosts agree on a time. Later reports are ignored, so no peer can
+//                 change the time afterwards
 //
 // The code is pure: clock readings are inputs.
 
@@ -27,9 +27,8 @@ struct StartingClock {
     private var reports: [Report] = []
     private(set) var isSettled = false
 
-    /// Adds a peer's report that its host had `time` at `now`. Returns the time to use, or `nil` if
-    /// that was already settled. `own` is this host's time, `nodes` the known number of nodes in
-    /// the cluster.
+    /// Records that a peer's clock read `time` at `now`. Returns the time to use, or `nil` if the
+    /// time was already settled. `own` is this host's time; `nodes` is the known cluster size.
     mutating func receive(
         _ time: MachineTime,
         from peer: NodeID,
@@ -42,7 +41,7 @@ struct StartingClock {
         if reports.count < RaftCore.Limits.membersMax {
             reports.append(Report(peer: peer, time: time, receivedAt: now))
         }
-        // The own time comes first: it is kept if most agree with it.
+        // This host's time comes first, so that it is preferred if a majority agrees with it.
         let times = [own] + reports.map { $0.time(at: now) }
         let majority = max(nodes, times.count) / 2 + 1
         let agreed = times.first { candidate in

@@ -1,29 +1,29 @@
-// The time of day that a leader logs. The logged time never goes back, and sessions that expire by
-// it end permanently: a clock that is set a month ahead for a moment would end every session. So
-// this clock follows the elapsed time, and adjusts slowly to the host's clock:
+// Provides the timestamps that a leader logs. Logged time never goes back and expiration is
+// permanent, so a host clock that briefly jumps a month ahead would end every session. This clock
+// therefore follows elapsed time and converges gradually on the host's clock:
 //
 //     host's clock ahead      it runs at twice the speed until it has caught up
 //     host's clock behind     it stops until the host's clock has caught up
 //
-// So a wrong host clock ends sessions early by at most the time for which it is wrong. This clock
-// only jumps after a startup, until it is logged or most nodes agree on the time (`StartingClock`).
-// If they have found the host's clock wrong, this clock follows theirs until the two agree. The
-// code is pure: the readings of both clocks are inputs.
+// A wrong host clock thus ends sessions early by no more than the duration of the fault. This clock
+// can only jump after startup, until its time is first logged or a majority agrees on the time
+// (`StartingClock`). If the majority disagrees with the host's clock, this clock follows the
+// majority until the host's clock is corrected. The code is pure: clock readings are inputs.
 
 package import RaftCore
 package import SessionMachine
 
 package struct SteadyClock {
-    /// Clocks that differ by less than this agree: it is far more than a network delay, and little
-    /// for a session to lose.
+    /// Clocks that differ by less than this are considered to agree. The tolerance is far above
+    /// network delays, yet small compared with a session's lifetime.
     package static let differenceMax = Milliseconds.seconds(60)
 
     package private(set) var time: MachineTime
-    /// The time that it followed at the last reading.
-    private var right: MachineTime
+    /// The time that this clock converges on, as of the last reading.
+    private var target: MachineTime
     private var readAt: Instant
     private var start = StartingClock()
-    /// The time according to the nodes, and when it was found, if the host's is not followed.
+    /// The cluster's time and when it was determined; `nil` while following the host's clock.
     private var nodesTime: (time: MachineTime, at: Instant)?
     /// Whether the clock no longer jumps.
     package private(set) var isSteady = false
@@ -31,7 +31,7 @@ package struct SteadyClock {
     /// Creates a clock. `wall` is the host's time at `now` of the monotonic clock.
     package init(startingAt wall: MachineTime, _ now: Instant) {
         time = wall
-        right = wall
+        target = wall
         readAt = now
     }
 
@@ -43,29 +43,28 @@ package struct SteadyClock {
         let passed = now.milliseconds(since: readAt)
         // The remainder of less than a millisecond counts in the next reading.
         readAt = readAt.advanced(by: passed * 1_000_000)
-        right = followed(wall: wall, at: now)
+        target = targetTime(wall: wall, at: now)
         guard isSteady else {
-            time = right
+            time = target
             return
         }
-        let most = time.advanced(by: Milliseconds(2 * passed))
-        time = max(time, min(right, most))
+        let limit = time.advanced(by: Milliseconds(2 * passed))
+        time = max(time, min(target, limit))
     }
 
     /// The time to follow.
-    private mutating func followed(wall: MachineTime, at now: Instant) -> MachineTime {
+    private mutating func targetTime(wall: MachineTime, at now: Instant) -> MachineTime {
         guard let nodesTime else { return wall }
         let passed = now.milliseconds(since: nodesTime.at)
-        let right = nodesTime.time.advanced(by: Milliseconds(passed))
-        // Before the clock is steady, the host's clock could move it anywhere.
-        guard isSteady, right.difference(from: wall) < Self.differenceMax else { return right }
+        let target = nodesTime.time.advanced(by: Milliseconds(passed))
+        // Ignore the host's clock until this clock is steady: it could cause an arbitrary jump.
+        guard isSteady, target.difference(from: wall) < Self.differenceMax else { return target }
         self.nodesTime = nil
         return wall
     }
 
-    /// Adds a peer's report at `now` that its host has `time`, while this one has `wall`. `nodes`
-    /// is the known number of nodes in the cluster. Call this repeatedly: a clock may be corrected
-    /// after it was reported.
+    /// Records that a peer's clock read `time` at `now`, when this host's read `wall`. `nodes` is
+    /// the known cluster size. Call this for every report, since a peer may correct its clock.
     package mutating func receive(
         _ time: MachineTime,
         from peer: NodeID,
@@ -73,21 +72,21 @@ package struct SteadyClock {
         at now: Instant,
         nodes: Int
     ) {
-        let right = start.receive(time, from: peer, own: wall, at: now, nodes: nodes)
+        let target = start.receive(time, from: peer, own: wall, at: now, nodes: nodes)
         // A single peer must not affect a clock that sessions already depend on.
-        guard let right, start.isSettled || !isSteady else { return }
-        nodesTime = (right, now)
+        guard let target, start.isSettled || !isSteady else { return }
+        nodesTime = (target, now)
         guard start.isSettled, !isSteady else { return }
-        self.time = right
+        self.time = target
         isSteady = true
     }
 
-    /// Notes that the time is being logged: from now on the clock does not jump.
+    /// Records that the time is being logged: from now on the clock does not jump.
     package mutating func stamp() { isSteady = true }
 
-    /// Notes the time in a log: a clock that is catching up can jump there. But one log's wrong
-    /// time must not spread to others.
+    /// Advances a lagging clock to a timestamp from a log, but never past the time it converges on:
+    /// a wrong timestamp in one group's log must not spread to other groups.
     package mutating func learn(_ time: MachineTime) {
-        self.time = max(self.time, min(time, right))
+        self.time = max(self.time, min(time, target))
     }
 }
