@@ -5,11 +5,9 @@
 // format changed at the same time. It exists to test the next upgrade: the simulator runs clusters
 // in which some nodes only support version 1.
 //
-// Frames are rarely answered on the same link, so a link tells its sender nothing about the
-// receiver. The receiver's own link to the sender does: its hello contains the highest version that
-// it supports. Until that hello arrives, and again after the last of the peer's links has closed,
-// the sender uses version 1: every node can read it, and a peer that returns may run an older
-// release.
+// Links are mostly one-way, so a node learns a peer's highest version from the hello on the peer's
+// incoming link. Until that hello arrives, and again after the peer's last link has closed, the
+// node sends version 1: every node can read it, and a peer may reconnect with an older release.
 
 package import Bytes
 package import RaftCore
@@ -58,7 +56,7 @@ extension Entry {
     }
 }
 
-/// The version to use for each peer. There is one value for a node, not for a link: the peer's
+/// The version to use for each peer. Tracked per node rather than per link, because the peer's
 /// hello may arrive on a link that another thread serves.
 package struct PeerVersions: Sendable {
     private struct Peer {
@@ -75,7 +73,7 @@ package struct PeerVersions: Sendable {
     /// Creates an empty table. `own` is the highest version that this node sends.
     package init(own: CodecVersion) { self.own = own }
 
-    /// Notes a hello. The latest hello counts: a peer that restarted with another release sends a
+    /// Records a hello. The latest hello counts: a peer that restarted with another release sends a
     /// new one while its old links may still be open.
     package mutating func opened(by hello: Hello) {
         if let index = peers.firstIndex(where: { $0.id == hello.node }) {
@@ -89,7 +87,7 @@ package struct PeerVersions: Sendable {
         }
     }
 
-    /// Notes the end of a link that had sent a hello. After the last one the peer's version is
+    /// Records the end of a link that had sent a hello. After the last one the peer's version is
     /// unknown.
     package mutating func closed(by node: NodeID) {
         guard let index = peers.firstIndex(where: { $0.id == node }) else { return }

@@ -4,16 +4,16 @@
 // contains the state from which it was restored, and nodes that do not match refuse each other
 // (`KnownPeers`).
 //
-//     number 0     the cluster was created new, or the release does not send the origin
+//     number 0     the cluster started empty, or the release does not send the origin
 //     number 1     the node waits to be added and has no data yet
 //     above        the fingerprint of the restored state
 //
-// The number is sent in the bits above the version in the supplement of the hello. An older release
-// reads them as a later version than its own, and treats that as its latest one.
+// The number is sent in the hello's supplement (Hello.swift), in the bits above the version. An
+// older release reads it as an unknown future version and falls back to its own latest version.
 
 /// The origin of a node's data.
 package enum DataOrigin: Hashable, Sendable {
-    /// The cluster was created new, or the origin is unknown.
+    /// The cluster started empty, or the origin is unknown.
     case founded
     /// The node has no data yet: it waits to be added, and then gets the data of the others.
     case joining
@@ -28,7 +28,7 @@ package enum DataOrigin: Hashable, Sendable {
         max(2, fingerprint >> (64 - bits))
     }
 
-    /// Decodes the number of a hello.
+    /// Decodes the origin number from a hello.
     init(number: UInt64) {
         switch number {
         case 0: self = .founded

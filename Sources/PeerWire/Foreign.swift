@@ -1,5 +1,4 @@
-// Decodes numbers from a peer. They are limited here, so that no other code has to consider
-// overflows.
+// Decodes and range-checks numbers from a peer, so that no other code has to handle overflows.
 
 import Bytes
 import RaftCore

@@ -7,9 +7,9 @@
 //      ...       body
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
-// nodes, so a node can detect a frame that was meant for another one. A message belongs to one
-// group, heartbeats to all groups that have one to send, and a notice to the node itself. A frame
-// that cannot be decoded ends its connection.
+// node ids, so a node can detect a misdirected frame. A message frame is for one group, a
+// heartbeats frame for many groups, and a notice for the node itself. A frame that cannot be
+// decoded closes the connection.
 
 package import RaftCore
 
@@ -21,14 +21,14 @@ package enum Frame: Hashable, Sendable {
     case notice(Notice)
 }
 
-/// The state of a node, for its peers: whether they should take over its leaderships. A starting
-/// node uses it to detect a wrong clock, and whether its data directory is as new as it seems.
+/// A node's status report to a peer. The peer uses it to decide which node should lead and, at
+/// startup, to detect a wrong clock or a lost data directory.
 package struct Notice: Hashable, Sendable {
     package var from: NodeID
     package var to: NodeID
-    /// Whether its disk is nearly full: then other nodes should lead.
+    /// Whether the sender's disk is nearly full, so that other nodes should lead.
     package var isShortOfRoom: Bool
-    /// Milliseconds since 1970 by the sender's clock, when it sends this.
+    /// The send time on the sender's clock, in milliseconds since 1970.
     package var time: UInt64
     /// The incarnation with which the receiver last introduced itself to the sender.
     package var met: Incarnation?
@@ -48,9 +48,9 @@ package struct Notice: Hashable, Sendable {
     }
 }
 
-/// The heartbeats and heartbeat responses of many groups from one node to another: with a hundred
-/// groups, each pair of nodes would otherwise exchange a hundred frames that fit in one packet. It
-/// is a collection of the messages that it replaces.
+/// The heartbeats and heartbeat responses of many groups, coalesced into one frame. With a hundred
+/// groups, each pair of nodes would otherwise exchange a hundred tiny frames. Iterating yields the
+/// individual messages.
 package struct Heartbeats: Hashable, Sendable {
     package struct Beat: Hashable, Sendable {
         package var group: GroupID

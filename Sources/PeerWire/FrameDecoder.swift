@@ -13,15 +13,15 @@ package struct FrameDecoder: Sendable {
     package init(cluster: ClusterID) { self.cluster = cluster }
 
     /// Returns the next complete frame and consumes its bytes; returns `nil` if more bytes are
-    /// needed. A hello of this cluster is returned when the frame after it is complete
-    /// (Hello.swift), a hello of another cluster at once, so that the caller can refuse it.
+    /// needed. A hello from this cluster is held until the next frame is complete (Hello.swift). A
+    /// hello from a different cluster is returned immediately, so that the caller can refuse it.
     package func next(from buffer: inout ByteBuffer) throws(DecodeError) -> Frame? {
         var rest = buffer
         guard var frame = try read(from: &rest) else { return nil }
         if case .hello(var hello) = frame, hello.cluster == cluster {
             var beyond = rest
             guard let second = try read(from: &beyond) else { return nil }
-            if case .message(_, let message) = second, try hello.take(message) {
+            if case .message(_, let message) = second, try hello.readSupplement(message) {
                 frame = .hello(hello)
                 rest = beyond
             }
@@ -111,8 +111,8 @@ package struct FrameDecoder: Sendable {
     private func readHeartbeats(_ reader: inout ByteReader) throws(DecodeError) -> Heartbeats {
         let from = NodeID(try reader.readVarint())
         var heartbeats = Heartbeats(from: from, to: NodeID(try reader.readVarint()))
-        // A false count cannot reserve more than the frame's length: a beat takes at least four
-        // bytes, an answer three.
+        // Do not trust the counts when reserving memory: a beat takes at least four bytes of the
+        // frame, an answer three.
         let beats = try reader.readCount(limit: Limits.heartbeatsMax)
         heartbeats.beats.reserveCapacity(min(beats, reader.remaining / 4))
         for _ in 0..<beats {

@@ -2,11 +2,11 @@
 // turn has already written. Heartbeats and their responses are kept until the turn ends, for two
 // reasons:
 //
-// - In version 2, those of all groups are sent in one frame.
-// - They must not wait behind other messages of the same turn. An append can have half a megabyte,
+// - In version 2, the heartbeats of all groups share one frame.
+// - They must not wait behind other messages of the same turn. An append can be half a megabyte,
 //   a turn can send several to one peer, and a late heartbeat causes an election or an expired
 //   lease. So they have a separate buffer, which the link passes to the socket first: inserting
-//   them before the appends in one buffer would move all of these.
+//   them at the front of a shared buffer would mean moving all the appends.
 //
 // Raft does not depend on the order: a heartbeat's commit index is at most what its receiver is
 // known to have, whatever appends are in flight. (Data that earlier turns passed to the socket is
@@ -24,8 +24,8 @@ package enum Encoding: Hashable, Sendable {
     case keptBack
     /// The peer's version cannot encode the message: a snapshot chunk, a fingerprint, a notice, a
     /// request of a repairing node, or an append with a membership entry. It is treated as lost,
-    /// which Raft allows for any message: the sender retries until the peer is upgraded. So a group
-    /// whose members change while one of them runs an older release continues without that one.
+    /// which Raft allows for any message: the sender retries until the peer is upgraded. So after a
+    /// membership change, the group continues without any member that runs an older release.
     case inexpressible
 }
 
@@ -36,7 +36,7 @@ package struct FrameEncoder: Sendable {
     private let cluster: ClusterID
     /// Reused for all frames, so that encoding does not allocate once it has grown.
     private var scratch = ByteWriter(capacity: 4_096)
-    private var kept = Heartbeats(from: NodeID(0), to: NodeID(0))
+    private var deferred = Heartbeats(from: NodeID(0), to: NodeID(0))
 
     package init(cluster: ClusterID, version: CodecVersion) {
         self.cluster = cluster
@@ -55,7 +55,7 @@ package struct FrameEncoder: Sendable {
         write(hello.supplement(to: peer), GroupID(0), .v1, into: &buffer)
     }
 
-    /// Appends the frame of one group's message to `buffer`, or keeps a heartbeat until
+    /// Appends the frame of one group's message to `buffer`. Heartbeats are deferred until
     /// `finishTurn`.
     @discardableResult
     package mutating func encode(
@@ -65,12 +65,12 @@ package struct FrameEncoder: Sendable {
     ) -> Encoding {
         switch message.body {
         case .heartbeat(let heartbeat):
-            makeRoom(for: message, into: &buffer)
-            kept.beats.append(.init(group: group, term: message.term, heartbeat: heartbeat))
+            flushHeartbeatsIfNeeded(for: message, into: &buffer)
+            deferred.beats.append(.init(group: group, term: message.term, heartbeat: heartbeat))
             return .keptBack
         case .heartbeatResponse(let response):
-            makeRoom(for: message, into: &buffer)
-            kept.answers.append(.init(group: group, term: message.term, response: response))
+            flushHeartbeatsIfNeeded(for: message, into: &buffer)
+            deferred.answers.append(.init(group: group, term: message.term, response: response))
             return .keptBack
         case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .appendRequest,
             .appendResponse, .timeoutNow, .snapshotChunk, .snapshotResponse, .fingerprint,
@@ -98,36 +98,39 @@ package struct FrameEncoder: Sendable {
         return .written
     }
 
-    /// Appends the kept heartbeats to `urgent`, which must be sent before the buffers with the
-    /// turn's other messages. Writes nothing if there are none.
+    /// Appends any deferred heartbeats to `urgent`, which must be sent before the turn's other
+    /// messages.
     package mutating func finishTurn(into urgent: inout ByteBuffer) {
-        guard !kept.isEmpty else { return }
+        guard !deferred.isEmpty else { return }
         if version >= .v2 {
             begin(.heartbeats, version)
             scratch.write(cluster)
-            scratch.write(kept)
+            scratch.write(deferred)
             finish(into: &urgent)
         } else {
-            for (group, message) in kept { write(message, group, version, into: &urgent) }
+            for (group, message) in deferred { write(message, group, version, into: &urgent) }
         }
         dropTurn()
     }
 
-    /// Drops the kept heartbeats, because their connection has ended.
+    /// Drops the deferred heartbeats after their connection has closed.
     package mutating func dropTurn() {
-        kept.beats.removeAll(keepingCapacity: true)
-        kept.answers.removeAll(keepingCapacity: true)
+        deferred.beats.removeAll(keepingCapacity: true)
+        deferred.answers.removeAll(keepingCapacity: true)
     }
 
-    /// Writes the kept heartbeats early, with the other messages, if `message` does not fit in
-    /// their frame: it is full, or belongs to another pair of nodes.
-    private mutating func makeRoom(for message: Message, into buffer: inout ByteBuffer) {
-        let isFull = max(kept.beats.count, kept.answers.count) >= Limits.heartbeatsMax
-        if isFull || kept.from != message.from || kept.to != message.to {
+    /// Flushes the deferred heartbeats into `buffer` if `message` cannot join their frame, because
+    /// the frame is full or is for a different pair of nodes.
+    private mutating func flushHeartbeatsIfNeeded(
+        for message: Message,
+        into buffer: inout ByteBuffer
+    ) {
+        let isFull = max(deferred.beats.count, deferred.answers.count) >= Limits.heartbeatsMax
+        if isFull || deferred.from != message.from || deferred.to != message.to {
             finishTurn(into: &buffer)
         }
-        kept.from = message.from
-        kept.to = message.to
+        deferred.from = message.from
+        deferred.to = message.to
     }
 
     private mutating func write(

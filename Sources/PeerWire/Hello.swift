@@ -1,9 +1,9 @@
-// The introduction of a node on a link: its cluster, id, disk and protocol versions.
+// Defines the handshake that opens a link: the sender's cluster, id, incarnation and versions.
 //
-// A build that only supports version 1 accepts exactly the hello of version 1 and closes the
-// connection on anything else. So the hello stays unchanged, and the other data follows in a frame
-// that such a build decodes and ignores: a message of group 0 in term 0, a response to an append
-// that was never sent. No leader has term 0, so this can never be a real response.
+// A build that only supports version 1 closes the connection on any other hello format. So newer
+// fields follow in a second frame, the supplement, which such a build decodes and ignores. The
+// supplement is encoded as an append response for group 0 in term 0. No leader has term 0, so it
+// cannot be mistaken for a real response.
 //
 //     append response, rejected     previous index   bits 0...2: the highest supported version;
 //                                                    3...7: the highest cluster level, less 1;
@@ -13,7 +13,7 @@
 //                                   hint's index     its lower 32 bits; 0 and 0: none
 //
 // A decoder of a later version waits for the frame after the hello before it returns the hello. A
-// node of version 1 sends no supplement, so its hello is returned when its first message arrives.
+// version 1 node sends no supplement, so its hello is returned when its first message arrives.
 
 package import Bytes
 package import RaftCore
@@ -30,7 +30,7 @@ package struct Incarnation: RawRepresentable, Hashable, Sendable {
     }
 }
 
-/// The introduction of a node to a peer.
+/// The handshake with which a node identifies itself to a peer.
 package struct Hello: Hashable, Sendable {
     package var cluster: ClusterID
     package var node: NodeID
@@ -39,8 +39,7 @@ package struct Hello: Hashable, Sendable {
     /// The highest version that the sender supports. The decoder replaces a version unknown to this
     /// build by the latest known one.
     package var version: CodecVersion
-    /// The highest cluster level that the sender supports; the first if its release does not send
-    /// it.
+    /// The highest cluster level that the sender supports; `.first` if its release sends no level.
     package var level: ClusterLevel
     /// `nil` if the release does not send it.
     package var incarnation: Incarnation?
@@ -72,7 +71,7 @@ extension Hello {
     /// The bits of version and level together.
     private static let versionBits: UInt64 = 8
 
-    /// Whether the hello of version 1 does not contain everything.
+    /// Whether any field cannot be expressed in a version 1 hello.
     var needsSupplement: Bool {
         version > .v1 || level > .first || incarnation != nil || origin != .founded
     }
@@ -96,7 +95,7 @@ extension Hello {
 
     /// Reads the supplement from the frame after the hello. Returns `false` if that frame is not a
     /// supplement.
-    mutating func take(_ message: Message) throws(DecodeError) -> Bool {
+    mutating func readSupplement(_ message: Message) throws(DecodeError) -> Bool {
         guard message.term == .zero,
             case .appendResponse(.rejected(let previous, let hint)) = message.body
         else { return false }

@@ -1,13 +1,13 @@
-// The peers that have ever introduced themselves to this node, with their incarnations.
+// Records the incarnation of every peer that has ever connected, and decides which peers to admit.
 //
 // A node's votes and log entries are on its disk. If a node loses its disk and returns under its
 // old id, it can contradict both, and a group could elect two leaders in one term or lose
-// acknowledged entries. The group cannot detect that, but the new disk has another incarnation. So
-// every node that has met the old one refuses the new one, which can only rejoin under a new id.
-// Nodes whose data has another origin are refused, too (DataOrigin.swift).
+// acknowledged entries. Raft cannot detect that, but the new disk has a different incarnation. So
+// every node that knows the old incarnation refuses the peer, which must rejoin under a new id.
+// Peers whose data has a different origin are also refused (DataOrigin.swift).
 //
-// In: hellos. Out: which peers are allowed. The owner stores the bytes in its data directory. It
-// calls `admit` on a copy, because a peer must not count as known before that is durable:
+// In: hellos. Out: which peers are allowed. The owner stores `encoded` in its data directory, and
+// calls `admit` on a copy, because a peer must not count as known until its record is durable:
 //
 //     var next = known
 //     switch next.admit(hello) {
@@ -36,11 +36,11 @@ package enum Admission: Hashable, Sendable {
         case otherGroupCount(peer: UInt16, own: UInt16)
         /// The peer uses this node's id.
         case ownID(NodeID)
-        /// The peer returned with another disk.
+        /// The peer reconnected with a different data directory.
         case otherIncarnation(NodeID, was: Incarnation, now: Incarnation)
         /// The peer returned with a release that does not send its incarnation.
         case silentIncarnation(NodeID, was: Incarnation)
-        /// The peer's data has another origin than this node's.
+        /// The peer's data origin differs from this node's.
         case otherOrigin(NodeID, peer: DataOrigin, own: DataOrigin)
         /// The peer runs the first release, and this node's groups are at a higher cluster level.
         case firstLevelOnly(NodeID, groups: ClusterLevel)
@@ -80,10 +80,10 @@ package struct KnownPeers: Hashable, Sendable {
         peers.first { $0.id == node }?.incarnation
     }
 
-    /// Checks a hello, and stores the incarnation of a new peer. A release without incarnations is
-    /// allowed if the peer has never sent one, and nothing is stored: then a lost disk is first
-    /// detected after the next upgrade. A node that waits to be added takes the `origin` of the
-    /// first restored peer, and from then on refuses peers that were restored from anything else.
+    /// Checks a hello and records the incarnation of a new peer. A hello without an incarnation is
+    /// allowed if the peer has never sent one; a lost disk is then undetectable until the peer is
+    /// upgraded. A joining node adopts the `origin` of the first restored peer, and then refuses
+    /// peers that were restored from a different state.
     package mutating func admit(_ hello: Hello) -> Admission {
         guard hello.cluster == cluster else { return .refused(.otherCluster) }
         guard hello.groupCount == groupCount else {
@@ -118,7 +118,7 @@ package struct KnownPeers: Hashable, Sendable {
     }
 }
 
-// MARK: What the operator reads
+// MARK: Error messages
 
 extension Admission.Refusal {
     /// Says what is wrong and what to do, in a sentence or two.
@@ -183,7 +183,7 @@ extension Incarnation {
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 extension KnownPeers {
     private static let formatVersion: UInt8 = 1

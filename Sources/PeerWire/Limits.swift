@@ -2,22 +2,21 @@
 
 /// Limits for frames from peers, and for the table of known peers.
 package enum Limits {
-    /// Length of a frame. An append has at most `appendBytesMax` of payload, or one larger entry;
-    /// an entry has at most one value of the largest configurable size, a batch of commands, and
-    /// its overhead.
+    /// Maximum length of a frame. Must hold `appendBytesMax` of payload, or the largest entry: a
+    /// batch of commands plus one value of the largest configurable size, plus overhead.
     package static let frameBytesMax = 64 * 1024 * 1024
-    /// Entries in one append; more than RaftCore's own limit lets a leader send.
+    /// Maximum entries in one append; above RaftCore's limit for senders.
     package static let entriesMax = 4_096
-    /// Length of a snapshot chunk; more than RaftCore's own limit lets a leader send.
+    /// Maximum length of a snapshot chunk; above RaftCore's limit for senders.
     package static let chunkBytesMax = 4 * 1024 * 1024
-    /// Length of an encoded membership; more than RaftCore's own limits allow.
+    /// Maximum length of an encoded membership; more than RaftCore's limits allow.
     package static let membershipBytesMax = 16 * 1024
-    /// Heartbeats, and responses, in one frame: four times the maximum number of groups of a node,
-    /// in about 100 KiB.
+    /// Maximum heartbeats, and maximum responses, in one frame: four times the maximum number of
+    /// groups, or about 100 KiB.
     package static let heartbeatsMax = 4_096
-    /// How much memory a receiver reserves at once for a length that is not verified yet.
+    /// Maximum memory that a receiver reserves at once for an unverified frame length.
     package static let reserveBytesMax = 1024 * 1024
-    /// Peers whose incarnations are stored, including removed ones: enough to replace a node every
-    /// day for ten years, in a file of 64 KiB that is written as a whole for each.
+    /// Maximum peers whose incarnations are stored, including removed peers. Enough to replace a
+    /// node every day for ten years. The file, up to 64 KiB, is rewritten for each new peer.
     package static let knownPeersMax = 4_096
 }

@@ -77,8 +77,7 @@ extension ByteReader {
         let commit = try readIndex()
         let count = try readCount(limit: Limits.entriesMax)
         var entries: [Entry] = []
-        // An entry takes at least two bytes, so a false count cannot reserve more than the frame's
-        // length.
+        // Do not trust the count when reserving memory: an entry takes at least two bytes.
         entries.reserveCapacity(min(count, remaining / 2))
         var position = previous
         for _ in 0..<count {

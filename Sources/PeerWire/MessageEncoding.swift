@@ -70,7 +70,7 @@ extension ByteWriter {
     }
 
     /// Entries are consecutive, so only the first index is written. Terms repeat, so each is
-    /// written as the difference to the previous one.
+    /// written as a delta from the previous term.
     private mutating func write(_ request: AppendRequest) {
         write(request.previous)
         writeVarint(request.commit.rawValue)

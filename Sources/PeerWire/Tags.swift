@@ -1,5 +1,5 @@
-// The numbers of the peer protocol. They are never reused, even if they are no longer in use. Each
-// is valid only in certain versions, and a decoder accepts only those of the frame's version.
+// Defines the type tags of the peer protocol. Retired tags are never reused. A decoder accepts only
+// the tags that are valid in the frame's version.
 
 import RaftCore
 
