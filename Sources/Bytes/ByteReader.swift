@@ -18,8 +18,8 @@ package struct ByteReader: Sendable {
         self.init(bytes[...])
     }
 
-    /// Creates a reader for bytes that end with their CRC-32C, without these last four bytes.
-    /// Throws if the checksum does not match.
+    /// Verifies and strips a trailing four-byte CRC-32C, and creates a reader for the rest. Throws
+    /// if the checksum does not match.
     package init(checked bytes: ArraySlice<UInt8>) throws(DecodeError) {
         let content = bytes.dropLast(4)
         var trailer = ByteReader(bytes.suffix(4))
@@ -65,7 +65,7 @@ package struct ByteReader: Sendable {
         while true {
             let byte = try readUInt8()
             let bits = UInt64(byte & 0x7f)
-            // The tenth byte can have only one bit: the nine before it have 63.
+            // The first nine bytes carry 63 bits, so the tenth may carry only one.
             guard shift < 63 || (shift == 63 && bits <= 1) else { throw .varintOverflow }
             value |= bits << shift
             if byte & 0x80 == 0 { return value }
@@ -89,7 +89,7 @@ package struct ByteReader: Sendable {
         return bytes[position..<position + count]
     }
 
-    /// Reads a byte string with its length as a varint before it, at most `limit` bytes.
+    /// Reads a varint length of at most `limit`, followed by that many bytes.
     package mutating func readLengthPrefixed(limit: Int) throws(DecodeError) -> ArraySlice<UInt8> {
         let count = try readCount(limit: limit)
         return try readBytes(count: count)

@@ -6,8 +6,8 @@ import CChecksum
 
 /// CRC-32C of byte strings.
 package enum CRC32C {
-    /// Returns the checksum of `bytes`. With the checksum of preceding bytes as `seed`, it is that
-    /// of both together.
+    /// Returns the checksum of `bytes`. To compute a checksum incrementally, pass the checksum of
+    /// the preceding bytes as `seed`.
     package static func checksum(_ bytes: some Sequence<UInt8>, seed: UInt32 = 0) -> UInt32 {
         let contiguous = bytes.withContiguousStorageIfAvailable { buffer -> UInt32 in
             guard hasInstruction, let start = buffer.baseAddress else {

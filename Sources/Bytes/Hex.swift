@@ -1,5 +1,5 @@
-// Converts bytes to lower-case hexadecimal digits and back. It uses ASCII bytes instead of strings:
-// they may be a key, which should be copied as little as possible.
+// Converts bytes to lower-case hexadecimal digits and back. Works on ASCII bytes rather than
+// strings, to avoid extra copies of key material.
 
 package enum Hex {
     /// Returns two digits for each byte.
@@ -7,7 +7,7 @@ package enum Hex {
         bytes.flatMap { byte in [digit(byte >> 4), digit(byte & 0x0f)] }
     }
 
-    /// Returns the bytes of `digits`; `nil` unless these are lower-case and even in number.
+    /// Decodes `digits`; `nil` unless they are an even number of lower-case hexadecimal digits.
     package static func bytes(_ digits: ArraySlice<UInt8>) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(digits.count / 2)

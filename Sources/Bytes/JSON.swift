@@ -24,7 +24,7 @@ package enum JSON: Sendable, ExpressibleByDictionaryLiteral, ExpressibleByArrayL
         value.map { .text($0 as String) } ?? .null
     }
 
-    /// The value on one line.
+    /// The JSON text, on a single line.
     package var encoded: String {
         var output = ""
         write(to: &output)
@@ -55,7 +55,7 @@ package enum JSON: Sendable, ExpressibleByDictionaryLiteral, ExpressibleByArrayL
         }
     }
 
-    /// Returns a text as a JSON string.
+    /// Quotes and escapes `text` as a JSON string.
     package static func quote(_ text: String) -> String {
         var quoted = "\""
         for scalar in text.unicodeScalars {

@@ -1,6 +1,6 @@
 // Parses IP addresses into 128 bits. IPv4 addresses are mapped to IPv6 (RFC 4291, 2.5.5.2), so
-// `::ffff:192.0.2.1` and `192.0.2.1` are the same. Accepts the same texts as inet_pton, but without
-// calling it: replicas must not depend on their system's library.
+// `::ffff:192.0.2.1` and `192.0.2.1` are the same. Accepts the same syntax as inet_pton without
+// calling it, because replicas must behave identically regardless of their C library.
 
 package struct NetworkAddress: Hashable, Sendable {
     let high: UInt64
@@ -25,7 +25,7 @@ package struct NetworkAddress: Hashable, Sendable {
         Self.mask(high ^ other.high, bits) == 0 && Self.mask(low ^ other.low, bits - 64) == 0
     }
 
-    /// Returns the first `bits` of a word; the shift gives 0 beyond its width.
+    /// Returns the top `bits` bits of `word`, with `bits` clamped to 0...64.
     private static func mask(_ word: UInt64, _ bits: Int) -> UInt64 {
         bits <= 0 ? 0 : word >> UInt64(max(0, 64 - bits))
     }

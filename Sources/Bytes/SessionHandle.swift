@@ -1,11 +1,11 @@
-// Represents session handles, the public half of session ids, in two words. `HoldfastWire` parses
-// and writes their text.
+// Represents session handles, the public half of session ids, as two 64-bit words. `HoldfastWire`
+// parses and formats their text form.
 
 /// The public half of a session id: 114 random bits, then 14 bits of the slot.
 package struct SessionHandle: Hashable, Comparable, Sendable {
     /// The first 64 of the random bits.
     package let high: UInt64
-    /// The other 50, and the slot in the lowest 14.
+    /// The remaining 50 random bits, followed by the 14-bit slot.
     package let low: UInt64
 
     /// Creates a handle from its two words; all values are valid.

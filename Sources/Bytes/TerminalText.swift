@@ -7,13 +7,13 @@
 //     \xff              bytes that are not valid UTF-8
 
 package enum TerminalText {
-    /// Returns one line of text. Text that is already escaped does not change.
+    /// Escapes `text` so that it prints as one line. Escaping twice has no further effect.
     package static func line(_ text: String) -> String {
         guard text.unicodeScalars.contains(where: isTerminalControl) else { return text }
         return text.unicodeScalars.map { isTerminalControl($0) ? escape($0) : String($0) }.joined()
     }
 
-    /// Returns one line of text from bytes that should be UTF-8.
+    /// Escapes `bytes`, including invalid UTF-8, so that they print as one line.
     package static func line(_ bytes: [UInt8]) -> String {
         if let text = String(validating: bytes, as: UTF8.self) { return line(text) }
         var shown = ""
@@ -30,8 +30,8 @@ package enum TerminalText {
         return shown
     }
 
-    /// Returns whether a character controls the terminal or is invisible. Characters that join or
-    /// separate letters do not count: words and emoji need them.
+    /// Returns whether a character controls the terminal or is invisible. The zero-width joiner and
+    /// non-joiner are exempt, because some scripts and emoji need them.
     package static func isTerminalControl(_ scalar: Unicode.Scalar) -> Bool {
         if (0x20...0x7e).contains(scalar.value) { return false }
         switch scalar.properties.generalCategory {

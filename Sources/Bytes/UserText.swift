@@ -1,5 +1,5 @@
-// Normalizes text files that users provide, whatever their editors and tools do to them. All such
-// text is read through this: configurations, keys, lists of handles.
+// Normalizes the encoding and line endings of user-provided text files: configurations, keys and
+// lists of handles.
 //
 // In: bytes in UTF-8, or in UTF-16 with a byte order mark. Out: the same lines in UTF-8, each
 // ending with one LF, without byte order marks, trailing blanks and empty lines at the end. It must
@@ -7,9 +7,9 @@
 
 /// Converts text to one normal form, however it was saved.
 package enum UserText {
-    /// Normalizes `bytes` in place: they may be a gigabyte, or keys.
+    /// Normalizes `bytes` in place, because the input may be huge or contain keys.
     package static func normalize(_ bytes: inout [UInt8]) throws(UserTextError) {
-        if let isBigEndian = isUTF16(bytes) {
+        if let isBigEndian = isBigEndianUTF16(bytes) {
             bytes = try utf8(ofUTF16: bytes[2...], isBigEndian: isBigEndian)
         }
         var lines = LineWriter(bytes)
@@ -27,9 +27,8 @@ package enum UserText {
         throw .notUTF8(line: valid.count + 1)
     }
 
-    /// Returns whether the byte order mark is that of big-endian UTF-16; `nil` if there is no mark
-    /// of UTF-16.
-    private static func isUTF16(_ bytes: [UInt8]) -> Bool? {
+    /// Returns whether the UTF-16 byte order mark is big-endian; `nil` if there is no such mark.
+    private static func isBigEndianUTF16(_ bytes: [UInt8]) -> Bool? {
         switch (bytes.first, bytes.dropFirst().first) {
         case (0xfe, 0xff): true
         case (0xff, 0xfe): false
@@ -64,7 +63,7 @@ package enum UserText {
 private let lineFeed = UInt8(ascii: "\n")
 private let carriageReturn = UInt8(ascii: "\r")
 
-/// Writes the normalized lines over the text itself: writing never overtakes reading.
+/// Normalizes lines in place. The write position never passes the read position.
 private struct LineWriter {
     private var bytes: [UInt8]
     private var count = 0
@@ -87,7 +86,7 @@ private struct LineWriter {
             case 0:
                 throw .zeroByte(line: lineNumber)
             case 0xef where count == lineStart && bytes[next...].starts(with: [0xbb, 0xbf]):
-                // Marks can also be in the middle, if files were joined.
+                // Concatenated files can have a byte order mark at the start of any line.
                 next += 2
             default:
                 bytes[count] = byte
@@ -118,12 +117,11 @@ private struct LineWriter {
 
 /// The reason why bytes cannot be read as text.
 package enum UserTextError: Error, Hashable, Sendable {
-    /// The line has bytes that are not valid UTF-8: the text has an older encoding, or it is not
-    /// text.
+    /// The line is not valid UTF-8: the file uses a legacy encoding or is binary.
     case notUTF8(line: Int)
-    /// The line has a zero byte: it is UTF-16 without a mark, or it is not text.
+    /// The line has a zero byte: the file is UTF-16 without a byte order mark, or binary.
     case zeroByte(line: Int)
-    /// The text begins as UTF-16 does, and ends or continues as none.
+    /// The text starts with a UTF-16 byte order mark but is malformed or truncated.
     case brokenUTF16
 }
 
@@ -132,8 +130,8 @@ extension UserTextError: CustomStringConvertible {
         switch self {
         case .notUTF8(let line): "line \(line) is not UTF-8 text. Save the file as UTF-8"
         case .zeroByte(let line):
-            "line \(line) has a zero byte, as UTF-16 without a byte order mark has, or a file that "
-                + "is no text. Save the file as UTF-8"
+            "line \(line) has a zero byte: the file is binary, or UTF-16 without a byte order "
+                + "mark. Save the file as UTF-8"
         case .brokenUTF16: "the text is UTF-16 and damaged or cut off. Save the file as UTF-8"
         }
     }
