@@ -2,8 +2,8 @@
 // arguments.
 
 package enum Base64URL {
-    /// Decodes a text; `nil` if it is not valid. The unused bits of the last digit must be zero, so
-    /// that each value has one text.
+    /// Decodes `text`; `nil` if it is invalid. The unused bits of the last digit must be zero, so
+    /// that each value has exactly one encoding.
     package static func decode(_ text: some Collection<UInt8>) -> [UInt8]? {
         guard text.count % 4 != 1 else { return nil }
         var bytes: [UInt8] = []

@@ -1,5 +1,5 @@
-// Parses decimal numbers as strictly as `string2ll` of Redis: no blanks, no plus sign, no leading
-// zeros, at most 64 signed bits. Each number has one text.
+// Parses signed 64-bit decimal numbers as strictly as Redis's `string2ll`: no whitespace, no plus
+// sign, no leading zeros. Each number has exactly one representation.
 
 enum DecimalText {
     /// Length of the longest number, `Int64.min` with its sign.

@@ -13,7 +13,7 @@ enum HTTPRequestLine {
         guard let first = arguments.first, first.count <= 7 else { return false }
         let name = String(decoding: first, as: UTF8.self).uppercased()
         if name == "POST" || name == "HOST:" { return true }
-        // No command of these names takes two arguments.
+        // No valid command matches: none that is named like an HTTP method takes two arguments.
         return arguments.count == 3 && methods.contains(name)
             && arguments[2].starts(with: "HTTP/".utf8)
     }

@@ -55,7 +55,7 @@ extension Collection<UInt8> {
 
 /// CRC-16/XMODEM: polynomial 0x1021, no reflection, starts at 0.
 enum CRC16 {
-    /// Returns the checksum `start` continued over `bytes`.
+    /// Updates the checksum `start` with `bytes`.
     static func update(_ start: UInt16, _ bytes: some Sequence<UInt8>) -> UInt16 {
         let table = table
         var crc = start
@@ -63,7 +63,7 @@ enum CRC16 {
         return crc
     }
 
-    /// Returns the checksum continued by one byte.
+    /// Updates the checksum `crc` with one byte.
     @inline(__always)
     static func step(_ crc: UInt16, _ byte: UInt8, _ table: [UInt16]) -> UInt16 {
         crc << 8 ^ table[Int(UInt8(truncatingIfNeeded: crc >> 8) ^ byte)]

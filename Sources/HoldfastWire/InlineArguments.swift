@@ -26,7 +26,7 @@ enum InlineArguments {
             }
             index += 1
             guard quoted(line, &index, by: byte, into: &argument) else { return nil }
-            // A closing quote ends its word.
+            // A closing quote ends the argument.
             return index == line.count || isBlank(line[index]) ? argument : nil
         }
         return argument
@@ -89,8 +89,8 @@ enum InlineArguments {
         }
     }
 
-    /// Returns whether a byte ends an unquoted argument. These are fewer bytes than `isBlank`
-    /// accepts.
+    /// Returns whether a byte ends an unquoted argument. Unlike `isBlank`, this excludes vertical
+    /// tab and form feed.
     private static func endsArgument(_ byte: UInt8) -> Bool {
         switch byte {
         case 0x20, 0x09, 0x0a, 0x0d, 0: true

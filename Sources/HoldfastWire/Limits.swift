@@ -2,15 +2,14 @@
 
 /// Limits of a client's requests.
 package struct RequestLimits: Sendable {
-    /// Bytes of one argument: a value of 1 MiB plus overhead.
+    /// Maximum bytes in one argument: a value of 1 MiB plus overhead.
     package var argumentBytesMax: Int
-    /// Arguments of one request, as in Redis. Each costs 8 bytes of bookkeeping, and only after it
-    /// has arrived.
+    /// Maximum arguments in one request, as in Redis. Each costs 8 bytes of bookkeeping, allocated
+    /// only as it arrives.
     package var argumentsMax: Int
-    /// Bytes of a line: an inline command or a length, as in Redis.
+    /// Maximum bytes in an inline command or a length line, as in Redis.
     package var inlineBytesMax: Int
-    /// Bytes of one request with all its arguments: the most that a connection can make the server
-    /// buffer.
+    /// Maximum total bytes in one request. Bounds how much a connection can make the server buffer.
     package var requestBytesMax: Int
 
     /// Creates limits, which must all be positive. A request must stay below 2 GiB, because
@@ -32,15 +31,15 @@ package struct RequestLimits: Sendable {
 
 /// Limits of a server's replies.
 package struct ReplyLimits: Sendable {
-    /// Bytes of one string: well above the largest value that a server stores.
+    /// Maximum bytes in one string: well above the largest value that a server stores.
     package var stringBytesMax: Int
-    /// Elements of one reply, including nested ones; each costs up to about 60 bytes of memory.
+    /// Maximum elements in one reply, including nested ones. Each takes up to about 60 bytes.
     package var elementsMax: Int
-    /// Nesting depth of aggregates. Redis's own replies reach about six.
+    /// Maximum nesting depth of aggregates. Redis's own replies reach about six.
     package var depthMax: Int
-    /// Bytes of a line: a status, an error, a number or a length.
+    /// Maximum bytes in a line: a status, an error, a number or a length.
     package var lineBytesMax: Int
-    /// Bytes of one reply with all its elements.
+    /// Maximum total bytes in one reply.
     package var replyBytesMax: Int
 
     /// Creates limits, which must all be positive.
@@ -66,12 +65,13 @@ enum WireLimits {
     /// The longest argument that is skipped and answered with an error: `proto-max-bulk-len` of
     /// Redis. A greater length is a protocol error, which closes the connection.
     static let skippedBytesMax: Int64 = 512 * 1024 * 1024
-    /// Elements for which memory is reserved before they arrive: most commands and replies have no
-    /// more.
+    /// Maximum elements for which memory is reserved in advance; enough for most commands and
+    /// replies.
     static let reservedElementsMax = 16
     /// A buffer is copied to a smaller one if it uses less than a quarter of its storage and more
     /// than this is unused: many idle connections must not each keep a whole read buffer.
     static let idleBytesMax = 1024
-    /// Copying this many bytes costs less than allocating another read buffer.
+    /// Maximum size of a read that is copied rather than retained. Up to this size, copying costs
+    /// less than allocating another read buffer.
     static let copiedBytesMax = 4096
 }

@@ -6,7 +6,7 @@ package enum RESPVersion: Int, Sendable {
     case three = 3
 }
 
-/// A reply. Invalid UTF-8 in texts is repaired.
+/// A reply. Invalid UTF-8 in strings is replaced with U+FFFD.
 package indirect enum RESPValue: Hashable, Sendable {
     case status(String)
     case error(String)
@@ -18,7 +18,7 @@ package indirect enum RESPValue: Hashable, Sendable {
     case double(Double)
     /// Decimal digits with an optional minus sign.
     case bigNumber(String)
-    /// Text for people, with a format of three ASCII characters such as `txt` or `mkd`.
+    /// Human-readable text, with a three-character format such as `txt` or `mkd`.
     case verbatim(format: String, [UInt8])
     case array([RESPValue])
     /// The pairs in the order received; a server may repeat a key.

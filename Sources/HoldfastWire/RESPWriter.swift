@@ -12,7 +12,7 @@ struct RESPWriter {
     /// The longest line: a type, a number and the line end.
     static let lineBytesMax = 1 + DecimalText.byteCountMax + 2
 
-    /// Returns the space that a bulk string of `count` bytes can take.
+    /// Returns the maximum encoded size of a bulk string of `count` bytes.
     static func bulkBytesMax(_ count: Int) -> Int { lineBytesMax + count + 2 }
 
     private let bytes: UnsafeMutableRawBufferPointer
@@ -20,7 +20,7 @@ struct RESPWriter {
 
     fileprivate init(_ bytes: UnsafeMutableRawBufferPointer) { self.bytes = bytes }
 
-    /// Writes a line of a type and a number: `*3`, `$11`, `:-1`.
+    /// Writes a line with a type byte and a number: `*3`, `$11`, `:-1`.
     @inline(__always)
     mutating func line(_ type: Unicode.Scalar, _ number: Int64) {
         // Release builds do not check the writes that follow.
@@ -76,7 +76,7 @@ extension ByteBuffer {
         }
     }
 
-    /// Writes a line of a type and a number: `*3`, `$11`, `:-1`.
+    /// Writes a line with a type byte and a number: `*3`, `$11`, `:-1`.
     mutating func writeRESPLine(_ type: Unicode.Scalar, _ number: Int64) {
         writeRESP(bytesMax: RESPWriter.lineBytesMax) { $0.line(type, number) }
     }
@@ -86,6 +86,6 @@ extension ByteBuffer {
         writeRESP(bytesMax: RESPWriter.bulkBytesMax(bytes.count)) { $0.bulk(bytes) }
     }
 
-    /// Ends a line or a string.
+    /// Writes CRLF.
     mutating func writeLineEnd() { writeInteger(UInt16(0x0d0a)) }
 }

@@ -10,14 +10,14 @@ import NIOCore
 /// The unparsed end of a stream.
 struct ReceiveBuffer: Sendable {
     private var bytes = ByteBuffer()
-    /// Number of bytes copied because they remained after parsing; a test limits it.
+    /// Number of leftover bytes that `compact` has copied; for tests.
     private(set) var movedBytes = 0
 
     var count: Int { bytes.readableBytes }
 
-    /// Appends all of `more`. Small pieces are copied: the buffer that a socket reads into is
-    /// large, and can be reused only if no slice of it is kept. TLS would even copy all of it
-    /// before each read.
+    /// Appends all of `more`. Small reads are copied, because the socket's large read buffer can
+    /// only be reused if no slice of it is retained. With TLS, a retained slice would even cause
+    /// the whole buffer to be copied before each read.
     mutating func append(_ more: inout ByteBuffer) {
         if count == 0, more.readableBytes > WireLimits.copiedBytesMax {
             bytes = more
@@ -28,15 +28,15 @@ struct ReceiveBuffer: Sendable {
         more = ByteBuffer()
     }
 
-    /// Returns one byte, which must exist.
+    /// Returns the byte at `index`, which must be in bounds.
     func byte(at index: Int) -> UInt8 { bytes.readableBytesUInt8Span[index] }
 
-    /// Returns a copy of bytes, which must exist.
+    /// Returns a copy of the bytes in `range`, which must be in bounds.
     func copy(_ range: Range<Int>) -> [UInt8] {
         bytes.withUnsafeReadableBytes { Array($0[range]) }
     }
 
-    /// Returns bytes, which must exist, as text; invalid UTF-8 is repaired.
+    /// Decodes `range`, which must be in bounds, as text. Invalid UTF-8 is repaired.
     func text(_ range: Range<Int>) -> String {
         bytes.withUnsafeReadableBytes {
             String(decoding: UnsafeRawBufferPointer(rebasing: $0[range]), as: UTF8.self)
@@ -49,7 +49,7 @@ struct ReceiveBuffer: Sendable {
         return span[index] == UInt8(ascii: "\r") && span[index + 1] == UInt8(ascii: "\n")
     }
 
-    /// Parses bytes, which must exist, as a number.
+    /// Parses `range`, which must be in bounds, as a number.
     func number(in range: Range<Int>) -> Int64? {
         DecimalText.parse(bytes.readableBytesUInt8Span.extracting(range))
     }

@@ -28,7 +28,7 @@ package struct ReplyParser: Sendable {
     private enum State: Sendable {
         /// Before the line of the next value.
         case value
-        /// In a string of `length` bytes, after its line; `type` is that of the line.
+        /// In the body of a string of `length` bytes; `type` is the type byte of its header.
         case payload(type: UInt8, length: Int)
         /// Final state.
         case failed(ReplyError)
@@ -46,7 +46,7 @@ package struct ReplyParser: Sendable {
     /// The result of one parsing step.
     private enum Token {
         case incomplete
-        /// Something was read that is not a value by itself.
+        /// A string header was read; its payload follows.
         case nothing
         case value(RESPValue)
         case open(Open.Kind, count: Int)
@@ -164,10 +164,10 @@ package struct ReplyParser: Sendable {
     private mutating func readToken() throws(ReplyError) -> Token {
         if case .payload(let type, let length) = state { return try readPayload(type, length) }
         guard let end = try lineEnd() else { return .incomplete }
-        // A line has at least its type: `lineEnd` throws for none.
+        // The type byte exists, because `lineEnd` throws on an empty line.
         let type = input.byte(at: 0)
         let token = try read(type, 1..<end)
-        try take(end + 2)
+        try consumeBytes(end + 2)
         return token
     }
 
@@ -185,7 +185,7 @@ package struct ReplyParser: Sendable {
     }
 
     /// Drops parsed bytes and counts them.
-    private mutating func take(_ count: Int) throws(ReplyError) {
+    private mutating func consumeBytes(_ count: Int) throws(ReplyError) {
         input.drop(count)
         searched = 0
         replyBytes += count
@@ -284,7 +284,7 @@ package struct ReplyParser: Sendable {
             else { throw .badLine }
             value = .verbatim(format: input.text(0..<3), input.copy(4..<length))
         }
-        try take(length + 2)
+        try consumeBytes(length + 2)
         state = .value
         return .value(value)
     }

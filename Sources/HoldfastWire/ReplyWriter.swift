@@ -1,7 +1,7 @@
 // Encodes replies in the protocol version that the client chose. The writer has no state except its
 // buffer: after opening an aggregate, the caller must write its elements.
 //
-// A text must never break the framing: line ends in it become spaces.
+// Status and error messages must never break the framing, so CR and LF in them become spaces.
 
 package import Bytes
 package import NIOCore
@@ -32,7 +32,7 @@ package struct ReplyWriter: Sendable {
     @_disfavoredOverload
     package mutating func status(_ text: String) { line("+", text) }
 
-    /// Writes an error: a code in capitals, a space and a text.
+    /// Writes an error. `text` is an upper-case code, a space and a message.
     package mutating func error(_ text: String) { line("-", text) }
 
     /// Writes a number.
@@ -172,8 +172,8 @@ package struct ReplyWriter: Sendable {
         }
     }
 
-    /// Writes a text with a format. A format that is not three bytes long cannot be encoded and is
-    /// omitted.
+    /// Writes a verbatim string. Falls back to a bulk string in RESP2, or if `format` is not three
+    /// bytes long.
     private mutating func verbatim(_ format: String, _ bytes: [UInt8]) {
         guard version == .three, format.utf8.count == 3 else { return bulk(bytes) }
         buffer.writeRESPLine("=", Int64(bytes.count + 4))

@@ -78,8 +78,8 @@ package struct RequestFrame: Sendable {
             word.withUTF8Buffer { wanted in
                 for index in 0..<argument.count {
                     let byte = argument[index]
-                    let isSmall = byte >= UInt8(ascii: "a") && byte <= UInt8(ascii: "z")
-                    guard (isSmall ? byte & 0xdf : byte) == wanted[index] else { return false }
+                    let isLowercase = byte >= UInt8(ascii: "a") && byte <= UInt8(ascii: "z")
+                    guard (isLowercase ? byte & 0xdf : byte) == wanted[index] else { return false }
                 }
                 return true
             }

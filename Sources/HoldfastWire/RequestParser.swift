@@ -15,9 +15,9 @@ package import NIOCore
 /// The result of parsing a client's bytes.
 package enum ParsedRequest: Sendable {
     case request(RequestFrame)
-    /// A request over a limit was skipped; the text is the error to reply.
+    /// A request over a limit was skipped. Reply with this error message.
     case tooLarge(String)
-    /// The framing is invalid; the text is that of Redis. Send it and close the connection.
+    /// The framing is invalid. Send this Redis-compatible error and close the connection.
     case protocolError(String)
     /// An HTTP request. Close the connection without a reply: any web page may have written its
     /// body, which must not be executed as commands.
@@ -27,7 +27,7 @@ package enum ParsedRequest: Sendable {
 /// Parses the requests of one connection.
 package struct RequestParser: Sendable {
     private enum State: Sendable {
-        /// Between requests. Next: `length`, at an array that is not empty.
+        /// Between requests. The header of a non-empty array leads to `length`.
         case idle
         /// Before the length of the next of `remaining` arguments.
         case length(remaining: Int)
@@ -39,16 +39,16 @@ package struct RequestParser: Sendable {
     }
 
     /// Whether the current request is returned or skipped.
-    private enum Fate: Sendable {
+    private enum Disposition: Sendable {
         case kept
-        /// The request is over a limit. The text is the error to reply at its end.
+        /// The request is over a limit. This error is returned once all of it has been skipped.
         case refused(String)
     }
 
     private let limits: RequestLimits
     private var input = ReceiveBuffer()
     private var state = State.idle
-    private var fate = Fate.kept
+    private var disposition = Disposition.kept
     /// Number of buffered bytes that are parsed: the current request so far.
     private var parsed = 0
     /// How far the input was searched for the end of the line at `parsed`; never less than
@@ -108,7 +108,7 @@ package struct RequestParser: Sendable {
     private mutating func readBeginning() -> Step {
         guard input.count > 0 else { return .incomplete }
         guard input.byte(at: 0) == UInt8(ascii: "*") else { return readInline() }
-        switch takeNumber() {
+        switch readNumber() {
         case .incomplete: return .incomplete
         case .tooLong: return fail("too big mbulk count string")
         case .invalid: return fail("invalid multibulk length")
@@ -131,7 +131,7 @@ package struct RequestParser: Sendable {
         guard type == UInt8(ascii: "$") else {
             return fail("expected '$', got '\(Self.printable(type))'")
         }
-        switch takeNumber() {
+        switch readNumber() {
         case .incomplete: return .incomplete
         case .tooLong: return fail("too big bulk count string")
         case .invalid: return fail("invalid bulk length")
@@ -147,7 +147,7 @@ package struct RequestParser: Sendable {
 
     /// Records the argument of `count` bytes that begins at `parsed`, or refuses the request.
     private mutating func recordArgument(_ count: Int) {
-        guard case .kept = fate else { return dropParsed() }
+        guard case .kept = disposition else { return dropParsed() }
         guard count <= limits.argumentBytesMax else {
             return refuse("string", limits.argumentBytesMax)
         }
@@ -171,10 +171,10 @@ package struct RequestParser: Sendable {
             return .again
         }
         state = .idle
-        switch fate {
+        switch disposition {
         case .kept: return .finished(.request(takeFrame()))
         case .refused(let text):
-            fate = .kept
+            disposition = .kept
             dropParsed()
             return .finished(.tooLarge(text))
         }
@@ -183,7 +183,7 @@ package struct RequestParser: Sendable {
     /// Drops the received part of an argument if the request is skipped. Returns the number of
     /// missing bytes, or `nil` if more than the line end is missing.
     private mutating func skipped(_ left: Int, _ remaining: Int) -> Int? {
-        guard case .refused = fate, left > 2 else { return left }
+        guard case .refused = disposition, left > 2 else { return left }
         dropParsed()
         let count = min(left - 2, input.count)
         input.drop(count)
@@ -197,8 +197,8 @@ package struct RequestParser: Sendable {
         case .incomplete: return .incomplete
         case .tooLong: return fail("too big inline request")
         case .found(let end):
-            let isReturned = end > 0 && input.byte(at: end - 1) == UInt8(ascii: "\r")
-            line = input.copy(0..<(isReturned ? end - 1 : end))
+            let hasCarriageReturn = end > 0 && input.byte(at: end - 1) == UInt8(ascii: "\r")
+            line = input.copy(0..<(hasCarriageReturn ? end - 1 : end))
             parsed = end + 1
         }
         dropParsed()
@@ -212,7 +212,7 @@ package struct RequestParser: Sendable {
             return .finished(.webRequest)
         }
         guard arguments.allSatisfy({ $0.count <= limits.argumentBytesMax }) else {
-            return .finished(.tooLarge(Self.excess("string", limits.argumentBytesMax)))
+            return .finished(.tooLarge(Self.sizeError("string", limits.argumentBytesMax)))
         }
         guard arguments.count <= limits.argumentsMax else {
             return .finished(.tooLarge("ERR too many arguments"))
@@ -220,7 +220,7 @@ package struct RequestParser: Sendable {
         return .finished(.request(RequestFrame(arguments: arguments)))
     }
 
-    // MARK: Ends
+    // MARK: Completing a request
 
     private mutating func takeFrame() -> RequestFrame {
         let frame = RequestFrame(bytes: input.slice(parsed), ranges: ranges)
@@ -231,12 +231,12 @@ package struct RequestParser: Sendable {
     }
 
     private mutating func refuse(_ what: String, _ limit: Int) {
-        fate = .refused(Self.excess(what, limit))
+        disposition = .refused(Self.sizeError(what, limit))
         ranges = []
         dropParsed()
     }
 
-    private static func excess(_ what: String, _ limit: Int) -> String {
+    private static func sizeError(_ what: String, _ limit: Int) -> String {
         "ERR \(what) exceeds maximum allowed size (\(limit) bytes)"
     }
 
@@ -262,7 +262,7 @@ package struct RequestParser: Sendable {
     }
 
     /// Parses the number on the line at `parsed`, after its type.
-    private mutating func takeNumber() -> Number {
+    private mutating func readNumber() -> Number {
         let end: Int
         switch find(UInt8(ascii: "\r")) {
         case .incomplete: return .incomplete

@@ -1,8 +1,7 @@
-// Computes three characters that, appended to any text, move it to any slot. CRC-16 is linear: the
-// checksum of a prefix followed by three characters is the checksum of the prefix followed by three
-// zero bytes, XOR that of the three characters alone. So one table, from the 14 bits of the slot to
-// three characters that produce them, works for every prefix. Each slot has about 16 such triples;
-// the table has the first, so that a prefix and a slot have one text.
+// Computes a three-character suffix that makes any key hash to a chosen slot. CRC-16 is linear:
+// crc(prefix + suffix) = crc(prefix + three zero bytes) XOR crc(suffix). So a single table from
+// 14-bit checksums to suffixes works for every prefix. About 16 suffixes produce each checksum; the
+// table holds the first, so each prefix and slot have one canonical suffix.
 
 enum RoutingCharacters {
     static let count = 3
@@ -21,7 +20,7 @@ enum RoutingCharacters {
 
     static let noDigit: UInt8 = 255
 
-    /// Returns the characters that move a text with the checksum `crc` to `slot`.
+    /// Returns the suffix that makes a prefix with the checksum `crc` hash to `slot`.
     static func characters(after crc: UInt16, for slot: UInt16) -> (UInt8, UInt8, UInt8) {
         let whole = CRC16.update(crc, repeatElement(0, count: count))
         let packed = table[Int(HashSlot.slot(ofChecksum: whole ^ slot))]
@@ -32,7 +31,7 @@ enum RoutingCharacters {
         )
     }
 
-    /// Appends the characters that move `text` to `slot`.
+    /// Appends the suffix that makes `text` hash to `slot`.
     static func append(to text: inout [UInt8], for slot: UInt16) {
         let end = characters(after: CRC16.update(0, text), for: slot)
         text.append(end.0)
@@ -40,8 +39,8 @@ enum RoutingCharacters {
         text.append(end.2)
     }
 
-    /// Returns the slot of a text that ends in the characters that `append` adds; `nil` for others.
-    /// The text must be longer than `count` and have no braces before those characters.
+    /// Returns the slot of `text`; `nil` unless it ends in the canonical suffix that `append` adds.
+    /// `text` must be longer than `count` and have no braces before the suffix.
     static func slot(of text: UnsafeRawBufferPointer) -> UInt16? {
         let start = text.count - count
         let crc = CRC16.update(0, UnsafeRawBufferPointer(rebasing: text[..<start]))
@@ -51,9 +50,8 @@ enum RoutingCharacters {
         return end == characters(after: crc, for: slot) ? slot : nil
     }
 
-    /// For each slot, the first three digits whose checksum has these 14 bits, packed into 18 bits.
-    /// A test checks that there are some for all 16,384 slots. Computed once per process, in
-    /// 262,144 steps.
+    /// For each slot, the first suffix that hashes to it, packed into 18 bits. A test checks that
+    /// all 16,384 slots are covered. Computed once per process, in 262,144 steps.
     static let table: [UInt32] = {
         let crcs = CRC16.table
         var table = [UInt32](repeating: unset, count: HashSlot.count)

@@ -2,7 +2,7 @@
 // base64url and 3 routing characters.
 //
 // A handle identifies a session, may be shown and logged, and gives no access. Parsing is strict:
-// each handle has one text, so most mistyped handles are rejected without a lookup.
+// each handle has exactly one text form, so most mistyped handles are rejected without a lookup.
 
 package import Bytes
 
@@ -28,8 +28,7 @@ extension SessionHandle {
             guard value != RoutingCharacters.noDigit else { return nil }
             packed = packed << 6 | UInt128(value)
         }
-        // The routing characters follow from the others; if they do not match, the text is not a
-        // handle.
+        // Reject the text unless its routing characters are the canonical ones for the slot.
         guard let slot = RoutingCharacters.slot(of: text) else { return nil }
         self.init(packed << 14 | UInt128(slot))
     }

@@ -9,8 +9,8 @@
 //
 // The hash that is stored covers the 46 ASCII characters after the dot.
 //
-// Parsing is strict: each id has one text. The caller provides the random bytes. Printing or
-// dumping an id must never show the secret.
+// Parsing is strict: each id has exactly one text form. The caller provides the random bytes.
+// Printing or dumping an id must never show the secret.
 
 package import Bytes
 
@@ -38,8 +38,8 @@ package struct SessionID: Sendable {
     package static func mint(randomBytes: [UInt8], slot: UInt16) -> SessionID {
         precondition(randomBytes.count == randomByteCount, "one random byte for each character")
         var digits = randomBytes[..<SessionHandle.randomCount]
-        // Commands would read an id that begins with '-' as an option, and '-h…' as a request for
-        // help. '_' is twice as frequent instead, which does not help an attacker.
+        // Command-line tools would parse a leading '-' as an option, so replace it with '_'. That
+        // makes a leading '_' twice as likely, which does not help an attacker.
         if RoutingCharacters.alphabet[Int(digits[0] & 63)] == UInt8(ascii: "-") { digits[0] ^= 1 }
         let handle = SessionHandle(digits: digits, slot: slot)
         var text = handle.ascii
