@@ -1,4 +1,4 @@
-# What the other scripts share: the place of the repository and of the build, and the packages of the
+# Shared by the other scripts: the paths of the repository and of the build, and the packages of the
 # operating system that the build and the tests need. Sourced, never run.
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -41,8 +41,8 @@ need_toolchain() {
 }
 
 # build ARGUMENTS OF swift build: builds into BUILD_DIR. SwiftPM before 6.4 gives a package's traits to the compiler in
-# the order of a Set, another one in each process, and compiles everything again where it differs (its issue 10525).
-# HOLDFAST_BUILD_FLAGS has more arguments: other ones than last time compile everything again.
+# the order of a Set, which differs between processes, and then recompiles everything (its issue 10525).
+# HOLDFAST_BUILD_FLAGS adds arguments; changing them also recompiles everything.
 build() {
     # shellcheck disable=SC2086
     SWIFT_DETERMINISTIC_HASHING=1 swift build --scratch-path "$BUILD_DIR" ${HOLDFAST_BUILD_FLAGS:-} "$@"
@@ -64,10 +64,10 @@ are_binaries_current() {
         && [ -z "$(find "$ROOT/Package.swift" "$ROOT/Sources" -newer "$BUILT" -print -quit)" ]
 }
 
-# need_binaries: builds holdfastd and holdfast where they are missing.
+# need_binaries: builds holdfastd and holdfast if they are missing.
 need_binaries() { [ -x "$BIN/holdfastd" ] && [ -x "$BIN/holdfast" ] || build_binaries; }
 
-# need_current_binaries: builds them too where they are not of the sources as they are.
+# need_current_binaries: also builds them if the sources have changed.
 need_current_binaries() {
     need_binaries
     [ -n "${HOLDFAST_BIN:-}" ] || are_binaries_current || build_binaries

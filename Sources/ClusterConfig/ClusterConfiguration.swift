@@ -41,7 +41,7 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var name: String
     package var id: NodeID
     /// The data directory, unless the command line names another one.
-    package var usualDirectory: String { dataDirectory ?? ".holdfast/\(name)" }
+    package var defaultDirectory: String { dataDirectory ?? ".holdfast/\(name)" }
     /// The id as a number, as in the file.
     package var number: UInt64 { id.rawValue }
     /// The host name or address that clients and peers connect to.

@@ -44,7 +44,7 @@ package enum HostName {
     }
 
     /// Returns whether a connection between two addresses stays on one machine.
-    package static func isOneMachine(_ local: String, _ remote: String) -> Bool {
+    package static func isSameHost(_ local: String, _ remote: String) -> Bool {
         // A dual-stack socket shows IPv4 addresses in this form.
         let mapped = "::ffff:"
         let address = remote.hasPrefix(mapped) ? String(remote.dropFirst(mapped.count)) : remote

@@ -223,13 +223,13 @@ package enum LocalCommand: Sendable {
     case quit
     case reset
     case info([String])
-    case command(CommandQuestion)
+    case command(CommandQuery)
     case configGet([GlobPattern])
     case role
     case time
     /// READONLY and READWRITE: all nodes read linearizably, so these have no effect.
     case readMode
-    case cluster(ClusterQuestion)
+    case cluster(ClusterQuery)
     case members(MembersCommand)
     /// `HOLDFAST UPGRADE STATUS`.
     case levels
@@ -241,9 +241,9 @@ package enum LocalCommand: Sendable {
     case nonce
     /// The reply to `CLIENT HELP` and similar commands.
     case help([String])
-    case users(UsersQuestion)
+    case users(UsersQuery)
     case slowLog(SlowLogCommand)
-    case latency(LatencyQuestion)
+    case latency(LatencyQuery)
 }
 
 package enum SlowLogCommand: Sendable {
@@ -253,7 +253,7 @@ package enum SlowLogCommand: Sendable {
     case reset
 }
 
-package enum LatencyQuestion: Sendable {
+package enum LatencyQuery: Sendable {
     /// `LATENCY LATEST`. Holdfast records no latency events.
     case latest
     /// `LATENCY HISTOGRAM` for the named commands, or for all commands if the list is empty.
@@ -261,7 +261,7 @@ package enum LatencyQuestion: Sendable {
 }
 
 /// `ACL USERS` and `ACL LIST`.
-package enum UsersQuestion: Sendable {
+package enum UsersQuery: Sendable {
     case names
     case rules
 }
@@ -294,7 +294,7 @@ package enum ClientCommand: Sendable {
     case user
 }
 
-package enum CommandQuestion: Sendable {
+package enum CommandQuery: Sendable {
     case all
     case count
     case info([String])
@@ -302,7 +302,7 @@ package enum CommandQuestion: Sendable {
     case list
 }
 
-package enum ClusterQuestion: Sendable {
+package enum ClusterQuery: Sendable {
     case slots
     case shards
     case nodes

@@ -164,7 +164,7 @@ package struct BackupRun {
                 chunk = try await readChunk(group, position, at: offset, tag, of: node)
             }
         } catch {
-            try write { () throws(LogStoreError) in try writer.takeBack() }
+            try write { () throws(LogStoreError) in try writer.rollBack() }
             throw error
         }
     }

@@ -47,14 +47,15 @@ extension Policy {
     /// The highest NIST level whose session limits the policy meets, 1 to 3; `nil` for none.
     public var assuranceLevel: Int? {
         guard let lifetime, lifetime <= .seconds(30 * 86_400) else { return nil }
-        guard let latestIdleEnd, lifetime <= .seconds(43_200), latestIdleEnd <= .seconds(1_800)
+        guard let longestIdleTimeout, lifetime <= .seconds(43_200),
+            longestIdleTimeout <= .seconds(1_800)
         else { return 1 }
-        return latestIdleEnd <= .seconds(900) ? 3 : 2
+        return longestIdleTimeout <= .seconds(900) ? 3 : 2
     }
 
     /// The longest time from a session's last use to its end, rounded up to seconds; `nil` without
     /// an idle timeout.
-    package var latestIdleEnd: Duration? {
+    package var longestIdleTimeout: Duration? {
         idle.map { idle in
             let (seconds, rest) = (idle + min(idle / 16, .seconds(60))).components
             return .seconds(rest > 0 ? seconds + 1 : seconds)

@@ -105,7 +105,7 @@ package struct DirectoryCheck {
     /// Records a finding. `checkVotes` may later change `.repaired` to `.refused`.
     private mutating func addFinding(_ damage: Damage, _ consequence: DirectoryReport.Consequence) {
         let isMark = damage == .missingFile(path + DataDirectory.sidecarName)
-        let isRefused = consequence == .repaired && (!damage.isOfDisk || isMark)
+        let isRefused = consequence == .repaired && (!damage.isDiskFault || isMark)
         report.findings.append(
             .init(damage: damage, consequence: isRefused ? .refused : consequence)
         )
@@ -258,10 +258,10 @@ package struct DirectoryCheck {
             // repairing and will fetch one from another node.
             let isRepairing = groups?[number].hardState.isRepairing == true && base == .zero
             if !hasValid, groups != nil, report.rows > 0, !isRepairing {
-                let isOfDisk = newest?.isOfDisk != false
+                let isDiskFault = newest?.isDiskFault != false
                 addFinding(
                     .noSnapshot(GroupID(UInt16(number)), base: base),
-                    isOfDisk ? .repaired : .refused
+                    isDiskFault ? .repaired : .refused
                 )
             }
         }

@@ -142,7 +142,7 @@ extension LogStore {
             let error = newest ?? .damage(.noSnapshot(group.group, base: group.base.index))
             // If the disk did not cause the damage, the other nodes have the same problem.
             guard lostGroups == .reset, last.sequence > 0, case .damage(let damage) = error,
-                damage.isOfDisk
+                damage.isDiskFault
             else { throw error }
             group.reset(because: damage)
             // After the reset, any older snapshot is usable.

@@ -11,7 +11,7 @@ package import RaftCore
 package import Sealing
 
 /// Processes the sections of a snapshot in order. Throws if they cannot be decoded.
-package typealias SectionTaker = (_ section: ArraySlice<UInt8>) throws(DecodeError) -> Void
+package typealias SectionConsumer = (_ section: ArraySlice<UInt8>) throws(DecodeError) -> Void
 
 /// The reason why the store failed. The description says what to do next.
 package enum LogStoreError: Error, Hashable, Sendable {
@@ -103,7 +103,7 @@ package enum Damage: Hashable, Sendable {
 extension Damage {
     /// Whether a disk fault could explain the damage. Data that is intact but invalid comes from
     /// another build or from a bug, so every node would have the same problem.
-    package var isOfDisk: Bool {
+    package var isDiskFault: Bool {
         switch self {
         case .missingFile, .shorterThanDurable, .otherHistory, .missingRow, .brokenChain, .start,
             .sidecarBehind, .noSnapshot, .database, .unreadable:

@@ -27,7 +27,7 @@ package struct Notice: Hashable, Sendable {
     package var from: NodeID
     package var to: NodeID
     /// Whether the sender's disk is nearly full, so that other nodes should lead.
-    package var isShortOfRoom: Bool
+    package var isLowOnSpace: Bool
     /// The send time on the sender's clock, in milliseconds since 1970.
     package var time: UInt64
     /// The incarnation with which the receiver last introduced itself to the sender.
@@ -36,13 +36,13 @@ package struct Notice: Hashable, Sendable {
     package init(
         from: NodeID,
         to: NodeID,
-        isShortOfRoom: Bool,
+        isLowOnSpace: Bool,
         time: UInt64,
         met: Incarnation?
     ) {
         self.from = from
         self.to = to
-        self.isShortOfRoom = isShortOfRoom
+        self.isLowOnSpace = isLowOnSpace
         self.time = time
         self.met = met
     }

@@ -84,7 +84,7 @@ package struct FrameDecoder: Sendable {
                 Notice(
                     from: NodeID(try reader.readVarint()),
                     to: NodeID(try reader.readVarint()),
-                    isShortOfRoom: try reader.readFlag(),
+                    isLowOnSpace: try reader.readFlag(),
                     time: try reader.readUInt64(),
                     met: Incarnation(rawValue: try reader.readUInt64())
                 )

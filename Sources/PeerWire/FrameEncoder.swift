@@ -21,7 +21,7 @@ package enum Encoding: Hashable, Sendable {
     /// The message is in the buffer.
     case written
     /// `FrameEncoder.finishTurn` will write the message.
-    case keptBack
+    case deferred
     /// The peer's version cannot encode the message: a snapshot chunk, a fingerprint, a notice, a
     /// request of a repairing node, or an append with a membership entry. It is treated as lost,
     /// which Raft allows for any message: the sender retries until the peer is upgraded. So after a
@@ -67,11 +67,11 @@ package struct FrameEncoder: Sendable {
         case .heartbeat(let heartbeat):
             flushHeartbeatsIfNeeded(for: message, into: &buffer)
             deferred.beats.append(.init(group: group, term: message.term, heartbeat: heartbeat))
-            return .keptBack
+            return .deferred
         case .heartbeatResponse(let response):
             flushHeartbeatsIfNeeded(for: message, into: &buffer)
             deferred.answers.append(.init(group: group, term: message.term, response: response))
-            return .keptBack
+            return .deferred
         case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .appendRequest,
             .appendResponse, .timeoutNow, .snapshotChunk, .snapshotResponse, .fingerprint,
             .repairRequest, .repairResponse, .lossCheckRequest, .lossCheckResponse:
@@ -91,7 +91,7 @@ package struct FrameEncoder: Sendable {
         scratch.write(cluster)
         scratch.writeVarint(notice.from.rawValue)
         scratch.writeVarint(notice.to.rawValue)
-        scratch.write(notice.isShortOfRoom)
+        scratch.write(notice.isLowOnSpace)
         scratch.write(notice.time)
         scratch.write(notice.met?.rawValue ?? 0)
         finish(into: &buffer)

@@ -8,7 +8,7 @@
 import Bytes
 
 /// The user and client address that requested an administrative change, taken from the connection.
-package struct Asker: Equatable, Sendable {
+package struct Requester: Equatable, Sendable {
     /// Empty if the cluster has no users.
     package var user: ArraySlice<UInt8>
     package var address: ArraySlice<UInt8>
@@ -27,7 +27,7 @@ package struct Asker: Equatable, Sendable {
 }
 
 extension Command {
-    /// Whether the command becomes an administrative event when it carries an `Asker`.
+    /// Whether the command becomes an administrative event when it carries a `Requester`.
     package var isAdministrative: Bool {
         switch self {
         case .user, .setPolicy, .endPolicy, .raiseLevel: true
@@ -35,18 +35,18 @@ extension Command {
         }
     }
 
-    /// The command without its `Asker`.
+    /// The command without its `Requester`.
     package var plain: Command {
         if case .asked(let command, by: _) = self { command } else { self }
     }
 }
 
 extension SessionMachine {
-    mutating func apply(_ change: Command, by asker: Asker) -> Outcome {
+    mutating func apply(_ change: Command, by requester: Requester) -> Outcome {
         let before = (users: users, policies: policies, level: level)
         let outcome = apply(change)
         func emit(_ kind: SessionEvent.Kind, _ name: ArraySlice<UInt8>, _ reason: String = "") {
-            report([SessionEvent(kind, of: name, reason: Array(reason.utf8)[...], by: asker)])
+            report([SessionEvent(kind, of: name, reason: Array(reason.utf8)[...], by: requester)])
         }
         switch change {
         case .user(.add(let user)):
@@ -61,7 +61,7 @@ extension SessionMachine {
             if new.verifier != old.verifier { emit(.passwordChanged, new.name) }
             guard new.isEnabled != old.isEnabled else { break }
             emit(new.isEnabled ? .userEnabled : .userDisabled, new.name)
-        case .setPolicy, .endPolicy: reportPolicy(change, since: before.policies, asker)
+        case .setPolicy, .endPolicy: reportPolicy(change, since: before.policies, requester)
         case .raiseLevel:
             if level != before.level { emit(.levelRaised, Array("\(level)".utf8)[...]) }
         default: break
@@ -72,15 +72,19 @@ extension SessionMachine {
     private mutating func reportPolicy(
         _ change: Command,
         since before: PolicyTable,
-        _ asker: Asker
+        _ requester: Requester
     ) {
         // A retry changes nothing.
         guard policies != before else { return }
         switch change {
         case .setPolicy(let policy):
-            report([SessionEvent(.policySet, of: policy.name, reason: asker.words, by: asker)])
+            report([
+                SessionEvent(.policySet, of: policy.name, reason: requester.words, by: requester)
+            ])
         case .endPolicy(let end):
-            report([SessionEvent(.policyEnded, of: end.name, reason: end.note.reason, by: asker)])
+            report([
+                SessionEvent(.policyEnded, of: end.name, reason: end.note.reason, by: requester)
+            ])
         default: break
         }
     }
@@ -95,7 +99,7 @@ extension SessionMachine {
 
 // MARK: Bytes
 
-extension Asker {
+extension Requester {
     func encode(into writer: inout ByteWriter) {
         writer.writeLengthPrefixed(user)
         writer.writeLengthPrefixed(address)
@@ -123,15 +127,15 @@ extension ByteReader {
         return events
     }
 
-    /// Reads a change and its `Asker`.
+    /// Reads a change and its `Requester`.
     mutating func readAsked() throws(DecodeError) -> Command {
-        let asker = try Asker(from: &self)
+        let requester = try Requester(from: &self)
         // Check the tag before decoding, or `asked` commands could be nested without limit.
         var ahead = self
         let tag = try ahead.readUInt8()
         guard tag != CommandTag.asked.rawValue else { throw .unknownTag(tag) }
         let change = try Command(from: &self)
         guard change.isAdministrative else { throw .unknownTag(tag) }
-        return .asked(change, by: asker)
+        return .asked(change, by: requester)
     }
 }

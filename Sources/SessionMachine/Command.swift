@@ -49,7 +49,7 @@ package enum Command: Equatable, Sendable {
     case raiseLevel(ClusterLevel)
     /// An administrative change that becomes an event. This and `report` require the second cluster
     /// level.
-    indirect case asked(Command, by: Asker)
+    indirect case asked(Command, by: Requester)
     case report([SessionEvent])
 }
 

@@ -93,8 +93,8 @@ extension Command {
         case .time: break
         case .attest(let attestation): attestation.encode(into: &writer)
         case .raiseLevel(let level): writer.write(level.rawValue)
-        case .asked(let command, let asker):
-            asker.encode(into: &writer)
+        case .asked(let command, let requester):
+            requester.encode(into: &writer)
             command.encode(into: &writer)
         case .report(let events):
             writer.writeCount(events.count)

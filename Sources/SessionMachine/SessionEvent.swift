@@ -100,13 +100,13 @@ package struct SessionEvent: Equatable, Sendable {
         _ kind: Kind,
         of subject: ArraySlice<UInt8>,
         reason: ArraySlice<UInt8> = [],
-        by asker: Asker
+        by requester: Requester
     ) {
         self.init(kind, SessionHandle(high: 0, low: 0), at: .zero)
         self.subject = subject.prefix(Limits.subjectBytes)
         self.reason = reason.prefix(Limits.reasonBytes)
-        actor = asker.user
-        ip = asker.address
+        actor = requester.user
+        ip = requester.address
     }
 
     init(_ kind: Kind, _ handle: SessionHandle, at time: MachineTime) {

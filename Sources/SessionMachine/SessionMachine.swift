@@ -58,7 +58,7 @@ package struct SessionMachine: Sendable {
 
     /// Applies one command at machine time.
     package mutating func apply(_ command: Command) -> Outcome {
-        if case .asked(let change, let asker) = command { return apply(change, by: asker) }
+        if case .asked(let change, let requester) = command { return apply(change, by: requester) }
         counters.commands &+= 1
         switch command {
         case .set(let set): return apply(set)

@@ -22,7 +22,7 @@ package struct SnapshotEncoder: Sendable {
 
     /// Whether the encoded records match the running digest; valid after the last section. If
     /// `false`, memory is corrupted and no node could load the snapshot.
-    package var isSound: Bool { digestSum == machine.records.digestSum }
+    package var isIntact: Bool { digestSum == machine.records.digestSum }
 
     /// Returns the next framed section, or `nil` after the last. The snapshot is their
     /// concatenation.

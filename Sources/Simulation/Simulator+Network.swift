@@ -50,7 +50,7 @@ extension Simulator {
         )
         switch result {
         case .written: transmit(bytes, from: node, to: to)
-        case .keptBack: break
+        case .deferred: break
         case .inexpressible: counts[.inexpressible] += 1
         }
     }

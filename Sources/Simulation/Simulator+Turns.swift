@@ -155,7 +155,7 @@ extension Simulator {
             process.replica.changeMembership(change, token)
         case .raiseLevel(let level):
             process.replica.submit(
-                .write(.asked(.raiseLevel(level), by: Asker(user: [], address: []))),
+                .write(.asked(.raiseLevel(level), by: Requester(user: [], address: []))),
                 process.newToken(),
                 into: &process.effects
             )

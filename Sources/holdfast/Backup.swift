@@ -163,7 +163,7 @@ struct RestoreCommand: ParsableCommand {
             throw ValidationError("the configuration has no node '\(node)'; its nodes are \(names)")
         }
         var bar = ProgressBar()
-        let directory = data ?? own.usualDirectory
+        let directory = data ?? own.defaultDirectory
         let restore = Restore(
             file: file,
             configuration: configuration,

@@ -213,7 +213,7 @@ extension Policy {
     }
 
     private var timeoutLines: [String] {
-        let idleText = latestIdleEnd.map { "after at most \(Self.text($0)) without use" }
+        let idleText = longestIdleTimeout.map { "after at most \(Self.text($0)) without use" }
         let lifeText = lifetime.map { "\(Self.text($0)) after the login, used or not" }
         var lines = [
             "  ends "

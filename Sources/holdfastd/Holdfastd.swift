@@ -46,7 +46,7 @@ struct Holdfastd: AsyncParsableCommand {
     var logLevel = "info"
 
     func run() async throws {
-        CoreFiles.leaveOutMemory()
+        CoreFiles.excludeMemory()
         guard let level = Logger.Level(rawValue: logLevel) else {
             fatal(.usage("--log-level \(logLevel) is not one of \(levels)"))
         }

@@ -379,10 +379,10 @@ struct ConfigurationTests {
     @Test("a client is on the node's machine if its address is the node's or a loopback address")
     func oneMachine() {
         for remote in ["127.0.0.1", "127.8.0.1", "::1", "::ffff:127.0.0.1", "10.0.0.1"] {
-            #expect(HostName.isOneMachine("10.0.0.1", remote), "\(remote)")
+            #expect(HostName.isSameHost("10.0.0.1", remote), "\(remote)")
         }
         for remote in ["10.0.0.2", "::ffff:10.0.0.2", "fe80::1", "::", "?", ""] {
-            #expect(!HostName.isOneMachine("10.0.0.1", remote), "\(remote)")
+            #expect(!HostName.isSameHost("10.0.0.1", remote), "\(remote)")
         }
     }
 }

@@ -23,7 +23,7 @@ struct BootstrapAgreementTests {
     }
 
     private func notice(from peer: UInt64, met disk: Incarnation?) -> Notice {
-        Notice(from: NodeID(peer), to: NodeID(1), isShortOfRoom: false, time: 1, met: disk)
+        Notice(from: NodeID(peer), to: NodeID(1), isLowOnSpace: false, time: 1, met: disk)
     }
 
     private func waiting() -> BootstrapAgreement? {
@@ -34,7 +34,7 @@ struct BootstrapAgreementTests {
     func agreement() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
         #expect(waiting() == nil, "the directory has no such file")
-        try FoundingMark(directory: directory).make()
+        try BootstrapMark(directory: directory).make()
         let first = try #require(waiting())
         #expect(first.missing == [NodeID(2), NodeID(3)])
         #expect(first.receive(notice(from: 3, met: own)) == .nothing)
@@ -53,7 +53,7 @@ struct BootstrapAgreementTests {
     @Test("a peer that has met the node with another disk, or not at all, does not agree")
     func lostDisk() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        try FoundingMark(directory: directory).make()
+        try BootstrapMark(directory: directory).make()
         let agreement = try #require(waiting())
         let other = Incarnation(rawValue: 8)
         #expect(agreement.receive(notice(from: 2, met: other)) == .isKnown(by: NodeID(2)))

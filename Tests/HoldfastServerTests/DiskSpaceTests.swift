@@ -95,9 +95,9 @@ struct DiskSpaceTests {
         let file = URL(fileURLWithPath: disk.path + "/ballast")
         try Data(count: 100).write(to: file)
         disk.leave(free: 1)
-        await disk.space.waitForRoom()
+        await disk.space.waitForSpace()
         #expect(disk.ballast == 100)
-        #expect(disk.space.room == .low)
+        #expect(disk.space.level == .low)
         let busy = try Disk()
         let snapshots = busy.path + "/snapshots"
         try FileManager.default.createDirectory(
@@ -107,12 +107,12 @@ struct DiskSpaceTests {
         let received = snapshots + "/unfinished-1"
         try Data(count: 1 << 20).write(to: URL(fileURLWithPath: received))
         busy.leave(free: 1)
-        await busy.space.waitForRoom()
-        #expect(busy.space.room != .exhausted)
+        await busy.space.waitForSpace()
+        #expect(busy.space.level != .exhausted)
         #expect(FileManager.default.fileExists(atPath: received))
         #expect(busy.check(1) == .exhausted, "it has not been removed")
         let fresh = try Disk()
-        await fresh.space.waitForRoom()
+        await fresh.space.waitForSpace()
         #expect(fresh.ballast == nil)
         #expect(fresh.check(1 << 30) == .ample)
         #expect(fresh.ballast == 1 << 16)

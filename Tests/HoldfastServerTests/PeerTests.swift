@@ -31,14 +31,14 @@ extension Bench {
     /// Returns the notice of a peer that has met the node with `disk`, or with its present one.
     fileprivate func notice(
         from id: NodeID,
-        isShortOfRoom: Bool = false,
+        isLowOnSpace: Bool = false,
         time: UInt64 = 1,
         met disk: Incarnation? = nil
     ) -> Notice {
         Notice(
             from: id,
             to: node.id,
-            isShortOfRoom: isShortOfRoom,
+            isLowOnSpace: isLowOnSpace,
             time: time,
             met: disk ?? node.hello.incarnation
         )
@@ -192,17 +192,17 @@ struct PeerTests {
         let socket = try bench.connect(peer)
         var encoder = FrameEncoder(cluster: bench.node.configuration.cluster, version: .latest)
         for isShort in [true, false, true] {
-            let notice = bench.notice(from: peer, isShortOfRoom: isShort)
+            let notice = bench.notice(from: peer, isLowOnSpace: isShort)
             var bytes = ByteBuffer()
             #expect(encoder.encode(notice, into: &bytes) == .written)
             try socket.writeInbound(bytes)
             bench.loop.run()
             second.run()
-            #expect(links.map(\.isShortOfRoom) == [isShort, isShort])
+            #expect(links.map(\.isLowOnSpace) == [isShort, isShort])
         }
         #expect(socket.isActive)
         var bytes = ByteBuffer()
-        let another = bench.notice(from: NodeID(3), isShortOfRoom: true)
+        let another = bench.notice(from: NodeID(3), isLowOnSpace: true)
         _ = encoder.encode(another, into: &bytes)
         try socket.writeInbound(bytes)
         #expect(!socket.isActive)

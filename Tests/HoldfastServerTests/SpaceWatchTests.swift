@@ -13,7 +13,7 @@ struct SpaceWatchTests {
         var step: SpaceWatch.Step?
 
         init(_ room: SpaceLevel, _ step: SpaceWatch.Step? = nil) {
-            self.room = room
+            self.level = room
             self.step = step
         }
     }
@@ -25,7 +25,7 @@ struct SpaceWatchTests {
         _ marks: SpaceMarks = marks
     ) -> Seen {
         let step = watch.update(free: free, hasBallast: hasBallast, marks)
-        return Seen(watch.room, step)
+        return Seen(watch.level, step)
     }
 
     @Test("a disk that fills up is low, then without its ballast, then full")
@@ -66,7 +66,7 @@ struct SpaceWatchTests {
                 snapshot: snapshot,
                 Self.marks
             )
-            return Seen(watch.room, step)
+            return Seen(watch.level, step)
         }
         #expect(update(200, reusable: 600) == Seen(.ample))
         #expect(update(200, reusable: 599) == Seen(.low))
@@ -81,11 +81,11 @@ struct SpaceWatchTests {
     func edge() {
         var watch = SpaceWatch()
         var changes = 0
-        var before = watch.room
+        var before = watch.level
         for round in 0..<1_000 as Range<UInt64> {
             _ = update(&watch, 795 + round % 10)
-            if watch.room != before { changes += 1 }
-            before = watch.room
+            if watch.level != before { changes += 1 }
+            before = watch.level
         }
         #expect(changes == 1)
     }

@@ -33,7 +33,7 @@ struct BackupFileTests {
                 // First half of another snapshot, which is removed before it was read completely.
                 try writer.begin(at: position(9), byteCount: 900)
                 try writer.append(bytes.prefix(150))
-                try writer.takeBack()
+                try writer.rollBack()
             }
             try writer.begin(at: mark.position, byteCount: UInt64(bytes.count))
             try writer.append(bytes.prefix(70))

@@ -70,7 +70,7 @@ struct HeartbeatTests {
         let answers = (300..<UInt16(500)).map(answer)
         var turn = Turn(.v2)
         let mixed = zip(beats, answers).flatMap { [$0, $1] } + beats.dropFirst(200)
-        #expect(turn.send(mixed) == Array(repeating: .keptBack, count: 500))
+        #expect(turn.send(mixed) == Array(repeating: .deferred, count: 500))
         let (urgent, others) = try turn.finish()
         #expect(others.isEmpty)
         #expect(urgent.count == 1)
@@ -98,7 +98,7 @@ struct HeartbeatTests {
     @Test("a heartbeat leaves before the appends of its turn", arguments: [CodecVersion.v1, .v2])
     func beforeAppends(_ version: CodecVersion) throws {
         var turn = Turn(version)
-        #expect(turn.send([append, heartbeat(4), append]) == [.written, .keptBack, .written])
+        #expect(turn.send([append, heartbeat(4), append]) == [.written, .deferred, .written])
         let (urgent, others) = try turn.finish()
         #expect(urgent.flatMap(messages) == [heartbeat(4)])
         #expect(others.flatMap(messages) == [append, append])

@@ -114,7 +114,7 @@ private let notices = [true, false].map { isShort in
         Notice(
             from: NodeID(1),
             to: NodeID(300),
-            isShortOfRoom: isShort,
+            isLowOnSpace: isShort,
             time: 1_797_547_000_000,
             met: isShort ? nil : Incarnation(rawValue: 0xfedc_ba98_0000_0007)
         )

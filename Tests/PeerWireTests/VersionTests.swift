@@ -77,7 +77,7 @@ struct VersionTests {
     func notice() {
         var encoder = FrameEncoder(cluster: cluster, version: .v1)
         var bytes = ByteBuffer()
-        let notice = Notice(from: NodeID(1), to: NodeID(2), isShortOfRoom: true, time: 1, met: nil)
+        let notice = Notice(from: NodeID(1), to: NodeID(2), isLowOnSpace: true, time: 1, met: nil)
         #expect(encoder.encode(notice, into: &bytes) == .inexpressible)
         #expect(bytes.readableBytes == 0)
     }

@@ -94,9 +94,9 @@ struct HostileSnapshotTests {
             next.step(.chunkStored(chunk.mark.position, through: end), into: &effects)
             guard chunk.isLast else { continue }
             counts.installs += 1
-            let isSound = random.chance(70)
+            let isIntact = random.chance(70)
             next.step(
-                isSound ? .snapshotReceived(chunk.mark) : .snapshotDamaged(chunk.mark.position),
+                isIntact ? .snapshotReceived(chunk.mark) : .snapshotDamaged(chunk.mark.position),
                 into: &effects
             )
         }

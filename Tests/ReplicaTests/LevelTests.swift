@@ -57,9 +57,9 @@ struct LevelTests {
     )
     func askers() {
         var (group, leader) = Self.group()
-        let asker = Asker(user: Array("root".utf8), address: Array("192.0.2.7".utf8))
+        let requester = Requester(user: Array("root".utf8), address: Array("192.0.2.7".utf8))
         func set(_ revision: UInt64) -> Command {
-            .asked(.setPolicy(SessionPolicy(name: [1], revision: revision)), by: asker)
+            .asked(.setPolicy(SessionPolicy(name: [1], revision: revision)), by: requester)
         }
         func events() -> [SessionEvent] {
             group[leader].machine.events(after: nil, limit: 100, withCluster: true)?
@@ -68,7 +68,7 @@ struct LevelTests {
         #expect(group.write(set(1), at: leader) == .ok)
         #expect(group[leader].machine.policyList.count == 1 && events().isEmpty)
         Self.greet(&group, leader, [.latest, .latest])
-        #expect(group.write(.asked(.raiseLevel(.latest), by: asker), at: leader) == .ok)
+        #expect(group.write(.asked(.raiseLevel(.latest), by: requester), at: leader) == .ok)
         #expect(group.write(set(2), at: leader) == .ok)
         #expect(events().map(\.kind) == [.levelRaised, .policySet])
         expectEqualMachines(&group)
@@ -79,10 +79,10 @@ struct LevelTests {
         var (group, leader) = Self.group()
         Self.greet(&group, leader, [.latest, .latest])
         #expect(group.write(.raiseLevel(.latest), at: leader) == .ok)
-        let asker = Asker(user: Array("root".utf8), address: [])
+        let requester = Requester(user: Array("root".utf8), address: [])
         let removed = group.followers(of: leader)[0]
         for id in [NodeID(99), removed] {
-            let event = SessionEvent(.memberRemoved, of: [UInt8(id.rawValue)], by: asker)
+            let event = SessionEvent(.memberRemoved, of: [UInt8(id.rawValue)], by: requester)
             group.turn(leader) { replica, _ in
                 replica.changeMembership(.remove(id), ChangeToken(rawValue: 1), reporting: event)
             }
@@ -91,7 +91,7 @@ struct LevelTests {
         let events = group[leader].machine.events(after: nil, limit: 100, withCluster: true) ?? []
         let found = events.filter { $0.kind == .memberRemoved }
         #expect(found.map(\.subject) == [[UInt8(removed.rawValue)]])
-        #expect(found.map(\.actor) == [asker.user])
+        #expect(found.map(\.actor) == [requester.user])
     }
 
     @Test("the level does not exceed the one that the leader supports")

@@ -9,7 +9,7 @@ import Testing
 
 @Suite("Events of cluster administration")
 struct AdministrationTests {
-    private static let asker = Asker(
+    private static let requester = Requester(
         user: bytes("root"),
         address: bytes("192.0.2.7"),
         words: bytes("IDLE 60")
@@ -49,7 +49,7 @@ struct AdministrationTests {
                     commandCount: 1,
                     index: UInt64(2 * step + time + 2)
                 )
-                _ = machine.apply(.asked(command, by: Self.asker))
+                _ = machine.apply(.asked(command, by: Self.requester))
             }
         }
         let events = Self.events(machine)
@@ -86,7 +86,7 @@ struct AdministrationTests {
             if random.chance(50) {
                 _ = machine.apply(.create(login(number, "\(number)")))
             } else {
-                var event = SessionEvent(.loginRefused, of: bytes("n1"), by: Self.asker)
+                var event = SessionEvent(.loginRefused, of: bytes("n1"), by: Self.requester)
                 event.count = UInt64(number)
                 _ = machine.apply(.report([event]))
             }
@@ -123,20 +123,20 @@ struct AdministrationTests {
         var random = SeededRandom(12)
         let kinds = SessionEvent.Kind.allCases.filter { !$0.isOfSession }
         for _ in 0..<500 {
-            let asker = Asker(
+            let requester = Requester(
                 user: random.bytes(random.below(300)),
                 address: random.bytes(random.below(300)),
                 words: random.bytes(random.below(300))
             )
             let name = random.bytes(1 + random.below(64))[...]
-            var command = Command.asked(.user(.remove(name)), by: asker)
+            var command = Command.asked(.user(.remove(name)), by: requester)
             if random.chance(50) {
                 let events = (0..<random.below(4)).map { _ in
                     var event = SessionEvent(
                         kinds[random.below(kinds.count)],
                         of: name,
-                        reason: asker.words,
-                        by: asker
+                        reason: requester.words,
+                        by: requester
                     )
                     event.count = random.next()
                     return event
@@ -164,9 +164,9 @@ struct AdministrationTests {
     @Test("nested changes and session events reported by a node are rejected")
     func refused() {
         let remove = Command.user(.remove(bytes("ann")))
-        let nested = Command.asked(.asked(remove, by: Self.asker), by: Self.asker)
+        let nested = Command.asked(.asked(remove, by: Self.requester), by: Self.requester)
         let session = SessionEvent(.created, handle(1), at: .zero)
-        for command in [nested, .asked(.time, by: Self.asker), .report([session])] {
+        for command in [nested, .asked(.time, by: Self.requester), .report([session])] {
             #expect(throws: DecodeError.self) { try Self.decoded(Self.encoded(command)) }
         }
     }

@@ -49,8 +49,8 @@ struct ScrubTests {
             changed.records.flipBit(30, of: RecordID(record))
             #expect(Self.found(in: changed, sums: 3) == place)
             // The next call continues with the next sum.
-            let isSound = changed.scrub()
-            #expect(isSound == (place != 1))
+            let isIntact = changed.scrub()
+            #expect(isIntact == (place != 1))
         }
     }
 
@@ -59,19 +59,19 @@ struct ScrubTests {
         var machine = SessionMachine.fresh()
         _ = machine.apply(.set(SetValue(key: key("a"), value: bytes("1"))))
         _ = machine.apply(.create(login(1, "alice")))
-        #expect(Self.isSound(machine))
+        #expect(Self.isIntact(machine))
         _ = try SessionMachine(snapshot: machine.encodedSnapshot())
         let hasFlipped = machine.flipBit()
         #expect(hasFlipped)
-        #expect(!Self.isSound(machine))
+        #expect(!Self.isIntact(machine))
         #expect(throws: (any Error).self) {
             _ = try SessionMachine(snapshot: machine.encodedSnapshot())
         }
     }
 
-    private static func isSound(_ machine: SessionMachine) -> Bool {
+    private static func isIntact(_ machine: SessionMachine) -> Bool {
         var encoder = SnapshotEncoder(machine)
         while encoder.next() != nil {}
-        return encoder.isSound
+        return encoder.isIntact
     }
 }

@@ -74,7 +74,7 @@ extension ClientConnection {
                 let slot = HashSlot.range(ofGroup: group, groupCount: groupCount).lowerBound
                 let (action, arguments) = makeRequest(group)
                 let whole = arguments + [Array("SLOT".utf8), Array("\(slot)".utf8)]
-                return withAsker(
+                return withRequester(
                     Part(slot: slot, action: action, frame: RequestFrame(arguments: whole))
                 )
             }

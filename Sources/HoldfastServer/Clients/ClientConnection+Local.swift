@@ -106,7 +106,7 @@ extension ClientConnection {
     }
 
     /// Lists the users as Redis does, with the role instead of a command category.
-    private func answer(_ question: UsersQuestion) {
+    private func answer(_ question: UsersQuery) {
         let users = reactor.node.users.all
         writer.array(users.count)
         for user in users {
@@ -153,7 +153,7 @@ extension ClientConnection {
         }
     }
 
-    private func answer(_ question: ClusterQuestion) {
+    private func answer(_ question: ClusterQuery) {
         guard port == .cluster else {
             return writer.error("ERR This instance has cluster support disabled")
         }

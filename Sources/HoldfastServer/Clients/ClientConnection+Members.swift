@@ -72,7 +72,7 @@ extension ClientConnection {
             kind,
             of: Array("\(id.rawValue)".utf8)[...],
             reason: Array(reason.utf8)[...],
-            by: asker()
+            by: requester()
         )
     }
 

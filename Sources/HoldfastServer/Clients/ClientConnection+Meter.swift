@@ -79,7 +79,7 @@ extension ClientConnection {
     }
 
     /// Answers LATENCY.
-    func answer(_ question: LatencyQuestion) {
+    func answer(_ question: LatencyQuery) {
         guard case .histogram(let names) = question else { return writer.array(0) }
         let reports = reactor.node.commandReports.filter { report in
             names.isEmpty || names.contains { report.name == $0 || report.name.hasPrefix($0 + "|") }

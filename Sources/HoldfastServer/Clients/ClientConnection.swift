@@ -47,7 +47,7 @@ final class ClientConnection {
     /// The client's address, if a request was refused because the client had not logged in.
     var refusedAddress: String?
     /// Whether the client is on this host.
-    private(set) lazy var isLocal = HostName.isOneMachine(
+    private(set) lazy var isLocal = HostName.isSameHost(
         channel.localAddress?.ipAddress ?? "",
         channel.remoteAddress?.ipAddress ?? "?"
     )
@@ -297,7 +297,7 @@ final class ClientConnection {
         guard let request = pipeline.running(target.sequence) else { return nil }
         switch request.operation {
         case .keyed(let operation):
-            return withAsker(
+            return withRequester(
                 Part(slot: operation.slot, action: operation.action, frame: request.frame)
             )
         case .multiGroup:

@@ -4,7 +4,7 @@ import Commands
 import HoldfastWire
 
 enum CommandDescriptions {
-    static func write(_ question: CommandQuestion, into writer: inout ReplyWriter) {
+    static func write(_ question: CommandQuery, into writer: inout ReplyWriter) {
         let all = CommandTable.all
         switch question {
         case .all:

@@ -99,7 +99,7 @@ final class HttpHandler: ChannelInboundHandler {
             headers: head.headers,
             body: body,
             address: remote,
-            isLocal: HostName.isOneMachine(context.localAddress?.ipAddress ?? "", remote)
+            isLocal: HostName.isSameHost(context.localAddress?.ipAddress ?? "", remote)
         )
         body = []
         let server = server

@@ -18,7 +18,7 @@ import PeerWire
 import RaftCore
 
 final class BootstrapAgreement: Sendable {
-    private let mark: FoundingMark
+    private let mark: BootstrapMark
     private let own: Incarnation?
     /// The nodes that have not agreed yet.
     private let waiting: NIOLockedValueBox<Set<NodeID>>
@@ -34,7 +34,7 @@ final class BootstrapAgreement: Sendable {
 
     /// Returns `nil` if no bootstrap is pending. `others` are the other nodes of the new cluster.
     init?(directory: String, own: Incarnation?, others: [NodeID]) {
-        mark = FoundingMark(directory: directory)
+        mark = BootstrapMark(directory: directory)
         guard mark.exists else { return nil }
         self.own = own
         waiting = NIOLockedValueBox(Set(others))

@@ -1,7 +1,7 @@
 // Measures the free space on a node's disk and manages the ballast: a preallocated file that is
 // removed to gain space when the disk is full. `SpaceWatch` decides what the numbers mean.
 //
-// In: `check`, from startup and the disk thread. Out: `room`, for any thread. It must never touch a
+// In: `check`, from startup and the disk thread. Out: `level`, for any thread. It must never touch a
 // directory before it is known to be the node's, nor make a reactor wait for the disk.
 
 import ClusterConfig
@@ -54,7 +54,7 @@ final class DiskSpace: Sendable {
     }
 
     /// The space that is left, as of the latest check.
-    var room: SpaceLevel { state.withLockedValue { $0.watch.room } }
+    var level: SpaceLevel { state.withLockedValue { $0.watch.level } }
 
     /// Free bytes as of the latest check; `nil` if the disk does not report them.
     var free: UInt64? { state.withLockedValue { $0.free } }
@@ -84,19 +84,19 @@ final class DiskSpace: Sendable {
             // That may not have been enough.
             _ = updateLevel()
         }
-        return room
+        return level
     }
 
     /// Waits until there is enough space to start, before anything in the directory is opened. The
     /// ballast and the files that startup removes count as free space, but both stay for now: the
     /// directory may turn out to belong to another node.
-    func waitForRoom() async {
+    func waitForSpace() async {
         var count = 0
         let isThere = FileStatus(ballastPath) != nil
         while true {
             state.withLockedValue { $0.hasBallast = isThere }
             _ = updateLevel(adding: LogStore.unfinishedBytes(directory: directory))
-            guard room == .exhausted else { break }
+            guard level == .exhausted else { break }
             if count.isMultiple(of: 10) {
                 logger.error(
                     "the disk is full: startup waits for free space; delete or move other files",
@@ -124,7 +124,7 @@ final class DiskSpace: Sendable {
             if state.reported.contains(.notMade) || state.reported.contains(.notRemoved) {
                 marks.ballast = 0
             }
-            let before = state.watch.room
+            let before = state.watch.level
             let hasBallast = marks.ballast == 0 || state.hasBallast == true
             let step = state.watch.update(
                 free: free,
@@ -135,17 +135,17 @@ final class DiskSpace: Sendable {
             )
             state.free = free
             let low = marks.low(reusable: state.reusable, snapshot: state.largestGroup)
-            return (before, state.watch.room, step, low)
+            return (before, state.watch.level, step, low)
         }
         if after != before { report(after, free: free, low: low) }
         return step
     }
 
-    private func report(_ room: SpaceLevel, free: UInt64, low: UInt64) {
+    private func report(_ level: SpaceLevel, free: UInt64, low: UInt64) {
         let numbers: Logger.Metadata = [
             "free": "\(free)", "low": "\(low)", "reserve": "\(marks.reserve)",
         ]
-        switch room {
+        switch level {
         case .ample: logger.notice("the disk has enough free space again", metadata: numbers)
         case .low:
             logger.warning(

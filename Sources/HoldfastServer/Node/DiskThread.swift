@@ -150,10 +150,10 @@ final class DiskThread: @unchecked Sendable {
     /// Returns whether there is space to store. Checks the disk if the last check was long ago.
     private func hasRoom() throws(LogStoreError) -> Bool {
         let now = MonotonicClock.now()
-        guard now >= nextCheck else { return space.room != .exhausted }
+        guard now >= nextCheck else { return space.level != .exhausted }
         nextCheck = now.advanced(by: Limits.spaceCheckInterval)
         // Asking the database takes far longer than asking the disk.
-        if now >= nextCount || space.room != .ample {
+        if now >= nextCount || space.level != .ample {
             nextCount = now.advanced(by: Limits.reusableCountInterval)
             reusable = try store.reusableBytes()
         }
@@ -198,7 +198,7 @@ final class DiskThread: @unchecked Sendable {
         state.withLockedValue { $0.isClosing = true }
         try await pool.runIfActive {
             self.state.withLockedValue { $0.isClosed = true }
-            try self.store.close(checkpointing: self.space.room != .exhausted)
+            try self.store.close(checkpointing: self.space.level != .exhausted)
         }
         try await pool.shutdownGracefully()
     }

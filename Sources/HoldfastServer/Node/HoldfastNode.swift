@@ -49,7 +49,7 @@ package struct HoldfastNode: Service {
             limit: OpenFiles.raiseLimit(),
             logger
         )
-        let directory = dataDirectory ?? own.usualDirectory
+        let directory = dataDirectory ?? own.defaultDirectory
         let keys = try NodeKeys.read(configuration.atRest)
         keys.keepOutOfSwap(logger)
         if !configuration.atRest.seals {
@@ -65,7 +65,7 @@ package struct HoldfastNode: Service {
         var ports = try await Ports.bind(own, logger)
         let http = try await HttpServer.start(&ports, encryption)
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
-        await space.waitForRoom()
+        await space.waitForSpace()
         do {
             let recovery = NodeRecovery(
                 configuration: configuration,

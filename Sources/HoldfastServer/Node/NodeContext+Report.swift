@@ -55,7 +55,7 @@ extension NodeContext {
         report.memoryBytes = board.memoryBytes
         report.memoryBytesMax = configuration.limits.memoryBytesMax
         report.diskFreeBytes = space.free
-        report.disk = counts.isDiskStalled ? .stalled : space.room.condition
+        report.disk = counts.isDiskStalled ? .stalled : space.level.condition
     }
 
     private func addMeters(to report: inout NodeReport) {

@@ -92,11 +92,11 @@ final class NodeContext: Sendable {
     }
 
     /// Returns a notice with this node's current state, addressed to `peer`.
-    func notice(to peer: NodeID, isShortOfRoom: Bool) -> Notice {
+    func notice(to peer: NodeID, isLowOnSpace: Bool) -> Notice {
         Notice(
             from: id,
             to: peer,
-            isShortOfRoom: isShortOfRoom,
+            isLowOnSpace: isLowOnSpace,
             time: WallClock.now().millisecondsSince1970,
             met: admissions.incarnation(of: peer)
         )

@@ -75,7 +75,7 @@ struct NodeRecovery {
         do throws(LogStoreError) {
             return try read(directory, .areFatal, logger)
         } catch {
-            guard case .damage(let damage) = error, damage.isOfDisk, hasOthers else {
+            guard case .damage(let damage) = error, damage.isDiskFault, hasOthers else {
                 throw error
             }
             logger.warning(
@@ -87,7 +87,7 @@ struct NodeRecovery {
         do throws(LogStoreError) {
             return try read(directory, .reset, logger)
         } catch {
-            guard case .damage(let damage) = error, damage.isOfDisk else { throw error }
+            guard case .damage(let damage) = error, damage.isDiskFault else { throw error }
             try setAside(directory, because: damage, logger)
             return try read(directory, .reset, logger)
         }
@@ -321,7 +321,7 @@ struct NodeRecovery {
 
     private func markFounding(in directory: String) throws(StartError) {
         do {
-            try FoundingMark(directory: directory).make()
+            try BootstrapMark(directory: directory).make()
         } catch {
             throw .reason(.disk("\(error)"))
         }

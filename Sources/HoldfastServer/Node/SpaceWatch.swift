@@ -24,7 +24,7 @@ struct SpaceWatch {
         case makeBallast
     }
 
-    private(set) var room = SpaceLevel.ample
+    private(set) var level = SpaceLevel.ample
 
     /// Updates the level and returns what to do about the ballast. `free` bytes are left on the
     /// disk besides the ballast. If no ballast is configured, `hasBallast` is true. For the other
@@ -40,20 +40,20 @@ struct SpaceWatch {
         let enough = Self.sum(low, max(marks.low / 8, snapshot))
         if free < marks.reserve {
             let canGiveUp = hasBallast && marks.ballast > 0
-            room = canGiveUp ? .low : .exhausted
+            level = canGiveUp ? .low : .exhausted
             return canGiveUp ? .giveUpBallast : nil
         }
-        if room == .exhausted, free < Self.sum(marks.reserve, marks.reserve / 8) { return nil }
-        guard free >= (room == .ample ? low : enough) else {
-            room = .low
+        if level == .exhausted, free < Self.sum(marks.reserve, marks.reserve / 8) { return nil }
+        guard free >= (level == .ample ? low : enough) else {
+            level = .low
             return nil
         }
         guard hasBallast else {
-            if room != .ample { room = .low }
+            if level != .ample { level = .low }
             let mayMake = free >= Self.sum(enough, marks.ballast)
             return mayMake ? .makeBallast : nil
         }
-        room = .ample
+        level = .ample
         return nil
     }
 

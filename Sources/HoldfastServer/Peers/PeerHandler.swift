@@ -244,7 +244,7 @@ final class PeerHandler: ChannelInboundHandler {
         var encoder = FrameEncoder(cluster: node.configuration.cluster, version: hello.version)
         var bytes = context.channel.allocator.buffer(capacity: 256)
         encoder.encode(node.hello, to: hello.node, into: &bytes)
-        let notice = node.notice(to: hello.node, isShortOfRoom: false)
+        let notice = node.notice(to: hello.node, isLowOnSpace: false)
         _ = encoder.encode(notice, into: &bytes)
         context.writeAndFlush(wrapOutboundOut(bytes), promise: nil)
     }

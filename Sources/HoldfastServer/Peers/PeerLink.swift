@@ -53,9 +53,9 @@ final class PeerLink {
     /// Whether the peer is a member of any group of this node.
     var isMember = false
     /// Whether the peer's disk is nearly full, according to its latest notice.
-    var isShortOfRoom = false
+    var isLowOnSpace = false
     /// The state of this node's disk that was last sent on this connection.
-    private var sentShortOfRoom: Bool?
+    private var sentLowOnSpace: Bool?
     /// The tick of the last notice to the peer.
     private var noticeSentAt = 0
     /// The tick of the last message to the peer.
@@ -121,7 +121,7 @@ final class PeerLink {
         lastUsed = reactor.ticks
         guard case .open(let channel) = state, channel.isWritable else { return }
         switch encoder.encode(message, group: group, into: &buffer) {
-        case .written, .keptBack: break
+        case .written, .deferred: break
         case .inexpressible:
             reactor.node.reportInexpressible(to: peer.id, group, encoder.version, metadata)
         }
@@ -129,14 +129,14 @@ final class PeerLink {
 
     /// Sends a notice to the peer when a connection opens, at each change, and regularly: whether
     /// this node's disk is nearly full, and the time of this host, which may have been corrected.
-    func sendNotice(isShortOfRoom: Bool) {
+    func sendNotice(isLowOnSpace: Bool) {
         guard case .open = state else { return }
-        let isNew = sentShortOfRoom != isShortOfRoom
+        let isNew = sentLowOnSpace != isLowOnSpace
         guard isNew || reactor.ticks - noticeSentAt >= Limits.noticeTicks else { return }
-        let notice = reactor.node.notice(to: peer.id, isShortOfRoom: isShortOfRoom)
+        let notice = reactor.node.notice(to: peer.id, isLowOnSpace: isLowOnSpace)
         // An older release does not understand notices.
         guard case .written = encoder.encode(notice, into: &buffer) else { return }
-        sentShortOfRoom = isShortOfRoom
+        sentLowOnSpace = isLowOnSpace
         noticeSentAt = reactor.ticks
         reactor.scheduleTurn()
     }
@@ -281,7 +281,7 @@ final class PeerLink {
         encoder.dropTurn()
         buffer.clear()
         urgent.clear()
-        sentShortOfRoom = nil
+        sentLowOnSpace = nil
     }
 
     /// Removes the round trip from the metrics, which would otherwise keep the last value.

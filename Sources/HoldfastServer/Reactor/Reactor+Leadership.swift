@@ -111,7 +111,7 @@ extension Reactor {
         let raft = group.replica.raft
         let preferred = raft.membership.preferredLeader(of: group.id)
         if balance.isDraining { return drainTarget(of: group, preferred: preferred) }
-        if node.space.room == .ample {
+        if node.space.level == .ample {
             return raft.progress.first { $0.id == preferred && isFit($0, raft) }?.id
         }
         // The numbers of this node's groups differ by the number of voters. Dividing by it spreads
@@ -123,7 +123,7 @@ extension Reactor {
     /// Whether another node could lead the group from now on.
     private func isFit(_ progress: Progress, _ raft: RaftNode) -> Bool {
         guard progress.id != node.id, raft.membership.isVoter(progress.id),
-            let peer = peers[progress.id], !peer.isShortOfRoom,
+            let peer = peers[progress.id], !peer.isLowOnSpace,
             peer.isSteady(steadyTicks, at: ticks), case .replicate = progress.state
         else { return false }
         return raft.log.last.index.distance(from: progress.match) <= 64
@@ -138,7 +138,7 @@ extension Reactor {
                 && peers[progress.id]?.isAlive(at: ticks) == true
         }
         // A node without free disk space is better than none.
-        let roomy = alive.filter { peers[$0.id]?.isShortOfRoom == false }
+        let roomy = alive.filter { peers[$0.id]?.isLowOnSpace == false }
         let targets = roomy.isEmpty ? alive : roomy
         if targets.contains(where: { $0.id == preferred }) { return preferred }
         return targets.max { $0.match < $1.match }?.id

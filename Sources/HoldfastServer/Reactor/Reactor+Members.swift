@@ -68,10 +68,10 @@ extension Reactor {
 
     /// Lets the links reconnect and send notices, and closes unused ones. Called each tick.
     func tickPeers() {
-        let isShortOfRoom = node.space.room != .ample
+        let isLowOnSpace = node.space.level != .ample
         for peer in peers.values {
             peer.tick()
-            peer.sendNotice(isShortOfRoom: isShortOfRoom)
+            peer.sendNotice(isLowOnSpace: isLowOnSpace)
         }
         for (id, peer) in peers where !peer.isMember && peer.isUnused {
             peer.close()
@@ -85,7 +85,7 @@ extension Reactor {
         let now = MonotonicClock.now()
         for other in reactors {
             other.loop.execute {
-                other.peers[notice.from]?.isShortOfRoom = notice.isShortOfRoom
+                other.peers[notice.from]?.isLowOnSpace = notice.isLowOnSpace
                 other.receive(time, from: notice.from, at: now)
             }
         }

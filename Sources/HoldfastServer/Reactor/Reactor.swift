@@ -180,11 +180,11 @@ final class Reactor: @unchecked Sendable {
     private func tick() {
         ticks += 1
         meter.counts.withLockedValue { $0.lastTick = MonotonicClock.now() }
-        let room = node.space.room
+        let level = node.space.level
         let memoryMax = node.configuration.limits.memoryBytesMax
         let isMemoryFull = memoryMax > 0 && node.board.memoryBytes >= memoryMax
         for case let group? in groups {
-            group.replica.space = room
+            group.replica.space = level
             group.replica.isMemoryFull = isMemoryFull
             group.replica.tick(at: MonotonicClock.now(), into: &group.effects)
             markDirty(group)

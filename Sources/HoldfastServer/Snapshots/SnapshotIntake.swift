@@ -47,7 +47,7 @@ struct SnapshotIntake {
         for reactor: Reactor
     ) -> Bool {
         do throws(LogStoreError) {
-            guard space.room != .exhausted else {
+            guard space.level != .exhausted else {
                 throw .io(call: "write", reason: SnapshotThread.diskFull)
             }
             if chunk.offset == 0 {

@@ -223,7 +223,7 @@ final class SnapshotThread: @unchecked Sendable {
     // MARK: Cuts
 
     private func begin(_ job: CutJob) {
-        guard space.room != .exhausted else { return abandon(job, Self.diskFull) }
+        guard space.level != .exhausted else { return abandon(job, Self.diskFull) }
         do {
             let writer = try files.writer(of: job.group, at: job.cut.mark)
             cutting = Cutting(
@@ -240,14 +240,14 @@ final class SnapshotThread: @unchecked Sendable {
         guard var current = cutting else { return }
         // Hold the only reference, so that the encoder's state is not copied.
         cutting = nil
-        guard space.room != .exhausted else { return abandon(current.job, Self.diskFull) }
+        guard space.level != .exhausted else { return abandon(current.job, Self.diskFull) }
         do {
             if let section = current.encoder.next() {
                 try current.writer.append(section[...])
                 cutting = current
                 return
             }
-            guard current.encoder.isSound else {
+            guard current.encoder.isIntact else {
                 fatal(.diverged("\(StopReason.memoryChanged(current.job.group))"))
             }
             try current.writer.finish(level: current.job.cut.machine.level)
@@ -328,7 +328,7 @@ final class SnapshotThread: @unchecked Sendable {
     /// Starts resealing the next file, if any. A failure leaves the file unchanged.
     private func resealNext() {
         // Resealing needs space for a copy of the file.
-        if space.room == .ample {
+        if space.level == .ample {
             do {
                 let next = try files.nextToReseal(skipping: failedSeals)
                 for failure in next.failures { resealFailed(failure) }
@@ -347,7 +347,7 @@ final class SnapshotThread: @unchecked Sendable {
     private func resealSection() {
         guard let current = resealing else { return }
         // The next sweep tries again.
-        guard space.room == .ample else {
+        guard space.level == .ample else {
             resealing = nil
             return
         }

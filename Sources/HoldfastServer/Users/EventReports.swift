@@ -52,7 +52,7 @@ extension NodeContext {
                 .keyChanged,
                 of: Array(own.name.utf8)[...],
                 reason: Array("active \(ring.active), of \(ring.ids.count)".utf8)[...],
-                by: Asker(user: [], address: [])
+                by: Requester(user: [], address: [])
             )
         )
     }

@@ -45,7 +45,7 @@ struct RefusalTally {
                 source.kind,
                 of: Array(node.utf8)[...],
                 reason: Array(reason.utf8)[...],
-                by: Asker(user: source.user, address: source.address)
+                by: Requester(user: source.user, address: source.address)
             )
             event.count = count
             return event

@@ -76,7 +76,7 @@ package final class BackupReader {
     /// `LogStoreError.missingKey`.
     package func sections(
         of group: GroupID,
-        _ body: SectionTaker
+        _ body: SectionConsumer
     ) throws(LogStoreError) {
         let (part, start) = parts[Int(group.rawValue)]
         guard let file = try ReadableFile(path: path, from: start, count: part.byteCount) else {

@@ -81,7 +81,7 @@ package final class BackupWriter {
     }
 
     /// Removes the current group, because its snapshot no longer exists.
-    package func takeBack() throws(LogStoreError) {
+    package func rollBack() throws(LogStoreError) {
         precondition(next > 0 && !isFinished)
         next -= 1
         missing = 0

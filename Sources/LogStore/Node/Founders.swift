@@ -64,7 +64,7 @@ package struct Founders {
 }
 
 /// The file `founding`: while it exists, the node of a new cluster waits for the others.
-package struct FoundingMark: Sendable {
+package struct BootstrapMark: Sendable {
     private let path: String
 
     package init(directory: String) { path = directory + "/founding" }

@@ -8,7 +8,7 @@ extension SessionMachine {
     /// Creates a state machine from the sections that `source` passes in order. Throws the errors
     /// of `source`, and `invalid` if the sections are incomplete.
     package static func load(
-        from source: (SectionTaker) throws(LogStoreError) -> Void,
+        from source: (SectionConsumer) throws(LogStoreError) -> Void,
         invalid: (DecodeError) -> LogStoreError
     ) throws(LogStoreError) -> SessionMachine {
         var decoder = SnapshotDecoder()

@@ -103,7 +103,7 @@ package final class SnapshotReader: Sendable {
     /// if the file is invalid anywhere or `body` throws: then the sections already passed must be
     /// discarded. Also throws `LogStoreError.missingKey`.
     package func sections(
-        _ body: SectionTaker
+        _ body: SectionConsumer
     ) throws(LogStoreError) {
         do {
             try SnapshotScanner.scan(file, expected: header, keys, body)

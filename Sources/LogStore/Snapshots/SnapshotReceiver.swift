@@ -73,7 +73,7 @@ package final class SnapshotReceiver {
     /// `LogStoreError.invalidSnapshot` if it is not the announced snapshot, or is invalid, or if
     /// `body` throws. Also throws `LogStoreError.missingKey`.
     package func verify(
-        _ body: SectionTaker
+        _ body: SectionConsumer
     ) throws(LogStoreError) {
         precondition(state == .receiving)
         let reader = try file.reader()

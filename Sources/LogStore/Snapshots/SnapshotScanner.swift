@@ -205,7 +205,7 @@ extension SnapshotScanner {
         _ file: ReadableFile,
         expected: SnapshotHeader,
         _ keys: SealingKeys,
-        _ body: SectionTaker
+        _ body: SectionConsumer
     ) throws(ScanFailure) {
         var scanner = try SnapshotScanner(file, keys)
         guard scanner.header == expected else { throw .otherSnapshot }
@@ -213,7 +213,7 @@ extension SnapshotScanner {
     }
 
     /// Passes all sections to `body` in order. If `body` throws, the snapshot counts as invalid.
-    mutating func forEachSection(_ body: SectionTaker) throws(ScanFailure) {
+    mutating func forEachSection(_ body: SectionConsumer) throws(ScanFailure) {
         while let section = try next() {
             do {
                 try body(section)

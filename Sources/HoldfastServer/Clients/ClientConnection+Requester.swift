@@ -11,14 +11,14 @@ import SessionMachine
 
 extension ClientConnection {
     /// Describes the client of this connection, with the arguments `words` of its command.
-    func asker(words: [String] = []) -> Asker {
+    func requester(words: [String] = []) -> Requester {
         let user: [UInt8] =
             switch identity {
             case .anonymous: []
             case .user(let user): Array(user.name)
             case .cluster: Array(Login.clusterUser.utf8)
             }
-        return Asker(
+        return Requester(
             user: user,
             address: address.utf8,
             words: words.joined(separator: " ").utf8
@@ -29,7 +29,7 @@ extension ClientConnection {
     var address: String { channel.remoteAddress?.ipAddress ?? "" }
 
     /// Adds the requester to `part` if it is a change that is recorded as an event.
-    func withAsker(_ part: Part) -> Part {
+    func withRequester(_ part: Part) -> Part {
         guard case .write(let change, let reply) = part.action, change.isAdministrative,
             HashSlot.group(of: part.slot, groupCount: groupCount) == 0
         else { return part }
@@ -40,7 +40,7 @@ extension ClientConnection {
         if case .setPolicy = change {
             words = (4..<max(4, part.frame.count - 2)).map(part.frame.string)
         }
-        let asked = Command.asked(change, by: asker(words: words))
+        let asked = Command.asked(change, by: requester(words: words))
         part.action = .write(asked, reply)
         // A leader of the first release only knows the original command, and records no event.
         if max(reactor.node.board.snapshot()[0].level, change.level) > .first {
