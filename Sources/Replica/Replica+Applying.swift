@@ -7,8 +7,8 @@ import SessionMachine
 extension Replica {
     /// Applies committed entries within this turn's budget.
     mutating func applyCommitted(_ effects: inout ReplicaEffects) {
-        while applied < committed, budget > 0, !isStopped {
-            budget -= 1
+        while applied < committed, applyBudget > 0, !isStopped {
+            applyBudget -= 1
             let entry = raft.log[applied.next]
             applied = applied.next
             apply(entry, &effects)
@@ -51,7 +51,7 @@ extension Replica {
         do {
             var entry = try EntryPayload(decoding: payload)
             // Each command costs one unit of the budget; the caller has charged for the first.
-            budget -= max(0, entry.count - 1)
+            applyBudget -= max(0, entry.count - 1)
             machine.beginEntry(
                 at: entry.time,
                 commandCount: entry.count,

@@ -32,7 +32,7 @@ extension Replica {
         case .answer:
             effects.answer(waiting.token, .validated(validation, validUntil: validUntil))
         case .logTouch, .logTime, .logMisuse:
-            if let refusal = refusalToLog {
+            if let refusal = proposalRefusal {
                 // If logging would only emit an event, skip it: the session's next use emits the
                 // event instead.
                 let answer: Answer =

@@ -10,6 +10,10 @@
 //   read      parked -> barrier (waits for a quorum or a lease to confirm the leader) -> answered
 //   validate  parked -> barrier -> answered, or -> gathered with a touch -> answered
 //
+// A turn is one batch of inputs and its effects. A barrier is a ReadIndex request. A touch extends
+// a session's idle deadline. At a checkpoint, replicas compare fingerprints (hashes) of their
+// state. The cluster level is the version of the features in use.
+//
 // This file: state, inputs and the turn. `+Applying`: committed entries, and the comparison of
 // replicas. `+Reads`: confirmed barriers. `+Snapshots`: own and received ones. `+Level`: the
 // cluster level.
@@ -32,13 +36,13 @@ package struct Replica: Sendable {
     /// The last committed entry. Ahead of `applied` if a turn used up its `budget`.
     var committed: LogIndex
     /// Commands that can still be applied in this turn; an entry without commands counts as one.
-    var budget = 0
+    var applyBudget = 0
 
     /// The leader, if the connection to it broke and it has sent nothing since. Requests wait for
     /// the likely election instead of being redirected to a dead node.
-    private var suspect: NodeID?
+    private var suspectedLeader: NodeID?
     /// The reason to stop. Once set, this replica has no more effects.
-    private var stopped: StopReason?
+    private var stopReason: StopReason?
     /// The free space that the driver last measured. It applies to all later requests.
     package var space = SpaceLevel.ample { didSet { raft.isDiskFull = space == .exhausted } }
     /// Whether the node's memory is full: then a leader refuses commands that add to the state.
@@ -49,7 +53,7 @@ package struct Replica: Sendable {
     package var startsClosed = false
 
     /// Whether a leader refuses new entries because its proposals wait too long. Updated each tick.
-    private var isBacklogged = false
+    private var isCommitBacklogged = false
 
     let tuning: Tuning
     /// The highest level that this node supports.
@@ -136,14 +140,14 @@ package struct Replica: Sendable {
         into effects: inout ReplicaEffects
     ) {
         switch request {
-        case .write(let asked):
+        case .write(let submitted):
             // Level 1 does not record the requesting user, so strip the user from the command.
-            let isPlain = machine.level == .first && asked.level == .first
-            let command = isPlain ? asked.plain : asked
+            let omitsRequester = machine.level == .first && submitted.level == .first
+            let command = omitsRequester ? submitted.plain : submitted
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             if isMemoryFull, command.addsState { return effects.answer(token, .noMemory) }
-            if isLagging || isBacklogged || !proposals.gather(command, token) {
+            if isApplyLagging || isCommitBacklogged || !proposals.gather(command, token) {
                 effects.answer(token, .overloaded)
             }
         case .read, .validate:
@@ -153,7 +157,7 @@ package struct Replica: Sendable {
 
     /// Whether more is committed than the state machine can keep up with: new writes would only
     /// wait.
-    private var isLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
+    private var isApplyLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
 
     /// Checks whether commits are so slow that a new proposal would time out. Without this check,
     /// client retries would keep the queue full and no write would be answered in time. Proposals
@@ -161,31 +165,33 @@ package struct Replica: Sendable {
     private mutating func checkBacklog() {
         let limit = max(1, tuning.pendingTicks / Limits.backlogShare)
         let oldest = raft.isLeader ? proposals.oldestTick(in: raft.term) : nil
-        isBacklogged = oldest.map { $0 < ticks - limit } ?? false
+        isCommitBacklogged = oldest.map { $0 < ticks - limit } ?? false
     }
 
     /// The error for requests that need a log entry; `nil` if entries can be proposed.
-    var refusalToLog: Answer? {
+    var proposalRefusal: Answer? {
         if space == .exhausted { return .noSpace }
-        return isBacklogged ? .overloaded : nil
+        return isCommitBacklogged ? .overloaded : nil
     }
 
     /// The other node that leads, as far as this node knows; `nil` if none is known.
     private var leaderElsewhere: NodeID? {
-        guard let leader = raft.leader, leader != raft.id, leader != suspect else { return nil }
+        guard let leader = raft.leader, leader != raft.id, leader != suspectedLeader else {
+            return nil
+        }
         return leader
     }
 
     /// Records that the connection to a node broke. If that node leads, it may have died.
     package mutating func lostContact(with node: NodeID) {
         guard raft.leader == node else { return }
-        suspect = node
+        suspectedLeader = node
         raft.suspectLeader()
     }
 
     /// Processes a message that arrived at monotonic time `now`.
     package mutating func receive(_ message: Message, at now: Instant) {
-        if message.from == suspect { suspect = nil }
+        if message.from == suspectedLeader { suspectedLeader = nil }
         setClock(now)
         raft.step(.received(message), into: &raftEffects)
     }
@@ -212,7 +218,7 @@ package struct Replica: Sendable {
 
     /// Logs events that a node reports, as the leader. Returns `false` if nothing was done.
     package mutating func report(_ events: [SessionEvent]) -> Bool {
-        guard raft.isLeader, !raft.isTransferring, machine.level > .first, refusalToLog == nil
+        guard raft.isLeader, !raft.isTransferring, machine.level > .first, proposalRefusal == nil
         else { return false }
         return proposals.gather(events)
     }
@@ -224,12 +230,12 @@ package struct Replica: Sendable {
         ticks += 1
         // Without a majority this node can neither lead nor learn the outcome of a write. An early
         // error lets clients try another node.
-        let longest = raft.isCutOff ? 2 * raft.configuration.electionTicks : .max
-        let parkingStart = ticks - min(tuning.parkingTicks, longest)
-        let pendingStart = ticks - min(tuning.pendingTicks, longest)
-        for token in parking.expire(before: parkingStart) { effects.answer(token, .noLeader) }
-        for token in proposals.expire(before: pendingStart) { effects.answer(token, .unknown) }
-        for token in barriers.expire(before: pendingStart) { effects.answer(token, .noLeader) }
+        let waitMax = raft.isCutOff ? 2 * raft.configuration.electionTicks : .max
+        let parkingCutoff = ticks - min(tuning.parkingTicks, waitMax)
+        let pendingCutoff = ticks - min(tuning.pendingTicks, waitMax)
+        for token in parking.expire(before: parkingCutoff) { effects.answer(token, .noLeader) }
+        for token in proposals.expire(before: pendingCutoff) { effects.answer(token, .unknown) }
+        for token in barriers.expire(before: pendingCutoff) { effects.answer(token, .noLeader) }
         if !tally.isEmpty {
             attestIfDecided()
             if let index = tally.takeDispute(among: raft.membership, in: ticks) {
@@ -254,24 +260,24 @@ package struct Replica: Sendable {
         into effects: inout ReplicaEffects
     ) {
         setClock(clock)
-        budget = tuning.appliedPerTurnMax
-        if stopped == nil { runTurn(at: now, &effects) }
-        guard let stopped else { return }
+        applyBudget = tuning.appliedPerTurnMax
+        if stopReason == nil { runTurn(at: now, &effects) }
+        guard let stopReason else { return }
         // The results of this turn may be wrong.
         raftEffects.removeAll()
         effects.removeAll()
-        effects.stop = stopped
+        effects.stop = stopReason
     }
 
     private mutating func runTurn(at now: MachineTime, _ effects: inout ReplicaEffects) {
         // The transfer was cancelled, or the suspected leader is alive: requests that waited for a
         // new leader go to the old one.
         if raft.isLeader ? !raft.isTransferring : leaderElsewhere != nil { unparkAll(&effects) }
-        finishRound(at: now, &effects)
+        runPass(at: now, &effects)
         // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
         // a second pass so that this work does not wait for the next turn.
         if proposals.hasGathered || barriers.hasGathered || checkpoints.hasUnreported {
-            finishRound(at: now, &effects)
+            runPass(at: now, &effects)
         }
         cutSnapshotIfDue(&effects)
         effects.redirect = parking.count == 0 ? leaderElsewhere : nil
@@ -279,7 +285,7 @@ package struct Replica: Sendable {
             applied < committed || proposals.hasGathered || barriers.hasGathered
     }
 
-    private mutating func finishRound(at now: MachineTime, _ effects: inout ReplicaEffects) {
+    private mutating func runPass(at now: MachineTime, _ effects: inout ReplicaEffects) {
         for fingerprint in checkpoints.takeUnreported() {
             raft.step(.fingerprint(fingerprint), into: &raftEffects)
         }
@@ -294,10 +300,10 @@ package struct Replica: Sendable {
     }
 
     mutating func stop(_ reason: StopReason) {
-        if stopped == nil { stopped = reason }
+        if stopReason == nil { stopReason = reason }
     }
 
-    var isStopped: Bool { stopped != nil }
+    var isStopped: Bool { stopReason != nil }
 
     /// Parks or redirects the gathered writes and touches, which this node can no longer propose.
     private mutating func parkGathered(_ effects: inout ReplicaEffects) {

@@ -69,13 +69,13 @@ struct SimDisk: Sendable {
     func fits(_ batch: PersistBatch) -> Bool {
         guard let first = batch.entries.first else { return true }
         let base = batch.base ?? base.value.position
-        let isWhole = batch.base.map { !continues($0) } ?? false
+        let isWhole = batch.base.map { !contains($0) } ?? false
         let last = isWhole ? base.index : lastIndex
         return first.index > base.index && first.index <= last.next
     }
 
     /// Whether `position` is in the stored log.
-    func continues(_ position: LogPosition) -> Bool {
+    func contains(_ position: LogPosition) -> Bool {
         if position == base.value.position { return true }
         guard position.index > base.value.position.index, position.index <= lastIndex else {
             return false

@@ -20,17 +20,17 @@ extension Simulator {
             return fail("\(node.number): \(broken)")
         }
         let ownFault =
-            brokenRepair(of: raft, before: before, node)
+            checkRepair(of: raft, before: before, node)
             ?? brokenDiskSpace(of: raft, before: before, process)
         if let ownFault { return fail("\(node.number): \(ownFault)") }
         mix(raft.term.rawValue << 32 ^ raft.log.last.index.rawValue << 8 ^ node.id.rawValue)
         let broken =
-            GroupChecker.brokenTail(of: raft, before: before)
-            ?? GroupChecker.brokenCount(of: raft, before: before)
+            GroupChecker.checkTruncation(of: raft, before: before)
+            ?? GroupChecker.checkCommitTerm(of: raft, before: before)
             ?? (raft.isLeader ? brokenLeader(raft, before, node) : nil)
         if let broken { return fail("\(node.number): \(broken)") }
         if raft.log.base != before.log.base {
-            let broken = checker.broken(raft.snapshot) ?? checker.brokenStart(of: raft.log)
+            let broken = checker.broken(raft.snapshot) ?? checker.checkLogBase(of: raft.log)
             if let broken { return fail("\(node.number): \(broken)") }
         }
         if raft.commit > node.checkedCommit {
@@ -38,7 +38,7 @@ extension Simulator {
                 self.isOnMajority(entry, of: raft.membership)
                     || self.isOnMajority(entry, of: before.membership)
             }
-            let broken = checker.committed(
+            let broken = checker.checkCommits(
                 raft,
                 after: &node.checkedCommit,
                 isLeading: raft.isLeader || before.isLeader,
@@ -51,14 +51,14 @@ extension Simulator {
         if raft.membership[node.id] != nil { node.wasMember = true }
     }
 
-    private func brokenRepair(
+    private func checkRepair(
         of raft: RaftNode,
         before: RaftNode,
         _ node: SimNode
     ) -> String? {
         guard before.isRepairing, !raft.isRepairing else { return nil }
         let leader = raft.leader.flatMap { nodes[Int($0.rawValue) - 1].process?.replica.raft }
-        return node.shadow.brokenRepair(of: raft, beginning: checker.beginnings[raft.term]) {
+        return node.shadow.checkRepair(of: raft, beginning: checker.firstEntryOfTerm[raft.term]) {
             if checker.isCommitted($0) { return true }
             // The node's leader may have crashed or stepped down.
             guard let leader, leader.isLeader, leader.term == raft.term else { return false }
@@ -106,7 +106,7 @@ extension Simulator {
             // A leader's snapshot may have replaced the corrupted state machine, while a report of
             // the divergence is still pending.
             node.wasCorrupt = true
-            let isState = checker.isState(
+            let isState = checker.matchesState(
                 replica.applied,
                 digest: replica.machine.digest.rawValue
             )
@@ -115,7 +115,7 @@ extension Simulator {
         }
         mix(replica.machine.digest.rawValue)
         let digest = replica.machine.digest.rawValue
-        if let broken = checker.applied(replica.applied, digest: digest) {
+        if let broken = checker.checkAppliedState(replica.applied, digest: digest) {
             fail("\(node.number): \(broken)")
         }
     }

@@ -10,7 +10,7 @@ extension Simulator {
     /// Checks a leader after a turn. Returns the violation, or `nil`.
     func brokenLeader(_ raft: RaftNode, _ before: RaftNode, _ node: SimNode) -> String? {
         let isNew = !before.isLeader || before.term != raft.term
-        return checker.leads(raft, isNew: isNew, at: now)
+        return checker.checkLeader(raft, isNew: isNew, at: now)
             ?? (isNew ? brokenElection(of: raft, before) : nil)
             ?? brokenLease(of: raft, node)
             ?? brokenMatch(of: raft)

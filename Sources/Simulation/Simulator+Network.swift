@@ -16,7 +16,7 @@ extension Simulator {
     func send(_ message: Message, _ node: SimNode, _ process: Process) {
         counts[.messages] += 1
         let raft = process.replica.raft
-        if !node.isImpostor, let broken = node.shadow.brokenDurability(in: message, of: raft) {
+        if !node.isImpostor, let broken = node.shadow.checkDurability(in: message, of: raft) {
             return fail("\(node.number) \(broken): \(message.text)")
         }
         note(message.text)

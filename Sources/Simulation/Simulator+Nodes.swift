@@ -119,7 +119,7 @@ extension Simulator {
                 + "\(raft.snapshot.position.text), log from \(recovered.base.text), "
                 + "\(recovered.entries.count) entries, now to \(raft.log.last.text)"
         )
-        let broken = node.isImpostor ? nil : node.shadow.brokenStart(raft)
+        let broken = node.isImpostor ? nil : node.shadow.checkRestart(raft)
         if let broken, !isTrusted { return fail("\(node.number) starts, but \(broken)") }
         if wasDamaged { node.shadow.regained(recovered.entries) }
         if let broken = raft.brokenInvariant() { fail("\(node.number) starts, but \(broken)") }

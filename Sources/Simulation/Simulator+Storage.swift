@@ -79,7 +79,7 @@ extension Simulator {
         // If a process trims a log whose rows are missing on the disk, that leaves a gap, which the
         // next startup detects.
         let isGap =
-            batch.base.map { node.shadow.continues($0) && !node.disk.continues($0) } ?? false
+            batch.base.map { node.shadow.contains($0) && !node.disk.contains($0) } ?? false
         node.disk.storeVote(batch.hardState)
         if node.disk.fits(batch), !isGap {
             node.disk.store(batch, updatesMark: updatesMark)
@@ -93,7 +93,7 @@ extension Simulator {
             // If the log has since been truncated, `previous` may not be this batch's predecessor.
             if raft.log.term(at: first.index) != first.term { previous = nil }
         }
-        if let broken = checker.stored(batch, after: previous) { return fail(broken) }
+        if let broken = checker.checkLogMatching(batch, after: previous) { return fail(broken) }
         counts[.entries] += UInt64(batch.entries.count)
         if node.shadow.isRepairing, !batch.hardState.isRepairing {
             counts[.repairsEnded] += 1

@@ -290,7 +290,7 @@ extension Simulator {
         counts[validUntil == nil ? .quorumReads : .leaseReads] += 1
         let applied = process.replica.applied
         if validUntil == nil, !node.isImpostor,
-            let broken = checker.brokenRead(in: process.termOfReads, askedAt: request.askedAt)
+            let broken = checker.checkQuorumRead(in: process.termOfReads, askedAt: request.askedAt)
         {
             return fail("\(node.number): \(broken)")
         }

@@ -23,24 +23,26 @@ struct UpgradeOptions: ParsableArguments {
     var json = false
 
     /// Asks all nodes. Ends the process if none answers.
-    func ask(_ cluster: KnownCluster) async -> (status: UpgradeStatus, latest: UInt64) {
-        let status = await UpgradeStatus.ask(cluster)
-        guard let latest = status.latest else {
+    func ask(_ cluster: KnownCluster) async -> (status: UpgradeStatus, target: UInt64) {
+        let status = await UpgradeStatus.fetch(from: cluster)
+        guard let target = status.target else {
             let problems = status.nodes.map { "\($0.name): \($0.problem ?? "no answer")" }
             fail(.unavailable("no node answers: \(problems.joined(separator: "; "))"))
         }
-        return (status, latest)
+        return (status, target)
     }
 
-    func show(_ status: UpgradeStatus, _ latest: UInt64) {
+    func show(_ status: UpgradeStatus, _ target: UInt64) {
         guard !json else { return say(status.json) }
         say("node        level   understands")
         for node in status.nodes {
-            let levels = node.levels.map { "\($0.level)".padded(8) + "\($0.understands)" }
+            let levels = node.levels.map {
+                "\($0.lowestActive)".padded(8) + "\($0.highestSupported)"
+            }
             say(node.name.padded(12) + (levels ?? "\(node.problem ?? "no answer")"))
         }
         say("")
-        say(status.advice(latest))
+        say(status.advice(target))
     }
 }
 
@@ -53,8 +55,8 @@ struct UpgradeStatusCommand: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let (status, latest) = await options.ask(options.cluster.find())
-        options.show(status, latest)
+        let (status, target) = await options.ask(options.cluster.find())
+        options.show(status, target)
     }
 }
 
@@ -72,10 +74,10 @@ struct UpgradeFinalize: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = await options.cluster.find()
-        let (status, latest) = await options.ask(cluster)
-        if status.level != latest {
-            guard status.behind.isEmpty else {
-                reportError(status.advice(latest))
+        let (status, target) = await options.ask(cluster)
+        if status.level != target {
+            guard status.blockingNodes.isEmpty else {
+                reportError(status.advice(target))
                 throw ExitCode(1)
             }
             do {
@@ -85,37 +87,37 @@ struct UpgradeFinalize: AsyncParsableCommand {
                 throw ExitCode(1)
             }
         }
-        say(options.json ? "{\"level\":\(latest)}" : "the cluster is at level \(latest)")
+        say(options.json ? "{\"level\":\(target)}" : "the cluster is at level \(target)")
     }
 }
 
 extension UpgradeStatus {
-    fileprivate func advice(_ latest: UInt64) -> String {
+    fileprivate func advice(_ target: UInt64) -> String {
         let level = level ?? 1
-        if level == latest { return "The cluster is at level \(latest): there is nothing to do." }
+        if level == target { return "The cluster is at level \(target): there is nothing to do." }
         if isPartial {
-            return "Some groups are at level \(latest), others at \(level): no node can return to "
-                + "the earlier release. Run 'holdfast upgrade finalize' until all are at \(latest)."
+            return "Some groups are at level \(target), others at \(level): no node can return to "
+                + "the earlier release. Run 'holdfast upgrade finalize' until all are at \(target)."
         }
-        guard behind.isEmpty else {
-            let names = behind.map(\.name).joined(separator: ", ")
+        guard blockingNodes.isEmpty else {
+            let names = blockingNodes.map(\.name).joined(separator: ", ")
             return "The cluster stays at level \(level) until all nodes run and support level "
-                + "\(latest). Upgrade or start \(names), or remove them from the cluster and from "
+                + "\(target). Upgrade or start \(names), or remove them from the cluster and from "
                 + "the configuration."
         }
         return "The cluster is at level \(level). 'holdfast upgrade finalize' raises it to "
-            + "\(latest); after that no node can return to the earlier release."
+            + "\(target); after that no node can return to the earlier release."
     }
 
     fileprivate var json: String {
         let nodes = nodes.map { node in
             let levels = node.levels.map {
-                "\"level\":\($0.level),\"understands\":\($0.understands)"
+                "\"level\":\($0.lowestActive),\"understands\":\($0.highestSupported)"
             }
             return "{\"name\":\(node.name.quoted),"
                 + (levels ?? "\"problem\":\((node.problem ?? "no answer").quoted)") + "}"
         }
-        return "{\"level\":\(level ?? 1),\"latest\":\(latest ?? 1)"
+        return "{\"level\":\(level ?? 1),\"latest\":\(target ?? 1)"
             + ",\"nodes\":[\(nodes.joined(separator: ","))]}"
     }
 }

@@ -9,11 +9,11 @@ struct SpaceWatchTests {
     private static let marks = SpaceMarks(low: 800, reserve: 80, ballast: 200)
 
     private struct Seen: Hashable {
-        var room: SpaceLevel
+        var level: SpaceLevel
         var step: SpaceWatch.Step?
 
-        init(_ room: SpaceLevel, _ step: SpaceWatch.Step? = nil) {
-            self.level = room
+        init(_ level: SpaceLevel, _ step: SpaceWatch.Step? = nil) {
+            self.level = level
             self.step = step
         }
     }

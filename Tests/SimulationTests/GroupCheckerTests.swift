@@ -11,7 +11,7 @@ struct GroupCheckerTests {
         isOnMajority: Bool = true
     ) -> String? {
         var checkedCommit = LogIndex.zero
-        return checker.committed(node, after: &checkedCommit, isLeading: isLeading) { _ in
+        return checker.checkCommits(node, after: &checkedCommit, isLeading: isLeading) { _ in
             isOnMajority
         }
     }
@@ -19,20 +19,24 @@ struct GroupCheckerTests {
     @Test("A second leader of a term is found")
     func leaders() {
         var checker = GroupChecker(first: three)
-        #expect(checker.leads(raft(1, term: 3, []), isNew: true) == nil)
-        #expect(checker.leads(raft(1, term: 3, []), isNew: false) == nil)
-        #expect(checker.leads(raft(2, term: 4, []), isNew: true) == nil)
-        #expect(checker.leads(raft(2, term: 3, []), isNew: true) != nil)
+        #expect(checker.checkLeader(raft(1, term: 3, []), isNew: true) == nil)
+        #expect(checker.checkLeader(raft(1, term: 3, []), isNew: false) == nil)
+        #expect(checker.checkLeader(raft(2, term: 4, []), isNew: true) == nil)
+        #expect(checker.checkLeader(raft(2, term: 3, []), isNew: true) != nil)
     }
 
     @Test("A new leader without a committed entry is found, unless it is of an older term")
     func completeness() {
         var checker = GroupChecker(first: three)
         #expect(commit(&checker, raft(1, term: 3, [entry(1, 1), entry(2, 3)])) == nil)
-        #expect(checker.leads(raft(2, term: 4, [entry(1, 1)]), isNew: true) != nil)
-        #expect(checker.leads(raft(2, term: 5, [entry(1, 1), entry(2, 2)]), isNew: true) != nil)
-        #expect(checker.leads(raft(2, term: 2, [entry(1, 1)]), isNew: true) == nil)
-        #expect(checker.leads(raft(3, term: 6, [entry(1, 1), entry(2, 3)]), isNew: true) == nil)
+        #expect(checker.checkLeader(raft(2, term: 4, [entry(1, 1)]), isNew: true) != nil)
+        #expect(
+            checker.checkLeader(raft(2, term: 5, [entry(1, 1), entry(2, 2)]), isNew: true) != nil
+        )
+        #expect(checker.checkLeader(raft(2, term: 2, [entry(1, 1)]), isNew: true) == nil)
+        #expect(
+            checker.checkLeader(raft(3, term: 6, [entry(1, 1), entry(2, 3)]), isNew: true) == nil
+        )
     }
 
     @Test("Two committed entries at one index are found, whether their terms or their bytes differ")
@@ -80,18 +84,26 @@ struct GroupCheckerTests {
     @Test("Entries that are dropped without a replacement are found")
     func tail() {
         let long = raft(1, term: 3, [entry(1, 1), entry(2, 1), entry(3, 1)])
-        #expect(GroupChecker.brokenTail(of: raft(1, term: 3, [entry(1, 1)]), before: long) != nil)
         #expect(
-            GroupChecker.brokenTail(of: raft(1, term: 3, [entry(1, 1), entry(2, 3)]), before: long)
+            GroupChecker.checkTruncation(of: raft(1, term: 3, [entry(1, 1)]), before: long) != nil
+        )
+        #expect(
+            GroupChecker.checkTruncation(
+                of: raft(1, term: 3, [entry(1, 1), entry(2, 3)]),
+                before: long
+            )
                 == nil
         )
-        #expect(GroupChecker.brokenTail(of: long, before: long) == nil)
+        #expect(GroupChecker.checkTruncation(of: long, before: long) == nil)
     }
 
     @Test("A log that does not follow its snapshot is found")
     func conflict() {
         var checker = GroupChecker(first: three)
-        #expect(checker.stored(batch([entry(2, 1), entry(3, 1)], term: 1), after: Term(1)) == nil)
+        #expect(
+            checker.checkLogMatching(batch([entry(2, 1), entry(3, 1)], term: 1), after: Term(1))
+                == nil
+        )
         func after(_ base: LogPosition) -> RaftNode {
             RaftNode(
                 configuration: RaftConfiguration(id: NodeID(1), seed: 1),
@@ -101,22 +113,22 @@ struct GroupCheckerTests {
                 entries: [entry(3, 1)]
             )
         }
-        #expect(checker.brokenStart(of: after(entry(2, 1).position).log) == nil)
-        #expect(checker.brokenStart(of: after(entry(2, 0).position).log) != nil)
+        #expect(checker.checkLogBase(of: after(entry(2, 1).position).log) == nil)
+        #expect(checker.checkLogBase(of: after(entry(2, 0).position).log) != nil)
     }
 
     @Test("A read that a quorum confirms for a former leader is found")
     func reads() {
         var checker = GroupChecker(first: three)
-        #expect(checker.leads(raft(1, term: 3, []), isNew: true, at: 10) == nil)
-        #expect(checker.leads(raft(2, term: 4, []), isNew: true, at: 20) == nil)
-        #expect(checker.brokenRead(in: Term(3), askedAt: 15) == nil)
+        #expect(checker.checkLeader(raft(1, term: 3, []), isNew: true, at: 10) == nil)
+        #expect(checker.checkLeader(raft(2, term: 4, []), isNew: true, at: 20) == nil)
+        #expect(checker.checkQuorumRead(in: Term(3), askedAt: 15) == nil)
         #expect(
-            checker.brokenRead(in: Term(3), askedAt: 20) == nil,
+            checker.checkQuorumRead(in: Term(3), askedAt: 20) == nil,
             "the read may have been requested first"
         )
-        #expect(checker.brokenRead(in: Term(3), askedAt: 21) != nil)
-        #expect(checker.brokenRead(in: Term(4), askedAt: 21) == nil)
+        #expect(checker.checkQuorumRead(in: Term(3), askedAt: 21) != nil)
+        #expect(checker.checkQuorumRead(in: Term(4), askedAt: 21) == nil)
     }
 
     @Test("Only votes that were sent are counted, and only for their candidate and term")
@@ -132,20 +144,20 @@ struct GroupCheckerTests {
     func matching() {
         var checker = GroupChecker(first: three)
         let first = batch([entry(1, 1), entry(2, 2)], term: 2)
-        #expect(checker.stored(first, after: .zero) == nil)
-        #expect(checker.stored(first, after: .zero) == nil)
-        #expect(checker.stored(batch([entry(2, 2, [9])], term: 2), after: Term(1)) != nil)
-        #expect(checker.stored(batch([entry(2, 2)], term: 2), after: Term(2)) != nil)
-        #expect(checker.stored(batch([entry(2, 3)], term: 3), after: Term(2)) == nil)
+        #expect(checker.checkLogMatching(first, after: .zero) == nil)
+        #expect(checker.checkLogMatching(first, after: .zero) == nil)
+        #expect(checker.checkLogMatching(batch([entry(2, 2, [9])], term: 2), after: Term(1)) != nil)
+        #expect(checker.checkLogMatching(batch([entry(2, 2)], term: 2), after: Term(2)) != nil)
+        #expect(checker.checkLogMatching(batch([entry(2, 3)], term: 3), after: Term(2)) == nil)
     }
 
     @Test("Another state after the same entry is found")
     func digest() {
         var checker = GroupChecker(first: three)
-        #expect(checker.applied(LogIndex(5), digest: 1) == nil)
-        #expect(checker.applied(LogIndex(5), digest: 1) == nil)
-        #expect(checker.applied(LogIndex(6), digest: 2) == nil)
-        #expect(checker.applied(LogIndex(5), digest: 2) != nil)
+        #expect(checker.checkAppliedState(LogIndex(5), digest: 1) == nil)
+        #expect(checker.checkAppliedState(LogIndex(5), digest: 1) == nil)
+        #expect(checker.checkAppliedState(LogIndex(6), digest: 2) == nil)
+        #expect(checker.checkAppliedState(LogIndex(5), digest: 2) != nil)
     }
 
     @Test("A membership counts until a later one is committed")
@@ -172,16 +184,16 @@ struct DurableShadowTests {
         let node = raft(1, term: 2, [])
         let grant = message(2, .voteResponse(VoteResponse(granted: true)))
         let ask = message(2, .voteRequest(VoteRequest(last: .origin, isTransfer: false)))
-        #expect(shadow.brokenDurability(in: grant, of: node) != nil)
-        #expect(shadow.brokenDurability(in: ask, of: node) != nil)
+        #expect(shadow.checkDurability(in: grant, of: node) != nil)
+        #expect(shadow.checkDurability(in: ask, of: node) != nil)
         shadow.stored(batch([], term: 2, vote: 2))
-        #expect(shadow.brokenDurability(in: grant, of: node) == nil)
-        #expect(shadow.brokenDurability(in: ask, of: node) != nil)
+        #expect(shadow.checkDurability(in: grant, of: node) == nil)
+        #expect(shadow.checkDurability(in: ask, of: node) != nil)
         shadow.stored(batch([], term: 4))
         // It can no longer vote in term 3, so this vote is final.
         let late = message(3, .voteResponse(VoteResponse(granted: true)))
-        #expect(shadow.brokenDurability(in: late, of: node) == nil)
-        #expect(shadow.brokenDurability(in: ask, of: node) != nil)
+        #expect(shadow.checkDurability(in: late, of: node) == nil)
+        #expect(shadow.checkDurability(in: ask, of: node) != nil)
     }
 
     @Test("An acknowledgement may only be sent when the entry is durable")
@@ -190,28 +202,28 @@ struct DurableShadowTests {
         let node = raft(1, term: 2, [entry(1, 1), entry(2, 2)])
         let one = message(2, .appendResponse(.accepted(match: LogIndex(1))))
         let two = message(2, .appendResponse(.accepted(match: LogIndex(2))))
-        #expect(shadow.brokenDurability(in: one, of: node) != nil)
+        #expect(shadow.checkDurability(in: one, of: node) != nil)
         shadow.stored(batch([entry(1, 1)], term: 1))
-        #expect(shadow.brokenDurability(in: one, of: node) == nil)
-        #expect(shadow.brokenDurability(in: two, of: node) != nil)
+        #expect(shadow.checkDurability(in: one, of: node) == nil)
+        #expect(shadow.checkDurability(in: two, of: node) != nil)
         // Another entry at this index: the acknowledged one was cut off.
         shadow.stored(batch([entry(2, 1)], term: 1))
-        #expect(shadow.brokenDurability(in: two, of: node) != nil)
+        #expect(shadow.checkDurability(in: two, of: node) != nil)
         shadow.stored(batch([entry(2, 2)], term: 2))
-        #expect(shadow.brokenDurability(in: two, of: node) == nil)
+        #expect(shadow.checkDurability(in: two, of: node) == nil)
     }
 
     @Test("A node that starts without its durable data is found")
     func start() {
         var shadow = DurableShadow()
         shadow.stored(batch([entry(1, 1), entry(2, 2)], term: 2))
-        #expect(shadow.brokenStart(raft(1, term: 2, [entry(1, 1), entry(2, 2)])) == nil)
-        #expect(shadow.brokenStart(raft(1, term: 2, [entry(1, 1)])) != nil)
-        #expect(shadow.brokenStart(raft(1, term: 2, [entry(1, 1), entry(2, 1)])) != nil)
+        #expect(shadow.checkRestart(raft(1, term: 2, [entry(1, 1), entry(2, 2)])) == nil)
+        #expect(shadow.checkRestart(raft(1, term: 2, [entry(1, 1)])) != nil)
+        #expect(shadow.checkRestart(raft(1, term: 2, [entry(1, 1), entry(2, 1)])) != nil)
         shadow.stored(batch([], term: 3, vote: 2))
-        #expect(shadow.brokenStart(raft(1, term: 3, [entry(1, 1), entry(2, 2)])) != nil)
-        #expect(shadow.brokenStart(raft(1, term: 2, [entry(1, 1), entry(2, 2)])) != nil)
-        #expect(shadow.brokenStart(raft(1, term: 4, [entry(1, 1), entry(2, 2)])) == nil)
+        #expect(shadow.checkRestart(raft(1, term: 3, [entry(1, 1), entry(2, 2)])) != nil)
+        #expect(shadow.checkRestart(raft(1, term: 2, [entry(1, 1), entry(2, 2)])) != nil)
+        #expect(shadow.checkRestart(raft(1, term: 4, [entry(1, 1), entry(2, 2)])) == nil)
     }
 
     @Test(
@@ -223,7 +235,7 @@ struct DurableShadowTests {
         shadow.salvaged(base: .zero, [entry(1, 1)])
         let leader = raft(1, term: 2, [entry(1, 1), entry(2, 1), entry(3, 2), entry(4, 2)])
         func verdict(_ entries: [Entry]) -> String? {
-            shadow.brokenRepair(
+            shadow.checkRepair(
                 of: raft(2, term: 2, entries),
                 beginning: LogPosition(term: Term(2), index: LogIndex(3)),
                 isNeeded: leader.log.contains
@@ -250,7 +262,7 @@ struct DurableShadowTests {
         #expect(shadow.hasLost(LogIndex(3), of: Term(1)))
         #expect(!shadow.hasLost(LogIndex(3), of: Term(2)))
         func verdict(_ entries: [Entry]) -> String? {
-            shadow.brokenRepair(of: raft(2, term: 1, entries), beginning: nil) { _ in true }
+            shadow.checkRepair(of: raft(2, term: 1, entries), beginning: nil) { _ in true }
         }
         #expect(verdict([entry(1, 1)])?.contains("entry 2") == true)
         #expect(verdict([entry(1, 1), entry(2, 1)])?.contains("entry 3") == true)

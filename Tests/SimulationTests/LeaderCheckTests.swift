@@ -98,7 +98,7 @@ struct LeaderCheckTests {
     func outlived() throws {
         let scene = try scene()
         let usurper = try lone(NodeID(9), after: scene.raft.term)
-        #expect(scene.simulator.checker.leads(usurper, isNew: false) == nil)
+        #expect(scene.simulator.checker.checkLeader(usurper, isNew: false) == nil)
         #expect(scene.verdict?.contains("another was elected") == true)
     }
 

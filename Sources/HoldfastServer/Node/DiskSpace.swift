@@ -1,8 +1,8 @@
 // Measures the free space on a node's disk and manages the ballast: a preallocated file that is
 // removed to gain space when the disk is full. `SpaceWatch` decides what the numbers mean.
 //
-// In: `check`, from startup and the disk thread. Out: `level`, for any thread. It must never touch a
-// directory before it is known to be the node's, nor make a reactor wait for the disk.
+// In: `check`, from startup and the disk thread. Out: `level`, for any thread. It must never touch
+// a directory before it is known to be the node's, nor make a reactor wait for the disk.
 
 import ClusterConfig
 import Glibc
