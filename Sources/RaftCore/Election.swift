@@ -98,6 +98,11 @@ extension RaftNode {
 
     mutating func resetElectionTimer() {
         electionElapsed = 0
+        drawElectionTimeout()
+    }
+
+    /// Chooses a new random timeout, which also undoes `suspectLeader`.
+    package mutating func drawElectionTimeout() {
         let spread =
             switch configuration.priority {
             case .normal: configuration.electionTicks
@@ -108,12 +113,13 @@ extension RaftNode {
 
     /// Handles a broken connection to the leader, which suggests that its process died. The other
     /// voters notice too, so they need no random timeouts to avoid a split vote: they campaign one
-    /// tick apart, as soon as they all stop withholding votes.
-    package mutating func suspectLeader() {
+    /// tick apart, as soon as they all stop withholding votes. `rotation` shifts their order, so
+    /// that different groups elect different nodes.
+    package mutating func suspectLeader(rotation: Int) {
         guard role == .follower, let leader else { return }
         let rivals = membership.voters.filter { $0 != leader }
         guard let rank = rivals.firstIndex(of: id) else { return }
-        electionTimeout = configuration.electionTicks + 1 + rank
+        electionTimeout = configuration.electionTicks + 1 + (rank + rotation) % rivals.count
     }
 
     // MARK: Roles

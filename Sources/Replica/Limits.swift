@@ -39,6 +39,8 @@ package enum Limits {
     /// the full `Tuning.snapshotBytes`.
     static let regularSnapshotTicks = 1_200
     static let regularSnapshotBytes = 1024 * 1024
+    /// Ticks between the regular snapshots of successive groups, which are written one at a time.
+    static let regularSnapshotSpacing = 97
     /// Ticks to wait after an abandoned snapshot (usually due to a full disk) before creating
     /// another on request, such as for a follower.
     package static let snapshotRetryTicks = 100

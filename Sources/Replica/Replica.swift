@@ -93,7 +93,7 @@ package struct Replica: Sendable {
         self.latestLevel = latestLevel
         applied = raft.snapshot.position.index
         committed = applied
-        snapshots = SnapshotPolicy(tuning: tuning, from: applied)
+        snapshots = SnapshotPolicy(tuning: tuning, from: applied, group: group)
         checkpoints = Checkpoints(interval: tuning.fingerprintEntries, from: applied)
     }
 
@@ -186,12 +186,15 @@ package struct Replica: Sendable {
     package mutating func lostContact(with node: NodeID) {
         guard raft.leader == node else { return }
         suspectedLeader = node
-        raft.suspectLeader()
+        raft.suspectLeader(rotation: Int(group.rawValue))
     }
 
     /// Processes a message that arrived at monotonic time `now`.
     package mutating func receive(_ message: Message, at now: Instant) {
-        if message.from == suspectedLeader { suspectedLeader = nil }
+        if message.from == suspectedLeader {
+            suspectedLeader = nil
+            raft.drawElectionTimeout()
+        }
         setClock(now)
         raft.step(.received(message), into: &raftEffects)
     }

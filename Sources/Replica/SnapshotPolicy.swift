@@ -13,6 +13,8 @@ import RaftCore
 struct SnapshotPolicy: Sendable {
     private let entriesMax: Int
     private let bytesMax: Int
+    /// This group's tick within each period of `Limits.regularSnapshotTicks`.
+    private let phase: Int
     /// The entry of the last created or loaded snapshot.
     private var last: LogIndex
     /// Payload bytes applied since `last`.
@@ -28,11 +30,12 @@ struct SnapshotPolicy: Sendable {
     /// The last tick in which a follower needed the log.
     private var postponedIn: Int?
 
-    init(tuning: Tuning, from start: LogIndex) {
+    init(tuning: Tuning, from start: LogIndex, group: GroupID = GroupID(0)) {
         precondition(tuning.snapshotEntries >= 1)
         precondition(tuning.snapshotBytes >= 1)
         entriesMax = tuning.snapshotEntries
         bytesMax = tuning.snapshotBytes
+        phase = Int(group.rawValue) * Limits.regularSnapshotSpacing % Limits.regularSnapshotTicks
         last = start
     }
 
@@ -51,7 +54,7 @@ struct SnapshotPolicy: Sendable {
         // Checking the followers walks the trailing entries of the log: once a tick is enough.
         guard tick != postponedIn else { return false }
         let entries = applied.distance(from: last)
-        let isRegular = tick > 0 && tick.isMultiple(of: Limits.regularSnapshotTicks)
+        let isRegular = tick > 0 && tick % Limits.regularSnapshotTicks == phase
         let enough = isRegular ? min(bytesMax, Limits.regularSnapshotBytes) : bytesMax
         guard entries >= entriesMax || (bytes >= enough && entries > 0) else { return false }
         return logBytes(at: applied) >= stateBytes / Limits.snapshotCostRatio

@@ -38,7 +38,8 @@ struct SuspectTests {
         group.tickAll(count: group[others[0]].raft.configuration.electionTicks)
         #expect(others.map { group[$0].isLeader } == [false, false])
         group.tickAll()
-        #expect(others.map { group[$0].isLeader } == [true, false])
+        // In a group with an odd number, the second of the two campaigns first.
+        #expect(others.map { group[$0].isLeader } == [false, true])
         #expect(group.broken == nil)
     }
 
