@@ -22,7 +22,8 @@ import mutations  # noqa: E402
 
 WORK = mutations.ROOT / ".build-prove"
 TREE, RUNS = WORK / "tree", WORK / "runs"
-BUILD = WORK / "build"
+# May be a link to a build directory whose dependencies are built already.
+BUILD = (WORK / "build").resolve()
 # Runs with different seeds that a scenario may take for one mutation.
 SEEDS = range(1, 6)
 BUILD_SECONDS, RUN_SECONDS = 3600, 900
