@@ -24,7 +24,7 @@ struct ParkingLot: Sendable {
     }
 
     /// Removes and returns all requests in order, when there is a leader.
-    mutating func leave() -> [WaitingRequest] {
+    mutating func takeAll() -> [WaitingRequest] {
         defer { parked.removeAll() }
         return parked
     }

@@ -47,7 +47,7 @@ struct ReadBarriers: Sendable {
     /// Adds the gathered reads to the latest barrier if it is not confirmed yet. Used until the
     /// leader has committed an entry of its term: all barriers wait for that commit, so one is
     /// enough.
-    mutating func joinLatest() {
+    mutating func mergeIntoUnconfirmedRound() {
         guard let latest = rounds.indices.last, rounds[latest].barrier == nil else { return }
         rounds[latest].reads += gathered
         gathered.removeAll()

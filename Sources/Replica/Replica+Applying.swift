@@ -93,11 +93,11 @@ extension Replica {
             fingerprint.index <= raft.log.last.index
         else { return }
         tally.add(node, fingerprint, in: ticks)
-        attestIfDecided()
+        proposeFingerprintsIfDecided()
     }
 
     /// Proposes the collected digests as an attestation once enough voters have reported.
-    mutating func attestIfDecided() {
+    mutating func proposeFingerprintsIfDecided() {
         guard raft.isLeader else { return }
         if let attestation = tally.takeDecided(among: raft.membership, in: ticks) {
             proposals.gather(attestation)

@@ -6,7 +6,7 @@ package import SessionMachine
 
 extension Replica {
     /// Requests a snapshot if enough entries were applied since the last one.
-    mutating func cutSnapshotIfDue(_ effects: inout ReplicaEffects) {
+    mutating func startSnapshotIfDue(_ effects: inout ReplicaEffects) {
         let stored = raft.snapshot.position.index
         let stateBytes = machine.gauges.payloadBytes
         guard !isStopped,

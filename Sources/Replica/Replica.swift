@@ -33,7 +33,7 @@ package struct Replica: Sendable {
     package internal(set) var machine: SessionMachine
     /// The last entry that the state machine contains, applied or from a snapshot.
     package internal(set) var applied: LogIndex
-    /// The last committed entry. Ahead of `applied` if a turn used up its `budget`.
+    /// The last committed entry. Ahead of `applied` if a turn used up its `applyBudget`.
     var committed: LogIndex
     /// Commands that can still be applied in this turn; an entry without commands counts as one.
     var applyBudget = 0
@@ -240,7 +240,7 @@ package struct Replica: Sendable {
         for token in proposals.expire(before: pendingCutoff) { effects.answer(token, .unknown) }
         for token in barriers.expire(before: pendingCutoff) { effects.answer(token, .noLeader) }
         if !tally.isEmpty {
-            attestIfDecided()
+            proposeFingerprintsIfDecided()
             if let index = tally.takeDispute(among: raft.membership, in: ticks) {
                 effects.dispute = index
             }
@@ -275,19 +275,21 @@ package struct Replica: Sendable {
     private mutating func runTurn(at now: MachineTime, _ effects: inout ReplicaEffects) {
         // The transfer was cancelled, or the suspected leader is alive: requests that waited for a
         // new leader go to the old one.
-        if raft.isLeader ? !raft.isTransferring : leaderElsewhere != nil { unparkAll(&effects) }
+        let hasUsableLeader = raft.isLeader ? !raft.isTransferring : leaderElsewhere != nil
+        if hasUsableLeader { unparkAll(&effects) }
         runPass(at: now, &effects)
         // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
         // a second pass so that this work does not wait for the next turn.
         if proposals.hasGathered || barriers.hasGathered || checkpoints.hasUnreported {
             runPass(at: now, &effects)
         }
-        cutSnapshotIfDue(&effects)
+        startSnapshotIfDue(&effects)
         effects.redirect = parking.count == 0 ? leaderElsewhere : nil
         effects.isUnfinished =
             applied < committed || proposals.hasGathered || barriers.hasGathered
     }
 
+    /// Hands the gathered writes and reads to Raft, then processes its effects.
     private mutating func runPass(at now: MachineTime, _ effects: inout ReplicaEffects) {
         for fingerprint in checkpoints.takeUnreported() {
             raft.step(.fingerprint(fingerprint), into: &raftEffects)
@@ -295,7 +297,7 @@ package struct Replica: Sendable {
         if raft.isLeader {
             if raft.isTransferring { parkGathered(&effects) }
             proposeGathered(at: now, &effects)
-            if !raft.hasCommittedInTerm { barriers.joinLatest() }
+            if !raft.hasCommittedInTerm { barriers.mergeIntoUnconfirmedRound() }
             if let token = barriers.startRound() { raft.step(.read(token), into: &raftEffects) }
         }
         raft.flush(into: &raftEffects)
@@ -316,7 +318,7 @@ package struct Replica: Sendable {
     }
 
     private mutating func unparkAll(_ effects: inout ReplicaEffects) {
-        for waiting in parking.leave() { handle(waiting, &effects) }
+        for waiting in parking.takeAll() { handle(waiting, &effects) }
     }
 
     private mutating func proposeGathered(at now: MachineTime, _ effects: inout ReplicaEffects) {
@@ -336,10 +338,12 @@ package struct Replica: Sendable {
         return deadline <= now && !proposals.hasPending(in: raft.term)
     }
 
+    /// Marks accepted proposals as pending, and answers the clients of refused ones.
     private mutating func settleProposals(_ effects: inout ReplicaEffects) {
         for accepted in raftEffects.accepted {
             proposals.accepted(accepted)
         }
+        // The refused proposal may have been the one that raises the level: allow another.
         if !raftEffects.refused.isEmpty { levelRaisedIn = .zero }
         for (token, reason) in raftEffects.refused {
             let waiters = proposals.refused(token)
@@ -360,6 +364,7 @@ package struct Replica: Sendable {
         }
     }
 
+    /// Restores a snapshot and applies committed entries first, so that reads see them.
     private mutating func processRaftEffects(
         at now: MachineTime,
         _ effects: inout ReplicaEffects

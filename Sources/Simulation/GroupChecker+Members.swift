@@ -7,7 +7,7 @@ extension GroupChecker {
     /// Whether `after` may follow `before`. Voters change only through a joint phase (dissertation
     /// section 4.3): a joint phase starts from the current voters and ends with its new voters. No
     /// id is reused.
-    static func isStep(from before: Membership, to after: Membership) -> Bool {
+    static func isValidChange(from before: Membership, to after: Membership) -> Bool {
         let added = after.members.filter { before[$0.id] == nil }
         guard added.allSatisfy({ $0.id > before.highestID }), after.highestID >= before.highestID
         else { return false }

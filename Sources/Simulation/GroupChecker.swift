@@ -12,13 +12,13 @@ struct GroupChecker {
 
     private struct StoredEntry {
         var entry: Entry
-        var previous: Term?
+        var previousTerm: Term?
     }
 
     /// Every committed entry, by index from 1.
     private(set) var committedEntries: [Entry] = []
     /// For each committed entry, the term of the leader that committed it.
-    private var committedIn: [Term] = []
+    private var commitTerms: [Term] = []
     /// Every entry that was ever stored, by index and once for each term.
     private var storedEntries: [[StoredEntry]] = []
     /// Every committed membership, with the index of its entry. Never empty.
@@ -57,7 +57,7 @@ struct GroupChecker {
 
     /// Checks Log Matching: an index and a term uniquely identify an entry and its predecessor.
     mutating func checkLogMatching(_ batch: PersistBatch, after before: Term?) -> String? {
-        var previous = before
+        var previousTerm = before
         for entry in batch.entries {
             let offset = Int(entry.index.rawValue)
             while storedEntries.count <= offset { storedEntries.append([]) }
@@ -65,14 +65,18 @@ struct GroupChecker {
             {
                 let stored = storedEntries[offset][known]
                 if stored.entry != entry { return "two different entries \(entry.position.text)" }
-                if let left = stored.previous, let right = previous, left != right {
+                if let recorded = stored.previousTerm, let observed = previousTerm,
+                    recorded != observed
+                {
                     return "two different entries precede entry \(entry.position.text)"
                 }
-                if stored.previous == nil { storedEntries[offset][known].previous = previous }
+                if stored.previousTerm == nil {
+                    storedEntries[offset][known].previousTerm = previousTerm
+                }
             } else {
-                storedEntries[offset].append(StoredEntry(entry: entry, previous: previous))
+                storedEntries[offset].append(StoredEntry(entry: entry, previousTerm: previousTerm))
             }
-            previous = entry.term
+            previousTerm = entry.term
         }
         return nil
     }
@@ -91,7 +95,7 @@ struct GroupChecker {
             raft.log.slice(after: raft.log.base.index, through: raft.log.last.index)
             .first { $0.term == raft.term }?.position
         var checked = 0
-        for offset in committedEntries.indices.reversed() where committedIn[offset] < raft.term {
+        for offset in committedEntries.indices.reversed() where commitTerms[offset] < raft.term {
             let entry = committedEntries[offset]
             if entry.index <= raft.log.base.index { break }
             if !raft.log.contains(entry.position) {
@@ -139,7 +143,7 @@ struct GroupChecker {
             raft.commit > raft.snapshot.position.index,
             let term = raft.log.term(at: raft.commit), term != raft.term
         else { return nil }
-        return "commits an entry of term \(term.rawValue) by counting"
+        return "commits an entry of term \(term.rawValue) by counting replicas"
     }
 
     /// Checks State Machine Safety up to the node's commit index: each entry must match what other
@@ -154,6 +158,7 @@ struct GroupChecker {
         while checked < raft.commit {
             let index = checked.next
             if index <= raft.log.base.index {
+                // Compacted: only the snapshot's last position can be checked.
                 checked = min(raft.commit, raft.log.base.index)
                 guard checked.rawValue <= UInt64(committedEntries.count) else {
                     return "a snapshot covers entries that were never committed"
@@ -161,26 +166,28 @@ struct GroupChecker {
                 if checked == raft.log.base.index, checked > .zero,
                     committedEntries[Int(checked.rawValue) - 1].term != raft.log.base.term
                 {
-                    return "a snapshot covers another entry \(raft.log.base.text)"
+                    return "a snapshot ends at the uncommitted entry \(raft.log.base.text)"
                 }
                 continue
             }
             let entry = raft.log[index]
             if index.rawValue <= UInt64(committedEntries.count) {
+                // Already committed: this node must have the same entry.
                 let known = committedEntries[Int(index.rawValue) - 1]
                 if known != entry {
                     return
                         "commits \(entry.position.text) where \(known.position.text) is committed"
                 }
             } else {
+                // First commit of this index: it needs a leader and a majority.
                 committedEntries.append(entry)
-                committedIn.append(raft.term)
+                commitTerms.append(raft.term)
                 if !isLeading {
                     return "commits \(entry.position.text), which no leader has committed"
                 }
                 if case .membership(let next) = entry.content {
-                    guard Self.isStep(from: membership, to: next) else {
-                        return "members change from \(membership.text) to \(next.text)"
+                    guard Self.isValidChange(from: membership, to: next) else {
+                        return "invalid change from \(membership.text) to \(next.text)"
                     }
                     memberships.append((index, next))
                 }
@@ -198,11 +205,13 @@ struct GroupChecker {
         let index = log.base.index.next
         guard index <= log.last.index else { return nil }
         let entry = log[index]
-        guard entry.term >= log.base.term else { return "terms fall after \(log.base.text)" }
+        guard entry.term >= log.base.term else {
+            return "the term decreases after \(log.base.text)"
+        }
         let offset = Int(index.rawValue)
         guard offset < storedEntries.count,
             let stored = storedEntries[offset].first(where: { $0.entry.term == entry.term }),
-            let previous = stored.previous, previous != log.base.term
+            let previousTerm = stored.previousTerm, previousTerm != log.base.term
         else { return nil }
         return "\(entry.position.text) does not follow \(log.base.text)"
     }
@@ -221,7 +230,7 @@ struct GroupChecker {
             digests[offset] = digest
             return nil
         }
-        return known == digest ? nil : "another state after entry \(index.rawValue)"
+        return known == digest ? nil : "replica states differ after entry \(index.rawValue)"
     }
 }
 

@@ -36,7 +36,7 @@ extension Encryption {
         guard mode != .plain else { return plain() }
         let context: NIOSSLContext
         do throws(Failure) {
-            context = try contexts().connecting
+            context = try contexts().outbound
         } catch {
             return mode == .both ? plain() : loop.makeFailedFuture(error)
         }

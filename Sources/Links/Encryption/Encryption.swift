@@ -108,7 +108,7 @@ package final class Encryption: Sendable {
             guard let ring else { throw Failure(description: "the configuration names no keys") }
             let authorities = try ring.authorities(of: configuration.cluster)
             contexts = .success(
-                TLSContexts(connecting: try TLSContexts.connecting(authorities, as: nil))
+                TLSContexts(outbound: try TLSContexts.makeOutbound(authorities, as: nil))
             )
         } catch {
             contexts = .failure(Failure(description: "TLS cannot be used: \(error)"))
@@ -133,8 +133,8 @@ package final class Encryption: Sendable {
             transport = Transport()
             transport?.clients = .tls
             do throws(Failure) {
-                let connecting = try TLSContexts.connecting(trusting: file)
-                contexts = .success(TLSContexts(connecting: connecting))
+                let connecting = try TLSContexts.makeOutbound(trusting: file)
+                contexts = .success(TLSContexts(outbound: connecting))
             } catch {
                 contexts = .failure(error)
             }
@@ -176,7 +176,7 @@ package final class Encryption: Sendable {
             let previous = try? self.contexts()
             let problem: Failure?
             do throws(Failure) {
-                let certificate = try OwnCertificate(files, at: now)
+                let certificate = try OperatorCertificate(files, at: now)
                 warn(of: certificate, files, own)
                 try contexts.useForClients(certificate)
                 problem = nil
@@ -190,7 +190,7 @@ package final class Encryption: Sendable {
     }
 
     private func warn(
-        of certificate: OwnCertificate,
+        of certificate: OperatorCertificate,
         _ files: Transport.Files,
         _ own: NodeConfiguration
     ) {

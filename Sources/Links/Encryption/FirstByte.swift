@@ -73,7 +73,7 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
 
     private func expectHandshake(_ context: ChannelHandlerContext) throws {
         let contexts = try encryption.contexts()
-        guard let tls = use == .peers ? contexts.peers : contexts.clients else {
+        guard let tls = use == .peers ? contexts.peerListener : contexts.clientListener else {
             throw Encryption.Failure(description: "this node has no certificate")
         }
         let handshake = Handshake(encryption, use, accepting: context.remoteAddress)

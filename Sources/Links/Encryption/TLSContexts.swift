@@ -10,22 +10,23 @@ import Sealing
 
 struct TLSContexts: Sendable {
     /// For connections that this process opens.
-    var connecting: NIOSSLContext
-    /// For accepted connections; `nil` in a process that accepts none.
-    var clients: NIOSSLContext?
-    var peers: NIOSSLContext?
+    var outbound: NIOSSLContext
+    /// For connections from clients; `nil` in a process that accepts none.
+    var clientListener: NIOSSLContext?
+    /// For connections from other nodes, with mutual TLS.
+    var peerListener: NIOSSLContext?
     /// The expiry of the certificate presented to clients.
     var expires: Date?
     /// When to replace the certificate that the node issued for itself.
     private var renewal: Date?
     private var issuedAt = Date.distantPast
     /// The operator's certificate, if one is presented to clients.
-    private(set) var operatorCertificate: OwnCertificate?
-    private var issued: ClusterAuthority.Issued?
+    private(set) var operatorCertificate: OperatorCertificate?
+    private var nodeCertificate: ClusterAuthority.Issued?
 
-    init(connecting: NIOSSLContext) { self.connecting = connecting }
+    init(outbound: NIOSSLContext) { self.outbound = outbound }
 
-    /// Creates the contexts of a node. Nodes and clients get the same certificate.
+    /// Creates the contexts of a node, which presents the same certificate to peers and clients.
     init(
         of node: NodeConfiguration,
         in cluster: ClusterID,
@@ -37,19 +38,27 @@ struct TLSContexts: Sendable {
             let names = [node.host, node.listen, "localhost", "127.0.0.1", "::1"]
                 .compactMap(\.self).filter { !HostName.isWildcard($0) }
             let hosts = names + Self.addresses.filter { !names.contains($0) }
-            let issued = try authorities[0].issue(to: node.id, of: cluster, hosts: hosts, at: now)
-            connecting = try Self.connecting(authorities, as: issued)
-            var peers = TLSConfiguration.makeServerConfigurationWithMTLS(
-                certificateChain: [.certificate(issued.certificate)],
-                privateKey: .privateKey(issued.privateKey),
+            let nodeCertificate = try authorities[0].issue(
+                to: node.id,
+                of: cluster,
+                hosts: hosts,
+                at: now
+            )
+            outbound = try Self.makeOutbound(authorities, as: nodeCertificate)
+            var settings = TLSConfiguration.makeServerConfigurationWithMTLS(
+                certificateChain: [.certificate(nodeCertificate.certificate)],
+                privateKey: .privateKey(nodeCertificate.privateKey),
                 trustRoots: .certificates(try authorities.map { try $0.root })
             )
-            peers.minimumTLSVersion = .tlsv13
-            peers.curves = Self.curves
-            peers.shutdownTimeout = .zero
-            self.peers = try NIOSSLContext(configuration: peers)
-            self.issued = issued
-            clients = try Self.clients([.certificate(issued.certificate)], issued.privateKey)
+            settings.minimumTLSVersion = .tlsv13
+            settings.curves = Self.curves
+            settings.shutdownTimeout = .zero
+            peerListener = try NIOSSLContext(configuration: settings)
+            self.nodeCertificate = nodeCertificate
+            clientListener = try Self.makeClientListener(
+                [.certificate(nodeCertificate.certificate)],
+                nodeCertificate.privateKey
+            )
             expires = now.addingTimeInterval(ClusterAuthority.lifetime)
             renewal = now.addingTimeInterval(ClusterAuthority.lifetime / 2)
             issuedAt = now
@@ -76,16 +85,17 @@ struct TLSContexts: Sendable {
 
     /// Uses the operator's certificate for clients. Nodes that connect to the same port request an
     /// internal name and still get the node's own certificate.
-    mutating func useForClients(_ certificate: OwnCertificate) throws(Encryption.Failure) {
-        let issued = issued
+    mutating func useForClients(_ certificate: OperatorCertificate) throws(Encryption.Failure) {
+        let nodeCertificate = nodeCertificate
         do {
-            clients = try Self.clients(certificate.chain, certificate.privateKey) {
+            clientListener = try Self.makeClientListener(certificate.chain, certificate.privateKey)
+            {
                 hello,
                 promise in
                 var change = NIOSSLContextConfigurationOverride()
-                if let issued, let name = hello.serverHostname, NodeName.isInternal(name) {
-                    change.certificateChain = [.certificate(issued.certificate)]
-                    change.privateKey = .privateKey(issued.privateKey)
+                if let nodeCertificate, let name = hello.serverHostname, NodeName.isInternal(name) {
+                    change.certificateChain = [.certificate(nodeCertificate.certificate)]
+                    change.privateKey = .privateKey(nodeCertificate.privateKey)
                 }
                 promise.succeed(change)
             }
@@ -96,10 +106,10 @@ struct TLSContexts: Sendable {
         operatorCertificate = certificate
     }
 
-    private static func clients(
+    private static func makeClientListener(
         _ chain: [NIOSSLCertificateSource],
         _ key: NIOSSLPrivateKey,
-        _ choose: NIOSSLContextCallback? = nil
+        _ selectCertificate: NIOSSLContextCallback? = nil
     ) throws -> NIOSSLContext {
         var settings = TLSConfiguration.makeServerConfiguration(
             certificateChain: chain,
@@ -108,7 +118,7 @@ struct TLSContexts: Sendable {
         settings.minimumTLSVersion = .tlsv12
         settings.curves = curves
         settings.shutdownTimeout = .seconds(1)
-        settings.sslContextCallback = choose
+        settings.sslContextCallback = selectCertificate
         return try NIOSSLContext(configuration: settings)
     }
 
@@ -118,17 +128,17 @@ struct TLSContexts: Sendable {
 
     /// Creates the context for connections to nodes whose certificates are issued from the
     /// cluster's keys.
-    static func connecting(
+    static func makeOutbound(
         _ authorities: [ClusterAuthority],
-        as own: ClusterAuthority.Issued?
+        as nodeCertificate: ClusterAuthority.Issued?
     ) throws(Encryption.Failure) -> NIOSSLContext {
         var settings = TLSConfiguration.makeClientConfiguration()
         settings.minimumTLSVersion = .tlsv13
         // A paused node does not answer the shutdown message.
         settings.shutdownTimeout = .zero
-        if let own {
-            settings.certificateChain = [.certificate(own.certificate)]
-            settings.privateKey = .privateKey(own.privateKey)
+        if let nodeCertificate {
+            settings.certificateChain = [.certificate(nodeCertificate.certificate)]
+            settings.privateKey = .privateKey(nodeCertificate.privateKey)
         }
         do {
             settings.trustRoots = .certificates(try authorities.map { try $0.root })
@@ -138,7 +148,8 @@ struct TLSContexts: Sendable {
         }
     }
 
-    static func connecting(trusting file: String) throws(Encryption.Failure) -> NIOSSLContext {
+    /// Creates an outbound context that trusts the certificates in a PEM file.
+    static func makeOutbound(trusting file: String) throws(Encryption.Failure) -> NIOSSLContext {
         var settings = TLSConfiguration.makeClientConfiguration()
         settings.minimumTLSVersion = .tlsv12
         settings.shutdownTimeout = .zero

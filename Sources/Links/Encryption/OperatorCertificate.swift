@@ -6,7 +6,7 @@ import NIOSSL
 import SwiftASN1
 import X509
 
-struct OwnCertificate {
+struct OperatorCertificate {
     let chain: [NIOSSLCertificateSource]
     let privateKey: NIOSSLPrivateKey
     let expires: Date
