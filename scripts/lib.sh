@@ -52,8 +52,14 @@ build() {
 # They do not check whether accesses to a variable overlap, which tests do: that saves 5 % of the processor time.
 # They also contain jemalloc, which is faster than the C library's allocator and returns the memory of compacted logs.
 build_release() {
+    local allocator
     need libjemalloc-dev
-    build -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked -Xlinker -l:libjemalloc_pic.a "$@"
+    mkdir -p "$BUILD_DIR"
+    allocator=$(realpath "$BUILD_DIR")/jemalloc.o
+    # As an object file, because Swift hides the symbols of archives. Shared libraries would then keep the C library's
+    # malloc, and our free would crash on their pointers.
+    ld -r --whole-archive "$(clang -print-file-name=libjemalloc_pic.a)" -o "$allocator" || return
+    build -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$allocator" "$@"
 }
 
 # Names the checkout that the programs in BUILD_DIR were built from, and is as old as that build's start.
