@@ -120,7 +120,7 @@ struct TransportTests {
             try good.write(toFile: key, atomically: true, encoding: .utf8)
             let second = try Self.writeCertificate(cluster.directory, days: 20)
             try await Self.withClient(cluster, trusting: first) { client in
-                try await Self.use(client)
+                try await Self.connect(client, toLeadersOf: cluster)
                 try await cluster.reload(saying: Self.wereRead)
                 // The client does not trust the new certificate, so it could not connect again.
                 try await Self.use(client)
@@ -132,7 +132,7 @@ struct TransportTests {
     @Test("survive a change of the cluster's keys")
     func newKey() async throws {
         try await TestCluster.withClient(settings: [Self.encrypted]) { cluster, client in
-            try await Self.use(client)
+            try await Self.connect(client, toLeadersOf: cluster)
             for verb in ["new", "rotate"] {
                 #expect(try cluster.holdfast(["keys", verb, cluster.keysPath]).code == 0)
                 try await cluster.reload(saying: Self.wereRead)
@@ -144,6 +144,21 @@ struct TransportTests {
     }
 
     private static let wereRead = "certificates read again"
+
+    /// Opens all connections that the client will need. Until each group has its preferred leader,
+    /// leadership can still move to a node that the client has not used.
+    private static func connect(_ client: HoldfastClient, toLeadersOf cluster: TestCluster)
+        async throws
+    {
+        try await cluster.wait(or: "the groups do not have their preferred leaders") {
+            let status = await ClusterStatus.ask(cluster.configuration)
+            let names = cluster.names
+            return (0..<cluster.configuration.groupCount).allSatisfy {
+                status.leader(of: $0)?.name == names[$0 % names.count]
+            }
+        }
+        try await use(client)
+    }
 
     /// Uses keys of all nodes.
     private static func use(_ client: HoldfastClient) async throws {
