@@ -14,9 +14,9 @@
 // a session's idle deadline. At a checkpoint, replicas compare fingerprints (hashes) of their
 // state. The cluster level is the version of the features in use.
 //
-// This file: state, inputs and the turn. `+Applying`: committed entries, and the comparison of
-// replicas. `+Reads`: confirmed barriers. `+Snapshots`: own and received ones. `+Level`: the
-// cluster level.
+// This file: state, inputs and the turn. `+Admission`: which requests are accepted. `+Applying`:
+// committed entries, and the comparison of replicas. `+Reads`: confirmed barriers. `+Snapshots`:
+// own and received ones. `+Level`: the cluster level.
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
 // confirmed and everything up to it is applied, read a clock, do I/O, or continue after a reason to
@@ -40,7 +40,7 @@ package struct Replica: Sendable {
 
     /// The leader, if the connection to it broke and it has sent nothing since. Requests wait for
     /// the likely election instead of being redirected to a dead node.
-    private var suspectedLeader: NodeID?
+    private(set) var suspectedLeader: NodeID?
     /// The reason to stop. Once set, this replica has no more effects.
     private var stopReason: StopReason?
     /// The free space that the driver last measured. It applies to all later requests.
@@ -53,7 +53,7 @@ package struct Replica: Sendable {
     package var startsClosed = false
 
     /// Whether a leader refuses new entries because its proposals wait too long. Updated each tick.
-    private var isCommitBacklogged = false
+    var isCommitBacklogged = false
 
     let tuning: Tuning
     /// The highest level that this node supports.
@@ -67,14 +67,20 @@ package struct Replica: Sendable {
     /// The latest reading of the node's monotonic clock.
     var clock = Instant.zero
 
+    /// The output of the Raft node that this turn has not processed yet.
     var raftEffects = Effects()
+    /// Requests that wait for a leader.
     var parking = ParkingLot()
+    /// Writes that wait to be proposed or committed.
     var proposals = ProposalQueue()
+    /// Reads that wait for their ReadIndex.
     var barriers = ReadBarriers()
     var snapshots: SnapshotPolicy
     /// A received snapshot that the core will load at the end of the turn.
     var received: SnapshotCut?
+    /// This replica's recent fingerprints.
     var checkpoints: Checkpoints
+    /// The fingerprints that a leader has collected from all replicas.
     var tally = FingerprintTally()
 
     /// Creates the replica of a starting node. `machine` is loaded from the snapshot of `raft`.
@@ -112,80 +118,11 @@ package struct Replica: Sendable {
         handle(request, token, since: ticks - waited, &effects)
     }
 
-    /// Admits, redirects or parks a request that arrived at tick `since`.
-    mutating func handle(
-        _ request: Request,
-        _ token: RequestToken,
-        since: Int,
-        _ effects: inout ReplicaEffects
-    ) {
-        guard raft.isLeader, !raft.isTransferring else {
-            if let leader = leaderElsewhere {
-                effects.answer(token, .redirect(leader))
-            } else if !parking.park(request, token, since: since) {
-                effects.answer(token, .overloaded)
-            }
-            return
-        }
-        // This node has just been elected, or a transfer was cancelled: earlier requests go first.
-        if parking.count > 0 { unparkAll(&effects) }
-        admit(request, token, since: since, into: &effects)
-    }
-
-    /// Accepts a request on the leader.
-    private mutating func admit(
-        _ request: Request,
-        _ token: RequestToken,
-        since: Int,
-        into effects: inout ReplicaEffects
-    ) {
-        switch request {
-        case .write(let submitted):
-            // Level 1 does not record the requesting user, so strip the user from the command.
-            let omitsRequester = machine.level == .first && submitted.level == .first
-            let command = omitsRequester ? submitted.plain : submitted
-            if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
-            guard space.admits(command) else { return effects.answer(token, .noSpace) }
-            if isMemoryFull, command.addsState { return effects.answer(token, .noMemory) }
-            if isApplyLagging || isCommitBacklogged || !proposals.gather(command, token) {
-                effects.answer(token, .overloaded)
-            }
-        case .read, .validate:
-            barriers.gather(WaitingRequest(request: request, token: token, since: since))
-        }
-    }
-
-    /// Whether more is committed than the state machine can keep up with: new writes would only
-    /// wait.
-    private var isApplyLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
-
-    /// Checks whether commits are so slow that a new proposal would time out. Without this check,
-    /// client retries would keep the queue full and no write would be answered in time. Proposals
-    /// from earlier terms are ignored.
-    private mutating func checkBacklog() {
-        let limit = max(1, tuning.pendingTicks / Limits.backlogShare)
-        let oldest = raft.isLeader ? proposals.oldestTick(in: raft.term) : nil
-        isCommitBacklogged = oldest.map { $0 < ticks - limit } ?? false
-    }
-
-    /// The error for requests that need a log entry; `nil` if entries can be proposed.
-    var proposalRefusal: Answer? {
-        if space == .exhausted { return .noSpace }
-        return isCommitBacklogged ? .overloaded : nil
-    }
-
-    /// The other node that leads, as far as this node knows; `nil` if none is known.
-    private var leaderElsewhere: NodeID? {
-        guard let leader = raft.leader, leader != raft.id, leader != suspectedLeader else {
-            return nil
-        }
-        return leader
-    }
-
     /// Records that the connection to a node broke. If that node leads, it may have died.
     package mutating func lostContact(with node: NodeID) {
         guard raft.leader == node else { return }
         suspectedLeader = node
+        // Different groups then elect different nodes.
         raft.suspectLeader(rotation: Int(group.rawValue))
     }
 
@@ -216,6 +153,7 @@ package struct Replica: Sendable {
         reporting event: SessionEvent? = nil
     ) {
         raft.step(.changeMembership(change, token), into: &raftEffects)
+        // The last result is this request's. The change proceeds even if its event is refused.
         if case .begun? = raftEffects.changes.last?.1, let event { _ = report([event]) }
     }
 
@@ -297,6 +235,7 @@ package struct Replica: Sendable {
         if raft.isLeader {
             if raft.isTransferring { parkGathered(&effects) }
             proposeGathered(at: now, &effects)
+            // All reads wait for the first commit of the term, so one barrier is enough until then.
             if !raft.hasCommittedInTerm { barriers.mergeIntoUnconfirmedRound() }
             if let token = barriers.startRound() { raft.step(.read(token), into: &raftEffects) }
         }
@@ -309,17 +248,6 @@ package struct Replica: Sendable {
     }
 
     var isStopped: Bool { stopReason != nil }
-
-    /// Parks or redirects the gathered writes and touches, which this node can no longer propose.
-    private mutating func parkGathered(_ effects: inout ReplicaEffects) {
-        for (request, token) in proposals.takeGathered() {
-            handle(request, token, since: ticks, &effects)
-        }
-    }
-
-    private mutating func unparkAll(_ effects: inout ReplicaEffects) {
-        for waiting in parking.takeAll() { handle(waiting, &effects) }
-    }
 
     private mutating func proposeGathered(at now: MachineTime, _ effects: inout ReplicaEffects) {
         raiseLevelIfNew()
@@ -407,10 +335,5 @@ package struct Replica: Sendable {
             parkGathered(&effects)
         }
         if leadership.leader != nil { unparkAll(&effects) }
-    }
-
-    /// Admits, redirects or parks a request that was already waiting.
-    mutating func handle(_ waiting: WaitingRequest, _ effects: inout ReplicaEffects) {
-        handle(waiting.request, waiting.token, since: waiting.since, &effects)
     }
 }

@@ -1,0 +1,95 @@
+// Decides what happens to a client's request. A leader accepts it unless a limit is reached, a
+// follower redirects it, and without a leader it waits in a queue (it is parked).
+
+import Bytes
+import RaftCore
+import SessionMachine
+
+extension Replica {
+    /// Admits, redirects or parks a request that arrived at tick `since`.
+    mutating func handle(
+        _ request: Request,
+        _ token: RequestToken,
+        since: Int,
+        _ effects: inout ReplicaEffects
+    ) {
+        guard raft.isLeader, !raft.isTransferring else {
+            if let leader = leaderElsewhere {
+                effects.answer(token, .redirect(leader))
+            } else if !parking.park(request, token, since: since) {
+                effects.answer(token, .overloaded)
+            }
+            return
+        }
+        // This node has just been elected, or a transfer was cancelled: earlier requests go first.
+        if parking.count > 0 { unparkAll(&effects) }
+        admit(request, token, since: since, into: &effects)
+    }
+
+    /// Accepts a request on the leader.
+    private mutating func admit(
+        _ request: Request,
+        _ token: RequestToken,
+        since: Int,
+        into effects: inout ReplicaEffects
+    ) {
+        switch request {
+        case .write(let submitted):
+            // Level 1 does not record the requesting user, so strip the user from the command.
+            let omitsRequester = machine.level == .first && submitted.level == .first
+            let command = omitsRequester ? submitted.plain : submitted
+            if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
+            guard space.admits(command) else { return effects.answer(token, .noSpace) }
+            if isMemoryFull, command.addsState { return effects.answer(token, .noMemory) }
+            if isApplyLagging || isCommitBacklogged || !proposals.gather(command, token) {
+                effects.answer(token, .overloaded)
+            }
+        case .read, .validate:
+            barriers.gather(WaitingRequest(request: request, token: token, since: since))
+        }
+    }
+
+    /// Whether more is committed than the state machine can keep up with: new writes would only
+    /// wait.
+    private var isApplyLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
+
+    /// Checks whether commits are so slow that a new proposal would time out. Without this check,
+    /// client retries would keep the queue full and no write would be answered in time. Proposals
+    /// from earlier terms are ignored.
+    mutating func checkBacklog() {
+        let limit = max(1, tuning.pendingTicks / Limits.backlogShare)
+        let oldest = raft.isLeader ? proposals.oldestTick(in: raft.term) : nil
+        isCommitBacklogged = oldest.map { $0 < ticks - limit } ?? false
+    }
+
+    /// The error for requests that need a log entry; `nil` if entries can be proposed.
+    var proposalRefusal: Answer? {
+        if space == .exhausted { return .noSpace }
+        return isCommitBacklogged ? .overloaded : nil
+    }
+
+    /// The other node that leads, as far as this node knows; `nil` if none is known.
+    var leaderElsewhere: NodeID? {
+        guard let leader = raft.leader, leader != raft.id, leader != suspectedLeader else {
+            return nil
+        }
+        return leader
+    }
+
+    /// Parks or redirects the gathered writes and touches, which this node can no longer propose.
+    mutating func parkGathered(_ effects: inout ReplicaEffects) {
+        for (request, token) in proposals.takeGathered() {
+            handle(request, token, since: ticks, &effects)
+        }
+    }
+
+    mutating func unparkAll(_ effects: inout ReplicaEffects) {
+        // The queue is emptied first, so `handle` does not call this again.
+        for waiting in parking.takeAll() { handle(waiting, &effects) }
+    }
+
+    /// Admits, redirects or parks a request that was already waiting.
+    mutating func handle(_ waiting: WaitingRequest, _ effects: inout ReplicaEffects) {
+        handle(waiting.request, waiting.token, since: waiting.since, &effects)
+    }
+}
