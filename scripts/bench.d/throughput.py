@@ -43,6 +43,8 @@ def load(target, test, clients, pipeline, requests):
     requests = target.requests.get((test, clients, pipeline), requests)
     failures = 0
     while True:
+        # With a partial last pipeline, redis-benchmark can end with "All clients disconnected".
+        requests += -requests % pipeline
         processes = target.server.processes
         before, each_before = Usage(processes), [Usage([process]) for process in processes]
         try:
