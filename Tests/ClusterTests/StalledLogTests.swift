@@ -45,7 +45,6 @@ struct StalledLogTests {
     /// runs.
     private static func command(_ cluster: String) -> String {
         """
-        #!/bin/sh
         cd '\(cluster)' && echo >> runs
         [ ! -e no-keys ] && exec cat keys
         exit 1
@@ -61,14 +60,18 @@ struct StalledLogTests {
         defer { cluster.remove() }
         let script = cluster.directory + "/vault"
         // The log contains the name of the command: a long line each time.
-        let name = cluster.directory + String(repeating: "/.", count: 1_500) + "/vault"
-        try cluster.reconfigure("./vault", name)
+        let shell = "/bin" + String(repeating: "/.", count: 1_500) + "/sh"
+        // The script is not executed directly. A node that another test starts while the file is
+        // written inherits its descriptor, and Linux does not execute a file that is open for
+        // writing (ETXTBSY).
+        try cluster.reconfigure("./vault", "\(shell), \(script)")
         try Self.command(cluster.directory).write(toFile: script, atomically: true, encoding: .utf8)
-        chmod(script, 0o700)
         let pipe = try Pipe(cluster.log("n1"))
         pipe.fill()
         try cluster.start("n1")
-        try await cluster.wait { await ClusterStatus.ask(cluster.configuration).isReady }
+        try await cluster.wait(or: "not ready: \(pipe.read().suffix(2_000))") {
+            await ClusterStatus.ask(cluster.configuration).isReady
+        }
         try cluster.write(0..<10)
 
         // Each run without keys adds 3 KiB to the log: together more than the node keeps.
