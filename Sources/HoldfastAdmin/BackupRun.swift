@@ -15,7 +15,7 @@ import SessionMachine
 
 /// The reason why the backup failed.
 package enum BackupError: Error {
-    /// The cluster does not answer as expected.
+    /// The cluster does not answer as expected, or the task was cancelled.
     case cluster(String)
     /// The file cannot be written, the data is not a valid backup, or the configuration is from
     /// another cluster.
@@ -97,6 +97,7 @@ package struct BackupRun {
                 )
                 await pause()
             }
+            guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
             let status = await ClusterStatus.ask(cluster)
             guard let leader = status.leader(of: group),
                 let node = cluster.nodes.first(where: { $0.number == leader.id })
@@ -127,7 +128,7 @@ package struct BackupRun {
             // Poll: there is no notification when a group gets a leader or free space.
             try await Task.sleep(for: Self.pause)
         } catch {
-            // Cancellation only cuts the pause short.
+            // The caller checks for cancellation.
         }
     }
 
@@ -224,8 +225,9 @@ package struct BackupRun {
                 }
             }
             while true {
-                tasks.addTask { await Self.sleepOneSecond() }
-                // The task group cannot be empty: a task was just added.
+                // After cancellation a sleep returns at once, which would make this loop spin.
+                if !Task.isCancelled { tasks.addTask { await Self.sleepOneSecond() } }
+                // The task group cannot be empty: the request's result has not been taken yet.
                 if let reply = await tasks.next()! {
                     tasks.cancelAll()
                     return reply

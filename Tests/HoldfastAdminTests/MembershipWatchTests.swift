@@ -1,4 +1,5 @@
 import ClusterConfig
+import Foundation
 import RaftCore
 import Testing
 
@@ -180,6 +181,28 @@ struct MembershipDriverTests {
     ) -> [MembershipDriver.Action] {
         let driver = MembershipDriver(KnownCluster(configuration), goal: goal)
         return groups.map { driver.next($0, view(groups)) }
+    }
+
+    @Test("a cancelled backup stops instead of retrying")
+    func cancelledBackup() async {
+        var cluster = KnownCluster(configuration)
+        // Without nodes, no connection is opened and no leader is found.
+        cluster.nodes = []
+        let path = NSTemporaryDirectory() + "holdfast-backup-\(UUID().uuidString)"
+        let task = Task { [cluster] () async -> String in
+            withUnsafeCurrentTask { current in
+                if let current { current.cancel() }
+            }
+            guard let backup = BackupRun(cluster, progress: { _, _, _ in }) else { return "no id" }
+            do {
+                _ = try await backup.run(to: path)
+                return "completed"
+            } catch {
+                return "\(error)"
+            }
+        }
+        let outcome = await task.value
+        #expect(outcome.contains("the backup was cancelled"))
     }
 
     @Test("removing or replacing a node id that never existed is refused")
