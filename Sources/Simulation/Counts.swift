@@ -21,6 +21,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case keyWrites, keyReads, retriedCreates
     case leaseReads, quorumReads, lapsedLeases
     case histories, undecided
+    /// Always 0. Kept because it is a released key of `simulate --json`.
     case violationsAvoided
 }
 

@@ -4,6 +4,17 @@
 import RaftCore
 
 extension GroupChecker {
+    /// The number of learners that committed membership changes have made voters.
+    var promotionCount: Int {
+        var total = 0
+        for (before, after) in zip(memberships, memberships.dropFirst()) {
+            for member in after.membership.members where !member.role.isLearner {
+                if before.membership[member.id]?.role.isLearner == true { total += 1 }
+            }
+        }
+        return total
+    }
+
     /// Whether `after` may follow `before`. Voters change only through a joint phase (dissertation
     /// section 4.3): a joint phase starts from the current voters and ends with its new voters. No
     /// id is reused.

@@ -15,6 +15,7 @@ extension Simulator {
         process.before = nil
         process.termOfReads = before.isLeader ? before.term : raft.term
         if node.isImpostor { return }
+        if before.isLeader, !raft.isLeader { counts[.stepDowns] += 1 }
         if let broken = raft.brokenInvariant() { return fail("\(node.number): \(broken)") }
         if let broken = raft.brokenTransition(from: before) {
             return fail("\(node.number): \(broken)")

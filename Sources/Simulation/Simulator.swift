@@ -120,6 +120,7 @@ final class Simulator {
         while failure == nil, phase < .over, handleNextEvent() {}
         if failure == nil, phase < .over { fail("there are no more events") }
         if failure == nil { checkHistory() }
+        counts[.learnersPromoted] = UInt64(checker.promotionCount)
         return RunResult(
             seed: options.seed,
             failure: failure,

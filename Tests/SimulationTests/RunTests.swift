@@ -66,6 +66,19 @@ struct RunTests {
         #expect(node.life == .down)
     }
 
+    @Test("Leaders that step down and promoted learners are counted")
+    func counters() {
+        var counts = Counts()
+        for seed in 1...40 as ClosedRange<UInt64> {
+            let options = Options(seed: seed)
+            guard options.faults.membership != nil else { continue }
+            counts.add(simulate(options).counts)
+            if counts[.stepDowns] > 0, counts[.learnersPromoted] > 0 { break }
+        }
+        #expect(counts[.stepDowns] > 0)
+        #expect(counts[.learnersPromoted] > 0)
+    }
+
     @Test("Each class of fault is in some runs and absent from others")
     func swarm() {
         let runs = (0..<400 as Range<UInt64>).map { Options(seed: $0) }
