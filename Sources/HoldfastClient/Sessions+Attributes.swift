@@ -53,8 +53,7 @@ extension Sessions {
         deadline: Duration? = nil,
         _ change: (inout Attributes) -> Void
     ) async throws(HoldfastError) -> Attributes? {
-        let defaults = try FieldCoding.fields(of: initial)
-        return try await update(defaults, token, origin, deadline, change)
+        try await applyUpdate(initial: initial, token, origin, deadline, change)?.attributes
     }
 
     /// Changes the value in a session without an initial value. Missing collections default to
@@ -78,16 +77,20 @@ extension Sessions {
         deadline: Duration? = nil,
         _ change: (inout Attributes) -> Void
     ) async throws(HoldfastError) -> Attributes? {
-        try await update([:], token, origin, deadline, change)
+        try await applyUpdate(initial: nil, token, origin, deadline, change)?.attributes
     }
 
-    private nonisolated(nonsending) func update<Attributes: Codable & Sendable>(
-        _ defaults: [String: [UInt8]],
+    /// Runs the read-modify-write loop of `update`. Returns the stored value and the session after
+    /// the write; `nil` if the session is not valid.
+    package nonisolated(nonsending) func applyUpdate<Attributes: Codable & Sendable>(
+        initial: Attributes?,
         _ token: SessionToken,
         _ origin: Origin,
         _ deadline: Duration?,
         _ change: (inout Attributes) -> Void
-    ) async throws(HoldfastError) -> Attributes? {
+    ) async throws(HoldfastError) -> (attributes: Attributes, session: ValidSession)? {
+        var defaults: [String: [UInt8]] = [:]
+        if let initial { defaults = try FieldCoding.fields(of: initial) }
         let time = TimeLeft(deadline ?? client.configuration.deadline)
         var attempt = 1
         while true {
@@ -98,14 +101,14 @@ extension Sessions {
                 fields: .all,
                 deadline: try time.left()
             )
-            guard case .valid(let session) = found else { return nil }
+            guard case .valid(var session) = found else { return nil }
             let stored = session.fields
             var attributes = try FieldCoding.value(Attributes.self, of: stored, defaults: defaults)
             let before = try FieldCoding.fields(of: attributes)
             change(&attributes)
             let fields = try FieldCoding.fields(of: attributes)
             let changed = Self.changes(fields, before, stored, hasInitial: !defaults.isEmpty)
-            guard !changed.isEmpty else { return attributes }
+            guard !changed.isEmpty else { return (attributes, session) }
             do throws(HoldfastError) {
                 let version = try await set(
                     changed,
@@ -113,7 +116,10 @@ extension Sessions {
                     ifVersion: session.state.version,
                     deadline: try time.left()
                 )
-                return version == nil ? nil : attributes
+                guard let version else { return nil }
+                session.state.version = version
+                for (name, value) in changed { session.exactFields[name] = value }
+                return (attributes, session)
             } catch {
                 // If an earlier attempt of this same write may have caused the conflict, applying
                 // the change again could apply it twice.

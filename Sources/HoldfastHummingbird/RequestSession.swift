@@ -218,7 +218,7 @@ public final class RequestSession: Sendable {
 
     // MARK: Attributes
 
-    /// Changes the value in the session; see `Sessions.update`.
+    /// Changes the value in the session, and in ``current``; see `Sessions.update`.
     ///
     /// - Parameters:
     ///   - initial: Supplies the properties that the session lacks, for example after a login.
@@ -230,12 +230,10 @@ public final class RequestSession: Sendable {
         _ initial: Attributes,
         _ change: (inout Attributes) -> Void
     ) async throws -> Attributes {
-        try await update { sessions, token, deadline in
-            try await sessions.update(initial, of: token, from: origin, deadline: deadline, change)
-        }
+        try await applyUpdate(initial: initial, change)
     }
 
-    /// Changes the value in the session; see `Sessions.update`.
+    /// Changes the value in the session, and in ``current``; see `Sessions.update`.
     ///
     /// - Parameters:
     ///   - type: The type of the value. Missing collections default to empty; if other properties
@@ -248,21 +246,33 @@ public final class RequestSession: Sendable {
         _ type: Attributes.Type,
         _ change: (inout Attributes) -> Void
     ) async throws -> Attributes {
-        try await update { sessions, token, deadline in
-            try await sessions.update(type, of: token, from: origin, deadline: deadline, change)
-        }
+        try await applyUpdate(initial: nil, change)
     }
 
-    private nonisolated(nonsending) func update<Attributes: Sendable>(
-        _ call: (Sessions, SessionToken, Duration) async throws -> Attributes?
+    private nonisolated(nonsending) func applyUpdate<Attributes: Codable & Sendable>(
+        initial: Attributes?,
+        _ change: (inout Attributes) -> Void
     ) async throws -> Attributes {
         let store = try requireStore()
         guard let token else { throw HTTPError(.unauthorized) }
         let stored = try await store.perform { deadline in
-            try await call(store.sessions, token, deadline)
+            try await store.sessions.applyUpdate(initial: initial, token, origin, deadline, change)
         }
         guard let stored else { throw HTTPError(.unauthorized) }
-        return stored
+        refreshFields(from: stored.session, of: token)
+        return stored.attributes
+    }
+
+    /// Copies the fields and the version to `current`, unless a concurrent task of this request has
+    /// replaced the token or stored a later version.
+    private func refreshFields(from updated: ValidSession, of token: SessionToken) {
+        state.withLockedValue { state in
+            guard state.token == token, let version = state.found?.state.version,
+                version < updated.state.version
+            else { return }
+            state.found?.exactFields = updated.exactFields
+            state.found?.state.version = updated.state.version
+        }
     }
 
     // MARK: Helpers

@@ -49,6 +49,15 @@ struct SessionMiddlewareTests {
             try await context.session.update(Notes.self) { $0.notes.append("a note") }
             return "noted"
         }
+        router.get("reread") { _, context -> String in
+            let before = try context.session.require()
+            try await context.session.update(Notes()) { $0.notes.append("a note") }
+            let after = try context.session.require()
+            let notes = try after.attributes(Notes.self).notes
+            #expect(notes == ["a note"])
+            #expect(after.state.version > before.state.version)
+            return "reread"
+        }
         router.get("out") { _, context in
             try await context.session.logOut()
             return "out"
@@ -149,6 +158,12 @@ struct SessionMiddlewareTests {
             }
             #expect(try session.attributes(Notes.self).notes.count == count)
         }
+    }
+
+    @Test("a handler reads its own update from the current session")
+    func readsOwnUpdate() async throws {
+        let own = try cookie(try await ask("login"))
+        #expect(try await ask("reread", cookie: own).status == .ok)
     }
 
     @Test("the new id is sent even if the handler fails after the login")
