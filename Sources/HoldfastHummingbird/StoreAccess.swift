@@ -54,7 +54,10 @@ final class StoreAccess: Sendable {
             return result
         } catch let error as HoldfastError {
             switch error.code {
-            case .refused, .invalidArgument, .undecodable:
+            case .invalidArgument:
+                // The client raised this error itself, so the store may still be down.
+                throw error
+            case .refused, .undecodable:
                 ended(isAnswered: true)
                 throw error
             case .deadlineExceeded: ended(isAnswered: false)

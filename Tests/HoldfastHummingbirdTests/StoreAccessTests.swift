@@ -23,6 +23,17 @@ struct StoreAccessTests {
         #expect(timeout.next(at: start + .seconds(18)) == .seconds(3))
     }
 
+    @Test("an invalid argument does not end an outage")
+    func invalidArgument() async throws {
+        let access = StoreAccess(InMemoryHoldfast().client, deadline: .seconds(3))
+        for code in [HoldfastError.Code.deadlineExceeded, .invalidArgument] {
+            try? await access.perform { _ -> Void in
+                throw HoldfastError(code, outcome: .notDone, message: "")
+            }
+        }
+        try await access.perform { deadline in #expect(deadline == .milliseconds(500)) }
+    }
+
     @Test("an old timeout is ignored, and a shorter deadline is kept")
     func limits() {
         var timeout = CallTimeout(.milliseconds(200))
