@@ -43,6 +43,6 @@ public struct NodeAddress: Hashable, Sendable {
 }
 
 extension NodeAddress: CustomStringConvertible {
-    /// `host:port`.
-    public var description: String { "\(host):\(port)" }
+    /// `host:port`, with an IPv6 address in brackets.
+    public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }

@@ -277,6 +277,11 @@ extension Router {
         #expect(NodeAddress(moved: text, answeredBy: origin) == NodeAddress(host: host, port: port))
     }
 
+    @Test(arguments: ["10.0.0.1:7101", "host:7101", "[fe80::1]:7101"])
+    func `An address is printed in the form that is parsed`(text: String) {
+        #expect(NodeAddress(text)?.description == text)
+    }
+
     @Test(arguments: ["", "host", "host:", "host:0", "host:65536", "host:x"])
     func `Addresses without a valid port are rejected`(text: String) {
         #expect(NodeAddress(moved: text, answeredBy: origin) == nil)
