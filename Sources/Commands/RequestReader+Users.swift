@@ -46,6 +46,7 @@ extension RequestReader {
 
     func changeUser(_ frame: RequestFrame) throws(RequestError) -> Operation {
         let (slot, end) = try trailingSlot(frame)
+        guard end >= 4 else { throw .arity("holdfast|users|change") }
         var change = ChangeUser(name: try userName(frame, 3))
         for index in stride(from: 4, to: end, by: 2) {
             guard index + 1 < end else { throw .syntax }

@@ -29,6 +29,7 @@ struct UserRequestTests {
             ("HOLDFAST USERS ADD  app sha256$00", "visible ASCII"),
             ("HOLDFAST USERS CHANGE ann STATE maybe", "syntax error"),
             ("HOLDFAST USERS CHANGE ann ROLE", "syntax error"),
+            ("HOLDFAST USERS CHANGE SLOT 0", "wrong number of arguments"),
             ("HOLDFAST USERS REMOVE ann SLOT 1", "syntax error"),
         ] {
             #expect(refusal(line)?.contains(reason) == true, "\(line): \(refusal(line) ?? "taken")")
