@@ -44,26 +44,26 @@ extension RequestReader {
     /// `SET key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`
     func set(_ frame: RequestFrame) throws(RequestError) -> Operation {
         var set = SetValue(key: try key(frame, 1), value: try value(frame, 2))
-        var hasExpiry = false
+        var keepsExpiry = false
+        var expiry: ExpiryOption?
         var index = 3
         while index < frame.count {
-            if frame.equals(index, "NX"), set.condition == .always {
+            if frame.equals(index, "NX"), set.condition != .ifPresent {
                 set.condition = .ifAbsent
-            } else if frame.equals(index, "XX"), set.condition == .always {
+            } else if frame.equals(index, "XX"), set.condition != .ifAbsent {
                 set.condition = .ifPresent
             } else if frame.equals(index, "GET") {
                 set.reply = .oldValue
-            } else if frame.equals(index, "KEEPTTL"), !hasExpiry {
-                set.expiry = .keep
-                hasExpiry = true
-            } else if let change = try expiryOption(frame, &index, "set"), !hasExpiry {
-                set.expiry = change
-                hasExpiry = true
+            } else if frame.equals(index, "KEEPTTL"), expiry == nil {
+                keepsExpiry = true
             } else {
-                throw .syntax
+                guard !keepsExpiry else { throw .syntax }
+                expiry = try expiryOption(frame, &index, replacing: expiry)
             }
             index += 1
         }
+        if keepsExpiry { set.expiry = .keep }
+        if let expiry { set.expiry = try expiryChange(frame, expiry, "set") }
         let reply: WriteReply = set.reply == .oldValue ? .value : .status
         return .keyed(slot: slot(frame, 1), action: .write(.set(set), reply))
     }
@@ -107,12 +107,19 @@ extension RequestReader {
             return .keyed(slot: slot(frame, 1), action: .read(.get(key)))
         }
         var index = 2
-        var change = ExpiryChange.clear
-        if !frame.equals(2, "PERSIST") {
-            guard let option = try expiryOption(frame, &index, "getex") else { throw .syntax }
-            change = option
+        var clearsExpiry = false
+        var expiry: ExpiryOption?
+        while index < frame.count {
+            if frame.equals(index, "PERSIST"), expiry == nil {
+                clearsExpiry = true
+            } else {
+                guard !clearsExpiry else { throw .syntax }
+                expiry = try expiryOption(frame, &index, replacing: expiry)
+            }
+            index += 1
         }
-        guard index + 1 == frame.count else { throw .syntax }
+        var change = ExpiryChange.clear
+        if let expiry { change = try expiryChange(frame, expiry, "getex") }
         return .keyed(
             slot: slot(frame, 1),
             action: .write(.getExpiring(key, change), .value)
@@ -259,13 +266,20 @@ extension RequestReader {
 
     // MARK: Times
 
-    /// Reads `EX s`, `PX ms`, `EXAT s` or `PXAT ms` at `index`, and advances `index` to the number;
-    /// `nil` for any other argument.
+    /// An `EX`, `PX`, `EXAT` or `PXAT` option whose number is not parsed yet.
+    private struct ExpiryOption {
+        var unit: TimeUnit
+        var isAbsolute: Bool
+        var numberIndex: Int
+    }
+
+    /// Reads `EX s`, `PX ms`, `EXAT s` or `PXAT ms` at `index`, and advances `index` to the number.
+    /// As in Redis, the same option may be repeated, and only its last number is used.
     private func expiryOption(
         _ frame: RequestFrame,
         _ index: inout Int,
-        _ name: String
-    ) throws(RequestError) -> ExpiryChange? {
+        replacing previous: ExpiryOption?
+    ) throws(RequestError) -> ExpiryOption {
         let unit: TimeUnit
         let isAbsolute: Bool
         if frame.equals(index, "EX") {
@@ -277,12 +291,26 @@ extension RequestReader {
         } else if frame.equals(index, "PXAT") {
             (unit, isAbsolute) = (.milliseconds, true)
         } else {
-            return nil
+            throw .syntax
+        }
+        if let previous, previous.unit != unit || previous.isAbsolute != isAbsolute {
+            throw .syntax
         }
         index += 1
-        let length = try duration(try integer(frame, index), unit, name)
+        guard index < frame.count else { throw .syntax }
+        return ExpiryOption(unit: unit, isAbsolute: isAbsolute, numberIndex: index)
+    }
+
+    /// Parses the number of an expiry option. `name` is the command's name, for errors.
+    private func expiryChange(
+        _ frame: RequestFrame,
+        _ option: ExpiryOption,
+        _ name: String
+    ) throws(RequestError) -> ExpiryChange {
+        let length = try duration(try integer(frame, option.numberIndex), option.unit, name)
         return .to(
-            isAbsolute ? .at(MachineTime(millisecondsSince1970: length.count)) : .after(length)
+            option.isAbsolute
+                ? .at(MachineTime(millisecondsSince1970: length.count)) : .after(length)
         )
     }
 

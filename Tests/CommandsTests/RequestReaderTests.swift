@@ -85,6 +85,9 @@ struct RequestReaderTests {
             ("SET a b EX -1", "ERR invalid expire time in 'set' command"),
             ("SET a b EX 9223372036854775807", "ERR invalid expire time in 'set' command"),
             ("SET a b EX 1 PX 1", "ERR syntax error"),
+            ("SET a b EX 1 PX x", "ERR syntax error"),
+            ("SET a b EX 1 EX 0", "ERR invalid expire time in 'set' command"),
+            ("SET a b KEEPTTL EX 1", "ERR syntax error"),
             ("SET a b EX 1 KEEPTTL", "ERR syntax error"),
             ("SETEX a 0 b", "ERR invalid expire time in 'setex' command"),
             ("PSETEX a x b", "ERR value is not an integer or out of range"),
@@ -118,6 +121,17 @@ struct RequestReaderTests {
     )
     func mistakes(line: String, error: String) {
         #expect(refusal(line) == error)
+    }
+
+    @Test(
+        "SET and GETEX accept a repeated option and read only its last value, as Redis does",
+        arguments: [
+            "SET a b NX NX", "SET a b XX XX", "SET a b EX 10 EX 20", "SET a b EX x EX 30",
+            "SET a b KEEPTTL KEEPTTL", "GETEX a EX 5 EX 50", "GETEX a PERSIST PERSIST",
+        ]
+    )
+    func repeatedOptions(line: String) {
+        #expect(refusal(line) == nil)
     }
 
     @Test(
