@@ -36,16 +36,16 @@ package struct Ports {
         lookup: HostLookup = .system
     ) async throws(StartError) -> Ports {
         let host = node.listen ?? node.host
-        var tries = 0
+        var attempts = 0
         while true {
             do throws(BindError) {
                 return try bind(node, on: host, lookup)
             } catch {
-                tries += 1
-                guard error.isTemporary, !HostName.isAddress(host), tries < lookupsMax else {
+                attempts += 1
+                guard error.isTemporary, !HostName.isAddress(host), attempts < lookupsMax else {
                     throw .reason(.unavailable("\(node.name): \(error.text)"))
                 }
-                if tries % lookupsPerReport == 1 {
+                if attempts % lookupsPerReport == 1 {
                     logger.warning(
                         "the host name has no address of this machine yet; looking it up again",
                         metadata: ["host": "\(host)", "reason": "\(error.text)"]
@@ -213,7 +213,7 @@ package struct Ports {
             .childChannelOption(.allowRemoteHalfClosure, value: use == .clients)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(FirstByte(encryption, use))
+                    try channel.pipeline.syncOperations.addHandler(TLSDetector(encryption, use))
                     try prepare(channel)
                 }
             }

@@ -69,21 +69,21 @@ package struct ClusterStatus: Sendable {
             )
         }
         for node in nodes {
-            let member = groups.filter { group in
+            let memberGroups = groups.filter { group in
                 leader(of: group)?.groups[group].members.contains(node.id) ?? true
             }
             if let problem = node.problem {
-                if !member.isEmpty { reasons.append("\(node.name): \(problem)") }
+                if !memberGroups.isEmpty { reasons.append("\(node.name): \(problem)") }
             } else if !node.waitsFor.isEmpty {
                 reasons.append("\(node.name) is \(node.condition)")
             } else {
-                let lost = member.filter { group in
+                let stale = memberGroups.filter { group in
                     leader(of: group).map { leader in
                         group >= node.groups.count || node.groups[group].leader != leader.id
                     } ?? false
                 }
-                if !lost.isEmpty {
-                    reasons.append("\(node.name) does not know the leader of \(lost.count) groups")
+                if !stale.isEmpty {
+                    reasons.append("\(node.name) does not know the leader of \(stale.count) groups")
                 }
             }
         }
@@ -104,14 +104,14 @@ package struct ClusterStatus: Sendable {
         }
     }
 
-    /// Nodes that were restored from a different backup than most nodes. They refuse connections
-    /// with the others.
+    /// Nodes whose source backup differs from that of most nodes. The two sets of nodes refuse each
+    /// other's connections.
     package var restoredDifferently: [NodeReport] {
-        let known = nodes.filter { $0.problem == nil }
-        guard known.contains(where: { $0.origin != nil }) else { return [] }
-        let counts = Dictionary(grouping: known, by: \.origin).mapValues(\.count)
+        let responding = nodes.filter { $0.problem == nil }
+        guard responding.contains(where: { $0.origin != nil }) else { return [] }
+        let counts = Dictionary(grouping: responding, by: \.origin).mapValues(\.count)
         let mostCommon = counts.max { ($0.value, $0.key ?? "") < ($1.value, $1.key ?? "") }?.key
-        return known.filter { $0.origin != mostCommon }
+        return responding.filter { $0.origin != mostCommon }
     }
 
     /// Returns the group of a key.

@@ -28,11 +28,12 @@ package struct Histogram: Hashable, Sendable {
         sum &+= other.sum
     }
 
+    /// Returns the bucket: the highest bit selects the power of two, the next two bits the quarter.
     static func bucket(of microseconds: UInt64) -> Int {
         guard microseconds >= 4 else { return Int(microseconds) }
-        let doublings = 63 - microseconds.leadingZeroBitCount
-        let quarter = Int(microseconds >> UInt64(doublings - 2) & 3)
-        return min((doublings - 1) * 4 + quarter, bucketCount - 1)
+        let exponent = 63 - microseconds.leadingZeroBitCount
+        let quarter = Int(microseconds >> UInt64(exponent - 2) & 3)
+        return min((exponent - 1) * 4 + quarter, bucketCount - 1)
     }
 
     /// Returns the exclusive upper bound of a bucket, in microseconds.
@@ -44,24 +45,24 @@ package struct Histogram: Hashable, Sendable {
     /// The number of durations below each power of two, in microseconds, up to the first power that
     /// is above all of them.
     package var belowPowersOfTwo: [(microseconds: UInt64, count: UInt64)] {
-        var found: [(microseconds: UInt64, count: UInt64)] = []
-        var below: UInt64 = 0
+        var buckets: [(microseconds: UInt64, count: UInt64)] = []
+        var cumulative: UInt64 = 0
         let total = count
-        for (bucket, count) in counts.enumerated() where found.last?.count ?? 0 < total {
-            below &+= count
+        for (bucket, count) in counts.enumerated() where buckets.last?.count ?? 0 < total {
+            cumulative &+= count
             let end = Self.end(of: bucket)
-            if end.nonzeroBitCount == 1 { found.append((end, below)) }
+            if end.nonzeroBitCount == 1 { buckets.append((end, cumulative)) }
         }
-        return found
+        return buckets
     }
 
-    /// Returns the duration in microseconds at quantile `share` / 1000; 0 if empty.
-    package func permille(_ share: UInt64) -> UInt64 {
-        let wanted = count / 1_000 * share + (count % 1_000 * share + 999) / 1_000
-        var below: UInt64 = 0
+    /// Returns the duration in microseconds at quantile `thousandths` / 1000; 0 if empty.
+    package func permille(_ thousandths: UInt64) -> UInt64 {
+        let rank = count / 1_000 * thousandths + (count % 1_000 * thousandths + 999) / 1_000
+        var cumulative: UInt64 = 0
         for (bucket, count) in counts.enumerated() where count > 0 {
-            below &+= count
-            if below >= wanted { return Self.end(of: bucket) }
+            cumulative &+= count
+            if cumulative >= rank { return Self.end(of: bucket) }
         }
         return 0
     }

@@ -37,7 +37,7 @@ package struct KnownCluster: Sendable {
                 peerPort: 0
             )
             do throws(ProbeError) {
-                self = try await Self.ask(seed, encryption)
+                self = try await Self.discover(seed, encryption)
                 return
             } catch {
                 problems.append("\(seed.name): \(error)")
@@ -46,7 +46,7 @@ package struct KnownCluster: Sendable {
         throw ProbeError(description: problems.joined(separator: "; "))
     }
 
-    private static func ask(
+    private static func discover(
         _ node: NodeConfiguration,
         _ encryption: Encryption
     ) async throws(ProbeError) -> KnownCluster {

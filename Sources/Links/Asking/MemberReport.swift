@@ -18,11 +18,14 @@ package struct GroupMembers: Hashable, Sendable {
 
     package subscript(id: NodeID) -> ListedMember? { members.first { $0.id == id } }
 
+    /// Whether the group is in joint consensus.
     package var isJoint: Bool { members.contains { $0.role == .incoming || $0.role == .outgoing } }
 
+    /// Whether the reporting node leads the group.
     package var isLedHere: Bool { role == "leader" }
 }
 
+/// A member of a group, with its replication progress.
 package struct ListedMember: Hashable, Sendable {
     package var id: NodeID
     package var role: MemberRole

@@ -24,22 +24,25 @@ package struct MembershipView: Sendable {
     ) async -> MembershipView {
         var view = MembershipView(groups: Array(repeating: nil, count: cluster.groupCount))
         let encryption = cluster.encryption
-        await view.ask(cluster.nodes, encryption)
-        await view.ask(known, encryption)
+        await view.collectReports(cluster.nodes, encryption)
+        await view.collectReports(known, encryption)
         let members = view.groups.compactMap(\.self).flatMap(\.members)
-        await view.ask(members.compactMap(\.node), encryption)
+        await view.collectReports(members.compactMap(\.node), encryption)
         return view
     }
 
     /// Asks all nodes that were not asked before.
-    private mutating func ask(_ candidates: [NodeConfiguration], _ encryption: Encryption) async {
+    private mutating func collectReports(
+        _ candidates: [NodeConfiguration],
+        _ encryption: Encryption
+    ) async {
         var nodes: [NodeConfiguration] = []
         for node in candidates where !(self.nodes + nodes).contains(where: { $0.id == node.id }) {
             nodes.append(node)
         }
         let answers = await withTaskGroup { group in
             for node in nodes {
-                group.addTask { (node, await Self.answer(of: node, using: encryption)) }
+                group.addTask { (node, await Self.fetchReport(of: node, using: encryption)) }
             }
             return await group.reduce(into: []) { $0.append($1) }
         }
@@ -52,7 +55,7 @@ package struct MembershipView: Sendable {
         self.nodes = (self.nodes + nodes).sorted { $0.id < $1.id }
     }
 
-    private static func answer(
+    private static func fetchReport(
         of node: NodeConfiguration,
         using encryption: Encryption
     ) async -> Result<[GroupMembers], ProbeError> {

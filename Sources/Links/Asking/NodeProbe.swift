@@ -29,7 +29,7 @@ package enum NodeProbe {
         let reply = loop.makePromise(of: RESPValue.self)
         // A reply, error, timeout or cancellation completes the promise, which closes the
         // connection.
-        ask(node, arguments, encryption, TimeAmount(timeout), reply)
+        connectAndSend(node, arguments, encryption, TimeAmount(timeout), reply)
         do {
             return try await withTaskCancellationHandler {
                 try await reply.futureResult.get()
@@ -45,7 +45,7 @@ package enum NodeProbe {
         }
     }
 
-    private static func ask(
+    private static func connectAndSend(
         _ node: NodeConfiguration,
         _ arguments: [String],
         _ encryption: Encryption,

@@ -58,10 +58,10 @@ extension ClusterStatus {
             guard let leader = leader(of: group) else {
                 return ["group": .number(group), "leader": .null]
             }
-            let own = leader.groups[group]
+            let status = leader.groups[group]
             return [
-                "group": .number(group), "leader": .text(leader.name), "term": .number(own.term),
-                "committed": .number(own.commit), "members": .number(own.members.count),
+                "group": .number(group), "leader": .text(leader.name), "term": .number(status.term),
+                "committed": .number(status.commit), "members": .number(status.members.count),
             ]
         }
         return ["nodes": .list(nodes), "groups": .list(groups)]

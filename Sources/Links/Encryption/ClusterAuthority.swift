@@ -63,12 +63,12 @@ struct ClusterAuthority {
     func issue(to node: NodeID, of cluster: ClusterID, hosts: [String], at now: Date) throws
         -> Issued
     {
-        let own = P256.Signing.PrivateKey()
+        let nodeKey = P256.Signing.PrivateKey()
         let names = [NodeName.of(node, in: cluster), NodeName.any(in: cluster)]
         let certificate = try Certificate(
             version: .v3,
             serialNumber: Certificate.SerialNumber(),
-            publicKey: Certificate.PublicKey(own.publicKey),
+            publicKey: Certificate.PublicKey(nodeKey.publicKey),
             notValidBefore: now.addingTimeInterval(-Self.backdating),
             notValidAfter: now.addingTimeInterval(Self.lifetime),
             issuer: self.certificate.subject,
@@ -78,7 +78,7 @@ struct ClusterAuthority {
                 Critical(KeyUsage(digitalSignature: true))
                 try ExtendedKeyUsage([.serverAuth, .clientAuth])
                 // Python rejects certificates without these two extensions.
-                SubjectKeyIdentifier(hash: Certificate.PublicKey(own.publicKey))
+                SubjectKeyIdentifier(hash: Certificate.PublicKey(nodeKey.publicKey))
                 AuthorityKeyIdentifier(
                     keyIdentifier: SubjectKeyIdentifier(hash: key.publicKey).keyIdentifier
                 )
@@ -86,7 +86,7 @@ struct ClusterAuthority {
             },
             issuerPrivateKey: key
         )
-        let privateKey = Array(own.derRepresentation)
+        let privateKey = Array(nodeKey.derRepresentation)
         return Issued(
             certificate: try Self.forTLS(certificate),
             privateKey: try NIOSSLPrivateKey(bytes: privateKey, format: .der)

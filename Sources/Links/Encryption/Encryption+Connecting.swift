@@ -16,7 +16,7 @@ extension Encryption {
         ackTimeout: Int? = nil,
         _ makeHandler: @escaping @Sendable () -> any ChannelHandler
     ) -> EventLoopFuture<any Channel> {
-        let open: @Sendable () -> EventLoopFuture<any Channel> = {
+        let connectTCP: @Sendable () -> EventLoopFuture<any Channel> = {
             Dialing.connect(
                 to: node.host,
                 use == .peers ? node.peerPort : node.clusterPort,
@@ -25,22 +25,22 @@ extension Encryption {
                 ackTimeout: ackTimeout
             )
         }
-        let plain: @Sendable () -> EventLoopFuture<any Channel> = {
-            open().flatMapThrowing { channel in
+        let connectPlaintext: @Sendable () -> EventLoopFuture<any Channel> = {
+            connectTCP().flatMapThrowing { channel in
                 try channel.pipeline.syncOperations.addHandler(makeHandler())
                 return channel
             }
         }
         let mode: Transport.Mode =
             transport.map { use == .peers ? $0.peers : $0.clients(of: node) } ?? .plain
-        guard mode != .plain else { return plain() }
+        guard mode != .plain else { return connectPlaintext() }
         let context: NIOSSLContext
         do throws(Failure) {
             context = try contexts().outbound
         } catch {
-            return mode == .both ? plain() : loop.makeFailedFuture(error)
+            return mode == .both ? connectPlaintext() : loop.makeFailedFuture(error)
         }
-        return open().flatMap { channel in
+        return connectTCP().flatMap { channel in
             self.performHandshake(on: channel, context, self.name(of: node), timeout)
                 .flatMapThrowing {
                     try channel.pipeline.syncOperations.addHandler(makeHandler())
@@ -49,7 +49,7 @@ extension Encryption {
                 .flatMapError { error in
                     channel.close(promise: nil)
                     // The node may not accept TLS yet.
-                    if mode == .both { return plain() }
+                    if mode == .both { return connectPlaintext() }
                     return loop.makeFailedFuture(Failure(description: "TLS failed: \(error)"))
                 }
         }
@@ -61,21 +61,21 @@ extension Encryption {
         _ name: String?,
         _ limit: TimeAmount
     ) -> EventLoopFuture<Void> {
-        let done = channel.eventLoop.makePromise(of: Void.self)
+        let completion = channel.eventLoop.makePromise(of: Void.self)
         do {
             try channel.pipeline.syncOperations.addHandlers([
                 NIOSSLClientHandler(context: context, serverHostname: name),
-                Handshake(self, completing: done, limit: limit),
+                Handshake(self, completing: completion, limit: limit),
             ])
         } catch {
-            done.fail(error)
+            completion.fail(error)
         }
-        return done.futureResult
+        return completion.futureResult
     }
 
     /// Returns the name that the certificate must contain, or `nil` to verify the IP address.
     private func name(of node: NodeConfiguration) -> String? {
-        switch expected {
+        switch verification {
         case .node(let cluster):
             node.id.rawValue == 0
                 ? NodeName.any(in: cluster) : NodeName.of(node.id, in: cluster)

@@ -1,5 +1,5 @@
 // Manages the encryption of all connections that a process accepts or opens: TLS, plain text, or
-// both on one port. `FirstByte` handles accepted connections, `Encryption+Connecting` opens
+// both on one port. `TLSDetector` handles accepted connections, `Encryption+Connecting` opens
 // outbound connections.
 //
 // Keys and certificates can be reloaded while connections are open. If that fails, the previous
@@ -22,7 +22,7 @@ package final class Encryption: Sendable {
     }
 
     /// How to verify the other end of a connection that this process opens.
-    enum Expected: Sendable {
+    enum PeerVerification: Sendable {
         /// It must be a node of the cluster, by the id in its certificate.
         case node(of: ClusterID)
         /// Its certificate must be valid for the host that was connected to.
@@ -31,9 +31,9 @@ package final class Encryption: Sendable {
 
     /// `nil` if nothing is encrypted.
     let transport: Transport?
-    let expected: Expected
+    let verification: PeerVerification
     /// The node that this process runs; `nil` in a client program.
-    let own: NodeConfiguration?
+    let localNode: NodeConfiguration?
     private let state: Mutex<Result<TLSContexts, Failure>>
     /// The credentials of this process for other nodes.
     package let login: Login
@@ -41,7 +41,7 @@ package final class Encryption: Sendable {
     private let transportKeys: KeySource?
     /// Held during a reload, so that concurrent reloads finish in the order in which they began.
     private let reloading = Mutex(())
-    private let reports = ReportLimit()
+    private let reports = LogRateLimiter()
     private let logger: Logger?
 
     /// No encryption.
@@ -51,25 +51,25 @@ package final class Encryption: Sendable {
 
     private init(
         _ transport: Transport?,
-        _ expected: Expected,
+        _ verification: PeerVerification,
         _ contexts: Result<TLSContexts, Failure>,
         login: Login = Login(),
         keys: KeySource? = nil,
-        own: NodeConfiguration? = nil,
+        localNode: NodeConfiguration? = nil,
         logger: Logger? = nil
     ) {
         self.transport = transport
-        self.expected = expected
+        self.verification = verification
         self.login = login
         transportKeys = keys
-        self.own = own
+        self.localNode = localNode
         self.logger = logger
         state = Mutex(contexts)
     }
 
     /// Creates the settings for a node; `ring` holds its at-rest keys.
     package convenience init(
-        of own: NodeConfiguration,
+        of localNode: NodeConfiguration,
         in configuration: ClusterConfiguration,
         atRest ring: KeyRing?,
         _ logger: Logger
@@ -80,7 +80,7 @@ package final class Encryption: Sendable {
             .failure(Self.notConfigured),
             login: Login(of: configuration.cluster),
             keys: configuration.transport?.keys,
-            own: own,
+            localNode: localNode,
             logger: logger
         )
         do throws(Failure) {
@@ -88,10 +88,10 @@ package final class Encryption: Sendable {
         } catch {
             throw .reason(.configuration("TLS cannot be used: \(error)"))
         }
-        guard transport != nil, own.host.contains("_") else { return }
+        guard transport != nil, localNode.host.contains("_") else { return }
         logger.warning(
             "TLS clients refuse host names with an underscore: give the node another 'host'",
-            metadata: ["host": "\(own.host)"]
+            metadata: ["host": "\(localNode.host)"]
         )
     }
 
@@ -161,14 +161,14 @@ package final class Encryption: Sendable {
     /// keys. On an error, everything that could not be read keeps its previous value. Blocks the
     /// calling thread.
     package func reload(atRest ring: () -> KeyRing?) throws(Failure) {
-        guard let own, case .node(let cluster) = expected else { return }
+        guard let localNode, case .node(let cluster) = verification else { return }
         try reloading.withLock { _ throws(Failure) in
             let keys = try transportKeys?.readForTLS() ?? ring()
             login.use(keys)
             guard let transport else { return }
             guard let keys else { throw Failure(description: "there are no keys") }
             let now = Date()
-            var contexts = try TLSContexts(of: own, in: cluster, keys, at: now)
+            var contexts = try TLSContexts(of: localNode, in: cluster, keys, at: now)
             guard let files = transport.files else {
                 return state.withLock { $0 = .success(contexts) }
             }
@@ -177,7 +177,7 @@ package final class Encryption: Sendable {
             let problem: Failure?
             do throws(Failure) {
                 let certificate = try OperatorCertificate(files, at: now)
-                warn(of: certificate, files, own)
+                warn(of: certificate, files, localNode)
                 try contexts.useForClients(certificate)
                 problem = nil
             } catch {
@@ -192,14 +192,14 @@ package final class Encryption: Sendable {
     private func warn(
         of certificate: OperatorCertificate,
         _ files: Transport.Files,
-        _ own: NodeConfiguration
+        _ localNode: NodeConfiguration
     ) {
-        guard !certificate.isFor(own.host) else { return }
+        guard !certificate.matchesHost(localNode.host) else { return }
         logger?.warning(
             """
             the certificate does not contain the node's 'host': clients that check names refuse it
             """,
-            metadata: ["certificate": "\(files.certificate)", "host": "\(own.host)"]
+            metadata: ["certificate": "\(files.certificate)", "host": "\(localNode.host)"]
         )
     }
 
@@ -207,7 +207,7 @@ package final class Encryption: Sendable {
 
     /// Logs a problem with a connection, each kind at most once a minute.
     func report(_ problem: String, _ advice: String, from address: SocketAddress?) {
-        guard let logger, reports.mayReport(problem, at: .now()) else { return }
+        guard let logger, reports.shouldLog(problem, at: .now()) else { return }
         logger.warning(
             "\(problem): \(advice)",
             metadata: ["from": "\(address.map { "\($0)" } ?? "unknown")"]

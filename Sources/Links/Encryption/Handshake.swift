@@ -23,7 +23,7 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
     private let address: SocketAddress?
     private let limit: TimeAmount
     /// Completed with the result, on a connection that this process opens.
-    private var done: EventLoopPromise<Void>?
+    private var completion: EventLoopPromise<Void>?
     private var timeout: Scheduled<Void>?
     private var isFinished = false
 
@@ -36,12 +36,13 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     /// Creates the handler for a connection that this process opens.
-    init(_ encryption: Encryption, completing done: EventLoopPromise<Void>, limit: TimeAmount) {
+    init(_ encryption: Encryption, completing completion: EventLoopPromise<Void>, limit: TimeAmount)
+    {
         self.encryption = encryption
         use = .clients
         address = nil
         self.limit = limit
-        self.done = done
+        self.completion = completion
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -91,7 +92,8 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
 
     /// Returns the node that the peer's certificate names; `nil` on client ports.
     private func certifiedPeer(_ context: ChannelHandlerContext) throws -> NodeID? {
-        guard done == nil, use == .peers, case .node(let cluster) = encryption.expected else {
+        guard completion == nil, use == .peers, case .node(let cluster) = encryption.verification
+        else {
             return nil
         }
         let handler = try context.pipeline.syncOperations.handler(type: NIOSSLServerHandler.self)
@@ -108,7 +110,7 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
         guard !isFinished else { return }
         isFinished = true
         timeout?.cancel()
-        if let done { return done.completeWith(result) }
+        if let completion { return completion.completeWith(result) }
         guard case .failure(let error) = result else { return }
         encryption.report(
             use == .peers ? "the TLS handshake of a peer failed" : "a TLS handshake failed",

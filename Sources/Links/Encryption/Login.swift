@@ -26,6 +26,7 @@ package final class Login: Sendable {
         self.user = user.map { [$0.name, $0.password] }
     }
 
+    /// Replaces the keys after a reload.
     func use(_ ring: KeyRing?) { keys.withLock { $0 = ring } }
 
     private var ring: KeyRing? { cluster.isEmpty ? nil : keys.withLock { $0 } }
@@ -46,6 +47,7 @@ package final class Login: Sendable {
         return ring.isProven(nonce, proof, cluster: cluster)
     }
 
+    /// The progress of a command that may need a login; `next` advances it.
     package enum Step: Sendable {
         case sent, requestingNonce, loggedIn, done
     }

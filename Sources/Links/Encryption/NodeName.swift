@@ -7,6 +7,7 @@ import RaftCore
 enum NodeName {
     private static let suffix = ".holdfast.internal"
 
+    /// Returns `node-ID.CLUSTER.holdfast.internal`.
     static func of(_ id: NodeID, in cluster: ClusterID) -> String {
         "node-\(id.rawValue)." + any(in: cluster)
     }
@@ -22,7 +23,7 @@ enum NodeName {
         let ending = "." + any(in: cluster)
         return names.lazy.compactMap { name in
             guard name.hasPrefix("node-"), name.hasSuffix(ending) else { return nil }
-            return UInt64(name.dropFirst(5).dropLast(ending.count)).map { NodeID($0) }
+            return UInt64(name.dropFirst("node-".count).dropLast(ending.count)).map { NodeID($0) }
         }.first
     }
 }

@@ -10,7 +10,7 @@ struct OperatorCertificate {
     let chain: [NIOSSLCertificateSource]
     let privateKey: NIOSSLPrivateKey
     let expires: Date
-    private let own: NIOSSLCertificate
+    private let leaf: NIOSSLCertificate
 
     /// Loads the files. Throws if one cannot be read, the key does not match the certificate, or
     /// the certificate is not valid now.
@@ -23,7 +23,7 @@ struct OperatorCertificate {
                 description: "\(files.certificate) has no certificate in PEM form: \(error)"
             )
         }
-        guard let own = certificates.first else {
+        guard let leaf = certificates.first else {
             throw .init(description: "\(files.certificate) has no certificate")
         }
         do {
@@ -34,16 +34,16 @@ struct OperatorCertificate {
                     + "passphrase: \(error)"
             )
         }
-        expires = Date(timeIntervalSince1970: TimeInterval(own.notValidAfter))
-        let begins = Date(timeIntervalSince1970: TimeInterval(own.notValidBefore))
+        expires = Date(timeIntervalSince1970: TimeInterval(leaf.notValidAfter))
+        let validFrom = Date(timeIntervalSince1970: TimeInterval(leaf.notValidBefore))
         guard expires > now else {
             throw .init(description: "\(files.certificate) has expired (\(expires))")
         }
-        guard begins <= now else {
-            throw .init(description: "\(files.certificate) is not valid before \(begins)")
+        guard validFrom <= now else {
+            throw .init(description: "\(files.certificate) is not valid before \(validFrom)")
         }
         chain = certificates.map { .certificate($0) }
-        self.own = own
+        self.leaf = leaf
         // BoringSSL checks whether certificate and key match.
         let settings = TLSConfiguration.makeServerConfiguration(
             certificateChain: chain,
@@ -60,8 +60,8 @@ struct OperatorCertificate {
     }
 
     /// Returns whether clients accept the certificate for this host.
-    func isFor(_ host: String) -> Bool {
-        own.names.contains { name in
+    func matchesHost(_ host: String) -> Bool {
+        leaf.names.contains { name in
             switch name {
             case .dnsName(let name):
                 guard name.hasPrefix("*.") else { return name.lowercased() == host.lowercased() }

@@ -13,16 +13,16 @@ package enum PortUse: Sendable {
     case http
 }
 
-final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
+final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     private static let startOfTLS: UInt8 = 0x16
     private static let retainedBufferBytesMax = 32_768
-    private static let plainRefused = "this port accepts TLS connections only"
+    private static let tlsRequiredMessage = "this port accepts TLS connections only"
     /// A TLS alert: handshake failure, fatal.
-    private static let tlsRefused: [UInt8] = [0x15, 3, 3, 0, 2, 2, 40]
+    private static let handshakeFailureAlert: [UInt8] = [0x15, 3, 3, 0, 2, 2, 40]
 
     private let encryption: Encryption
     private let use: PortUse
@@ -52,12 +52,12 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
         let mode = encryption.mode(of: use)
         switch (first == Self.startOfTLS, mode) {
         case (true, .plain): refuseTLS(context)
-        case (false, .tls): refusePlain(context)
-        case (false, .plain), (false, .both): pass(data, context)
+        case (false, .tls): refusePlaintext(context)
+        case (false, .plain), (false, .both): forwardAndRemoveSelf(data, context)
         case (true, .tls), (true, .both):
             do {
-                try expectHandshake(context)
-                pass(data, context)
+                try addTLSHandlers(context)
+                forwardAndRemoveSelf(data, context)
             } catch {
                 encryption.report("TLS failed", "\(error)", from: context.remoteAddress)
                 isRefused = true
@@ -66,12 +66,12 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    private func pass(_ data: NIOAny, _ context: ChannelHandlerContext) {
+    private func forwardAndRemoveSelf(_ data: NIOAny, _ context: ChannelHandlerContext) {
         context.fireChannelRead(data)
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 
-    private func expectHandshake(_ context: ChannelHandlerContext) throws {
+    private func addTLSHandlers(_ context: ChannelHandlerContext) throws {
         let contexts = try encryption.contexts()
         guard let tls = use == .peers ? contexts.peerListener : contexts.clientListener else {
             throw Encryption.Failure(description: "this node has no certificate")
@@ -86,7 +86,7 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
         )
     }
 
-    private func refusePlain(_ context: ChannelHandlerContext) {
+    private func refusePlaintext(_ context: ChannelHandlerContext) {
         encryption.report(
             "refused a connection without TLS",
             use == .peers
@@ -96,11 +96,11 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
         )
         let reply =
             switch use {
-            case .clients: "-ERR \(Self.plainRefused)\r\n"
+            case .clients: "-ERR \(Self.tlsRequiredMessage)\r\n"
             case .peers: ""
             case .http:
                 "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n"
-                    + "\r\n\(Self.plainRefused): use https\r\n"
+                    + "\r\n\(Self.tlsRequiredMessage): use https\r\n"
             }
         refuse(Array(reply.utf8), context)
     }
@@ -111,7 +111,7 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
             "the port accepts only plain text; see 'transport' in the configuration",
             from: context.remoteAddress
         )
-        refuse(Self.tlsRefused, context)
+        refuse(Self.handshakeFailureAlert, context)
     }
 
     private func refuse(_ reply: [UInt8], _ context: ChannelHandlerContext) {
@@ -124,7 +124,7 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
 extension Encryption {
     /// Returns whether a port of this node accepts TLS, plain text or both.
     func mode(of use: PortUse) -> Transport.Mode {
-        guard let transport, let own else { return .plain }
-        return use == .peers ? transport.peers : transport.clients(of: own)
+        guard let transport, let localNode else { return .plain }
+        return use == .peers ? transport.peers : transport.clients(of: localNode)
     }
 }

@@ -3,13 +3,13 @@
 import NIOCore
 import Synchronization
 
-final class ReportLimit: Sendable {
+final class LogRateLimiter: Sendable {
     private static let interval = TimeAmount.minutes(1)
     /// The last report of each kind of problem; there are few kinds.
     private let last = Mutex<[String: NIODeadline]>([:])
 
     /// Returns whether to log a problem of this kind now.
-    func mayReport(_ problem: String, at now: NIODeadline) -> Bool {
+    func shouldLog(_ problem: String, at now: NIODeadline) -> Bool {
         last.withLock { last in
             if let last = last[problem], now < last + Self.interval { return false }
             last[problem] = now
