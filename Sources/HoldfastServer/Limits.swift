@@ -41,7 +41,7 @@ enum Limits {
     static let trialTicks = 20
     /// Maximum bytes of requests that a connection buffers before it stops reading: enough for the
     /// largest valid request, and one more.
-    static let heldBytesMax = 64 * 1024 * 1024
+    static let bufferedRequestBytesMax = 64 * 1024 * 1024
     /// Maximum bytes of unsent replies per connection; beyond this, no further request starts. The
     /// socket has the same limit.
     static let unsentReplyBytesMax = 1024 * 1024
@@ -125,14 +125,14 @@ enum Limits {
     /// evict unread events.
     static let refusalSourcesReported = 16
     /// Maximum other events, such as key changes, that are queued for the node's next report.
-    static let ownEventsMax = 16
+    static let queuedEventsMax = 16
 
     /// Maximum distinct error codes (the first word of an error reply) that are counted.
     static let errorWordsMax = 64
     /// Maximum length of a counted error code.
     static let errorWordBytesMax = 32
     /// The SLOWLOG threshold in microseconds; the default of Redis.
-    static let slowTime: UInt64 = 10_000
+    static let slowLogThreshold: UInt64 = 10_000
     /// Maximum SLOWLOG entries; the default of Redis.
     static let slowRequestsKept = 128
 
@@ -150,7 +150,7 @@ enum Limits {
     /// The timeout for a reverse proxy's session check, which delays every page load.
     static let gatewayMilliseconds: UInt64 = 140
     /// `gatewayMilliseconds` as a duration.
-    static let gatewayTime = Duration.milliseconds(gatewayMilliseconds)
+    static let gatewayTimeout = Duration.milliseconds(gatewayMilliseconds)
     /// Maximum concurrent session checks for reverse proxies.
     static let gatewayRequestsMax = 128
     /// An event loop without a tick for this long counts as stuck.

@@ -12,18 +12,18 @@ struct AcknowledgementsTests {
         "are missing only if data was sent after the last one, or probes got no answer"
     )
     func decision() {
-        func areMissing(_ last: Int, data: Int, probes: Int = 0) -> Bool {
-            Acknowledgements(unansweredProbes: probes, sinceLast: last, sinceData: data)
-                .areMissing(for: 1_000)
+        func areOverdue(_ last: Int, data: Int, probes: Int = 0) -> Bool {
+            Acknowledgements(unansweredProbes: probes, sinceLastAck: last, sinceLastSend: data)
+                .areOverdue(for: 1_000)
         }
-        #expect(areMissing(1_000, data: 400))
-        #expect(!areMissing(999, data: 400))
+        #expect(areOverdue(1_000, data: 400))
+        #expect(!areOverdue(999, data: 400))
         // The acknowledgement may be on its way.
-        #expect(!areMissing(5_000, data: 50))
+        #expect(!areOverdue(5_000, data: 50))
         // Nothing was sent since.
-        #expect(!areMissing(60_000, data: 60_000))
-        #expect(!areMissing(60_000, data: 70_000, probes: 1))
-        #expect(areMissing(60_000, data: 70_000, probes: 2))
+        #expect(!areOverdue(60_000, data: 60_000))
+        #expect(!areOverdue(60_000, data: 70_000, probes: 1))
+        #expect(areOverdue(60_000, data: 70_000, probes: 2))
     }
 
     @Test("come from a process that does not read, but not from a host that is gone")
@@ -38,10 +38,10 @@ struct AcknowledgementsTests {
         var isSeenPaused = false
         while !isSeenGone || !isSeenPaused, ContinuousClock.now < deadline {
             let state = try paused.acknowledgements()
-            #expect(!state.areMissing(for: timeout), "\(state)")
+            #expect(!state.areOverdue(for: timeout), "\(state)")
             // A time limit that only knew this figure would end the connection.
-            isSeenPaused = isSeenPaused || state.sinceLast >= timeout
-            isSeenGone = try isSeenGone || gone.acknowledgements().areMissing(for: timeout)
+            isSeenPaused = isSeenPaused || state.sinceLastAck >= timeout
+            isSeenGone = try isSeenGone || gone.acknowledgements().areOverdue(for: timeout)
             // The kernel gives no signal when it repeats lost data.
             usleep(10_000)
         }

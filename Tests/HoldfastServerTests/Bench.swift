@@ -41,10 +41,10 @@ final class Bench {
         directory = NSTemporaryDirectory() + "holdfast-bench-\(UUID().uuidString)"
         words = RecordedLog()
         let logger = words.logger
-        let own = configuration.nodes[0]
+        let localNode = configuration.nodes[0]
         let recovery = NodeRecovery(
             configuration: configuration,
-            own: own,
+            localNode: localNode,
             first: first,
             keys: NodeKeys(.none)
         )
@@ -54,7 +54,7 @@ final class Bench {
         (node, reactors) = recovered.makeReactors(
             on: all,
             configuration,
-            own,
+            localNode,
             .none,
             space,
             logger

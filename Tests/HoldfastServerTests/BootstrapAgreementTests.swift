@@ -13,7 +13,7 @@ import Testing
 @Suite("A new cluster", .serialized)
 struct BootstrapAgreementTests {
     private let directory = NSTemporaryDirectory() + "holdfast-agreement-\(UUID().uuidString)"
-    private let own = Incarnation(rawValue: 7)
+    private let incarnation = Incarnation(rawValue: 7)
 
     init() throws {
         try FileManager.default.createDirectory(
@@ -27,7 +27,11 @@ struct BootstrapAgreementTests {
     }
 
     private func waiting() -> BootstrapAgreement? {
-        BootstrapAgreement(directory: directory, own: own, others: [NodeID(3), NodeID(2)])
+        BootstrapAgreement(
+            directory: directory,
+            incarnation: incarnation,
+            others: [NodeID(3), NodeID(2)]
+        )
     }
 
     @Test("it starts when the last of the others has agreed, and is not new again after that")
@@ -37,15 +41,15 @@ struct BootstrapAgreementTests {
         try BootstrapMark(directory: directory).make()
         let first = try #require(waiting())
         #expect(first.missing == [NodeID(2), NodeID(3)])
-        #expect(first.receive(notice(from: 3, met: own)) == .nothing)
-        #expect(first.receive(notice(from: 3, met: own)) == .nothing)
-        #expect(first.receive(notice(from: 9, met: own)) == .nothing)
+        #expect(first.receive(notice(from: 3, met: incarnation)) == .nothing)
+        #expect(first.receive(notice(from: 3, met: incarnation)) == .nothing)
+        #expect(first.receive(notice(from: 9, met: incarnation)) == .nothing)
         // After a restart, all have to agree again.
         let second = try #require(waiting())
         #expect(second.missing == [NodeID(2), NodeID(3)])
-        #expect(second.receive(notice(from: 2, met: own)) == .nothing)
-        #expect(second.receive(notice(from: 3, met: own)) == .allAgree)
-        #expect(second.receive(notice(from: 3, met: own)) == .nothing)
+        #expect(second.receive(notice(from: 2, met: incarnation)) == .nothing)
+        #expect(second.receive(notice(from: 3, met: incarnation)) == .allAgree)
+        #expect(second.receive(notice(from: 3, met: incarnation)) == .nothing)
         try second.finish()
         #expect(waiting() == nil)
     }

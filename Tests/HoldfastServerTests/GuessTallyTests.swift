@@ -16,17 +16,17 @@ struct GuessTallyTests {
         var tally = GuessTally()
         var warnings = 0
         for _ in 0..<Limits.guessesToWarn * 3 {
-            for address in ["192.0.2.1", "not-given"] where tally.note(address, at: minute(0)) {
+            for address in ["192.0.2.1", "not-given"] where tally.record(address, at: minute(0)) {
                 warnings += 1
             }
         }
         #expect(warnings == 2)
         #expect(tally.lastMinute.isEmpty, "the minute is not over")
-        tally.turn(at: minute(1))
+        tally.rollOver(at: minute(1))
         #expect(
             tally.lastMinute.map(\.count) == [Limits.guessesToWarn * 3, Limits.guessesToWarn * 3]
         )
-        tally.turn(at: minute(3))
+        tally.rollOver(at: minute(3))
         #expect(tally.lastMinute.isEmpty, "that minute was not the last one")
         #expect(tally.total == Limits.guessesToWarn * 6)
     }
@@ -44,9 +44,11 @@ struct GuessTallyTests {
     @Test("ever more addresses do not fill the memory")
     func bounded() {
         var tally = GuessTally()
-        for number in 0..<Limits.guessSourcesMax * 2 { _ = tally.note("\(number)", at: minute(0)) }
-        _ = tally.note("7", at: minute(0))
-        tally.turn(at: minute(1))
+        for number in 0..<Limits.guessSourcesMax * 2 {
+            _ = tally.record("\(number)", at: minute(0))
+        }
+        _ = tally.record("7", at: minute(0))
+        tally.rollOver(at: minute(1))
         #expect(tally.lastMinute.count == Limits.guessSourcesReported)
         #expect(tally.lastMinute.first == GuessTally.Source(address: "7", count: 2))
     }

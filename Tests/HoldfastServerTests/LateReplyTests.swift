@@ -87,7 +87,7 @@ struct LateReplyTests {
             Issue.record("the request is no validate")
             return
         }
-        let group = bench.reactor.own(request.group)
+        let group = bench.reactor.localGroup(request.group)
         let now = WallClock.now()
         let validation = group.replica.machine.validate(
             validate.handle,

@@ -89,7 +89,7 @@ struct MembersTests {
             let directory = MemberDirectory(configuration: configuration)
             var found = configuration.nodes[0]
             found.host = "10.9.9.9"
-            #expect(directory.shown(found, to: nil).host == expected)
+            #expect(directory.advertised(found, to: nil).host == expected)
         }
     }
 
@@ -117,9 +117,9 @@ struct MembersTests {
         #expect(directory.node(old.id) == old)
         var seen = new
         seen.host = "10.9.9.9"
-        directory.seen(old.id, at: seen.host)
+        directory.recordConnection(old.id, at: seen.host)
         #expect(directory.addresses(of: old.id) == [new, old, seen])
-        directory.seen(old.id, at: old.host)
+        directory.recordConnection(old.id, at: old.host)
         #expect(directory.addresses(of: old.id).map(\.host) == [new.host, old.host, old.host])
         #expect(directory.reached(new) == .changed)
         #expect(directory.node(old.id) == new)

@@ -39,10 +39,10 @@ private final class Directory {
     }
 
     func open() throws -> RecoveredNode {
-        let own = configuration.nodes[0]
+        let localNode = configuration.nodes[0]
         let recovery = NodeRecovery(
             configuration: configuration,
-            own: own,
+            localNode: localNode,
             first: .bootstrap,
             keys: NodeKeys(.none)
         )

@@ -122,7 +122,7 @@ struct PeerTests {
         #expect(restarted.origin == hello.origin)
         hello.origin = DataOrigin.restored(state: 8)
         guard case .refused = restarted.check(hello) else {
-            Issue.record("a peer that was restored from another backup is admitted")
+            Issue.record("a peer that was restored from a different backup is admitted")
             return
         }
     }
@@ -258,13 +258,13 @@ struct PeerTests {
         let bench = try Bench()
         let admissions = bench.node.admissions
         let start = Instant(1)
-        #expect(admissions.mustReport(.refusal, of: peer, at: start))
-        #expect(!admissions.mustReport(.refusal, of: peer, at: start))
-        #expect(admissions.mustReport(.inexpressible, of: peer, at: start))
-        #expect(admissions.mustReport(.refusal, of: nil, at: start))
+        #expect(admissions.shouldLog(.refusal, of: peer, at: start))
+        #expect(!admissions.shouldLog(.refusal, of: peer, at: start))
+        #expect(admissions.shouldLog(.inexpressible, of: peer, at: start))
+        #expect(admissions.shouldLog(.refusal, of: nil, at: start))
         let end = start.advanced(by: Limits.reportInterval)
-        #expect(!admissions.mustReport(.refusal, of: peer, at: Instant(end.rawValue - 1)))
-        #expect(admissions.mustReport(.refusal, of: peer, at: end))
+        #expect(!admissions.shouldLog(.refusal, of: peer, at: Instant(end.rawValue - 1)))
+        #expect(admissions.shouldLog(.refusal, of: peer, at: end))
     }
 
     @Test("a node without a known address is answered on the connection of its latest request")

@@ -16,7 +16,7 @@ struct RedirectTests {
 
     init() throws {
         bench = try Bench(peers: [5, 6])
-        for case let group? in bench.reactor.groups { group.leaderElsewhere = NodeID(2) }
+        for case let group? in bench.reactor.groups { group.redirectTarget = NodeID(2) }
     }
 
     @Test("a request is redirected at once")
@@ -34,10 +34,10 @@ struct RedirectTests {
 
     @Test("a request does not overtake a redirect that is not delivered yet")
     func behindAnswer() throws {
-        let group = bench.reactor.own(GroupID(1))
+        let group = bench.reactor.localGroup(GroupID(1))
         let token = RequestToken(rawValue: 99)
         bench.reactor.answers.append(
-            DueAnswer(group: group, token: token, answer: .redirect(NodeID(2)))
+            PendingAnswer(group: group, token: token, answer: .redirect(NodeID(2)))
         )
         try expectWaiting()
     }

@@ -13,9 +13,9 @@ struct RefusalTallyTests {
         var tally = RefusalTally()
         #expect(tally.take(of: "n1").isEmpty)
         let address = Array("192.0.2.7".utf8)
-        for _ in 0..<3 { tally.note(.loginRefused, from: address) }
-        tally.note(.commandRefused, by: Array("app".utf8), from: address)
-        tally.note(.idsGuessed, from: address, count: 10)
+        for _ in 0..<3 { tally.record(.loginRefused, from: address) }
+        tally.record(.commandRefused, by: Array("app".utf8), from: address)
+        tally.record(.idsGuessed, from: address, count: 10)
         let events = tally.take(of: "n1")
         #expect(events.map(\.kind) == [.idsGuessed, .loginRefused, .commandRefused])
         #expect(events.map(\.count) == [10, 3, 1])
@@ -31,8 +31,8 @@ struct RefusalTallyTests {
         let guesses = GuessWatch(.unknownIDs, reports: reports, logger: logger)
         let now = MachineTime(millisecondsSince1970: 1_000_000)
         for number in 0..<Limits.guessesToReport + 2 {
-            guesses.note(Array("192.0.2.7".utf8)[...], at: now)
-            if number > 2 { guesses.note(Array("192.0.2.8".utf8)[...], at: now) }
+            guesses.record(Array("192.0.2.7".utf8)[...], at: now)
+            if number > 2 { guesses.record(Array("192.0.2.8".utf8)[...], at: now) }
         }
         let events = reports.take(of: "n1")
         #expect(events.map(\.kind) == [.idsGuessed])
@@ -46,9 +46,9 @@ struct RefusalTallyTests {
         let kinds: [SessionEvent.Kind] = [.loginRefused, .commandRefused, .idsGuessed]
         let count = 3 * Limits.guessSourcesMax
         for number in 0..<count {
-            tally.note(kinds[number % 3], from: Array("address-\(number)".utf8))
+            tally.record(kinds[number % 3], from: Array("address-\(number)".utf8))
         }
-        for _ in 0..<100 { tally.note(.loginRefused, from: Array("address-0".utf8)) }
+        for _ in 0..<100 { tally.record(.loginRefused, from: Array("address-0".utf8)) }
         let events = tally.take(of: "n1")
         #expect(events.count <= Limits.refusalSourcesReported + kinds.count)
         #expect(events.reduce(0) { $0 + Int($1.count) } == count + 100)

@@ -20,15 +20,15 @@ struct RemovalTests {
             highestID: members.highestID
         )
         bench.reactor.membershipChanged(members, group)
-        #expect(group.part == .member)
+        #expect(group.memberState == .member)
         bench.reactor.membershipChanged(others, group)
         bench.reactor.checkRemoval(from: group)
-        #expect(group.part == .leaving)
+        #expect(group.memberState == .leaving)
         #expect(bench.words.all(with: report).isEmpty)
         // Another leader has removed the entry.
         bench.reactor.membershipChanged(members, group)
         bench.reactor.checkRemoval(from: group)
-        #expect(group.part == .member)
+        #expect(group.memberState == .member)
         #expect(bench.words.all(with: report).isEmpty)
     }
 
@@ -38,11 +38,11 @@ struct RemovalTests {
         let bench = try Bench(first: .join)
         let group = try #require(bench.reactor.groups[0])
         bench.reactor.membershipChanged(.none, group)
-        #expect(group.part == .unknown)
-        group.part = .member
+        #expect(group.memberState == .unknown)
+        group.memberState = .member
         bench.reactor.membershipChanged(.none, group)
         for _ in 0..<3 { bench.reactor.checkRemoval(from: group) }
-        #expect(group.part == .removed)
+        #expect(group.memberState == .removed)
         #expect(bench.words.all(with: report).count == 1)
     }
 

@@ -128,14 +128,14 @@ struct RequestPipelineTests {
     func bounds() {
         let three = [Self.read, Self.read, Self.read]
         var few = Self.pipeline(requestsMax: 3, runningMax: 2, three)
-        #expect(!few.hasRoom)
+        #expect(!few.hasCapacity)
         check(Self.started(&few), [0, 1])
         few.removeFront()
-        #expect(few.hasRoom)
+        #expect(few.hasCapacity)
         check(Self.started(&few), [2])
 
         var small = Self.pipeline(requestBytesMax: 3, replyBytesMax: 4, three)
-        #expect(!small.hasRoom)
+        #expect(!small.hasCapacity)
         check(Self.started(&small, unsentBytes: 4), [])
         check(small.startNext(unsentBytes: 0)?.request, 0)
         check(small.startNext(unsentBytes: 0)?.request, 1)
@@ -144,7 +144,7 @@ struct RequestPipelineTests {
         check(Self.started(&small), [2])
         small.removeFront()
         check(small.popReply() != nil, true)
-        #expect(small.hasRoom)
+        #expect(small.hasCapacity)
     }
 
     @Test("replies to requests that are unknown or not running change nothing")
@@ -254,7 +254,7 @@ struct RequestPipelineTests {
         var waiting = steps[...]
         var replies: [Int] = []
         while replies.count < steps.count {
-            if pipeline.hasRoom, let step = waiting.popFirst() {
+            if pipeline.hasCapacity, let step = waiting.popFirst() {
                 pipeline.append(step, step.rule, byteCount: 1)
             }
             while let next = pipeline.startNext(unsentBytes: 0) {

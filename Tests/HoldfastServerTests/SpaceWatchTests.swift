@@ -35,7 +35,7 @@ struct SpaceWatchTests {
         #expect(update(&watch, 800) == Seen(.ample))
         #expect(update(&watch, 799) == Seen(.low))
         #expect(update(&watch, 80) == Seen(.low))
-        #expect(update(&watch, 79) == Seen(.low, .giveUpBallast))
+        #expect(update(&watch, 79) == Seen(.low, .releaseBallast))
         #expect(update(&watch, 279, false) == Seen(.low))
         #expect(update(&watch, 79, false) == Seen(.exhausted))
         #expect(update(&watch, 0, false) == Seen(.exhausted))
@@ -74,7 +74,7 @@ struct SpaceWatchTests {
         #expect(update(200, reusable: 700) == Seen(.ample))
         #expect(update(200, reusable: 10_000, snapshot: 201) == Seen(.low))
         #expect(update(400, reusable: 10_000, snapshot: 200) == Seen(.ample))
-        #expect(update(79, reusable: 10_000) == Seen(.low, .giveUpBallast))
+        #expect(update(79, reusable: 10_000) == Seen(.low, .releaseBallast))
     }
 
     @Test("a node at the limit does not alternate")
@@ -110,7 +110,7 @@ struct SpaceWatchTests {
         var watch = SpaceWatch()
         let marks = SpaceMarks(low: .max, reserve: .max - 1, ballast: .max)
         #expect(update(&watch, .max, false, marks) == Seen(.ample, .makeBallast))
-        #expect(update(&watch, 5, true, marks) == Seen(.low, .giveUpBallast))
+        #expect(update(&watch, 5, true, marks) == Seen(.low, .releaseBallast))
         #expect(update(&watch, .max - 1, true, marks) == Seen(.low))
     }
 }

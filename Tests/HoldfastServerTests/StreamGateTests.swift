@@ -35,9 +35,9 @@ struct StreamGateTests {
             let isIn = gate.admits(stream(0, 2), older, offset: 7, at: Instant(1))
             #expect(isIn)
             if asksOn { _ = gate.admits(stream(0, 2), older, offset: 7, at: Instant(90)) }
-            let early = gate.takeAbandoned(at: Instant(101))
+            let early = gate.takeStalled(at: Instant(101))
             #expect(early == [])
-            let late = gate.takeAbandoned(at: Instant(102))
+            let late = gate.takeStalled(at: Instant(102))
             #expect(late == [stream(0, 2)])
             let second = gate.admits(stream(0, 3), older, offset: 0, at: Instant(103))
             #expect(second)
@@ -50,7 +50,7 @@ struct StreamGateTests {
         for piece in 0..<10 as Range<UInt64> {
             let isIn = gate.admits(stream(0, 2), older, offset: piece, at: Instant(1 + 90 * piece))
             #expect(isIn)
-            let over = gate.takeAbandoned(at: Instant(2 + 90 * piece))
+            let over = gate.takeStalled(at: Instant(2 + 90 * piece))
             #expect(over == [])
         }
     }
@@ -82,9 +82,9 @@ struct StreamGateTests {
         _ = gate.admits(stream(0, 2), older, offset: 7, at: Instant(1))
         let isIn = gate.admits(stream(0, 2), newer, offset: 0, at: Instant(90))
         #expect(isIn)
-        let early = gate.takeAbandoned(at: Instant(190))
+        let early = gate.takeStalled(at: Instant(190))
         #expect(early == [])
-        let late = gate.takeAbandoned(at: Instant(191))
+        let late = gate.takeStalled(at: Instant(191))
         #expect(late == [stream(0, 2)])
     }
 
@@ -114,7 +114,7 @@ struct StreamGateTests {
         #expect(gate.count == 1)
         let isIn = gate.admits(stream(1, 3), older, offset: 0, at: Instant(2))
         #expect(isIn)
-        let left = gate.takeAbandoned(at: Instant(1_000))
+        let left = gate.takeStalled(at: Instant(1_000))
         #expect(left == [stream(1, 2), stream(1, 3)])
     }
 }

@@ -1,5 +1,5 @@
-// Serves `HOLDFAST BACKUP`: the group's leader provides a recent snapshot, and the snapshot thread
-// reads its chunks.
+// Serves `HOLDFAST BACKUP`: `cut` requests a current snapshot from a Raft group's leader, and
+// `read` returns one chunk of that snapshot's file. `Reactor+Backup` executes both.
 
 import ClusterConfig
 import Commands
@@ -12,7 +12,7 @@ extension ClientConnection {
     func begin(_ command: BackupCommand) -> Bool {
         switch command {
         case .cut(let number):
-            guard let group = existing(number) else { return false }
+            guard let group = validatedGroup(number) else { return false }
             let groupCount = reactor.node.configuration.groupCount
             let slots = HashSlot.range(ofGroup: Int(number), groupCount: groupCount)
             let request = GroupRequest(
@@ -23,15 +23,15 @@ extension ClientConnection {
             )
             reactor.submit(request)
         case .read(let number, let term, let index, let offset, let tag):
-            guard let group = existing(number) else { return false }
+            guard let group = validatedGroup(number) else { return false }
             let position = LogPosition(term: Term(term), index: LogIndex(index))
-            let wanted = BackupChunkRequest(
+            let request = BackupChunkRequest(
                 group: group,
                 position: position,
                 offset: offset,
                 tag: tag
             )
-            reactor.read(wanted, for: target(of: pipeline.front))
+            reactor.read(request, for: target(of: pipeline.front))
         }
         return true
     }

@@ -1,6 +1,7 @@
-// Sends a request to every group and combines the replies: policies and the cluster level, which
-// all groups share, and events, of which each group has its own. If another node leads a group, the
-// request is forwarded, on either port: it has no key by which a client could be redirected.
+// Sends a request to every Raft group and combines the replies. This serves changes to session
+// policies and to the cluster level (feature version), which every group stores, and reads of the
+// groups' event logs. If another node leads a group, the request is forwarded, on either port: it
+// has no key by which a client could be redirected.
 
 import Bytes
 import ClusterConfig
@@ -12,6 +13,7 @@ import RaftCore
 import SessionMachine
 
 extension ClientConnection {
+    /// Sends a policy command to all groups. A new policy gets one revision for all of them.
     func start(_ command: PolicyCommand, _ frame: RequestFrame) {
         var command = command
         var arguments = (0..<frame.count).map { frame.bytes($0) }
@@ -25,6 +27,7 @@ extension ClientConnection {
         beginAll(kind) { _ in (command.action, arguments) }
     }
 
+    /// Reads up to `count` events after `cursor` from each group.
     func start(_ cursor: EventCursor, count: Int, withCluster: Bool) {
         beginAll(.events) { group in
             let position = cursor.position(
@@ -43,7 +46,7 @@ extension ClientConnection {
         }
     }
 
-    func startRaising(to level: ClusterLevel) {
+    func startRaisingLevel(to level: ClusterLevel) {
         let arguments = ["HOLDFAST", "UPGRADE", "FINALIZE", "LEVEL", "\(level)"].map {
             Array($0.utf8)
         }
@@ -73,9 +76,9 @@ extension ClientConnection {
             (groups ?? 0..<groupCount).map { group in
                 let slot = HashSlot.range(ofGroup: group, groupCount: groupCount).lowerBound
                 let (action, arguments) = makeRequest(group)
-                let whole = arguments + [Array("SLOT".utf8), Array("\(slot)".utf8)]
+                let withSlot = arguments + [Array("SLOT".utf8), Array("\(slot)".utf8)]
                 return withRequester(
-                    Part(slot: slot, action: action, frame: RequestFrame(arguments: whole))
+                    Part(slot: slot, action: action, frame: RequestFrame(arguments: withSlot))
                 )
             }
         )

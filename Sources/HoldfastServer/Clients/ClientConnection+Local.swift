@@ -1,4 +1,4 @@
-// Answers commands that need no group: about the connection and about the node.
+// Answers the commands that involve no Raft group, such as PING, INFO, CLIENT and CLUSTER.
 
 import ClusterConfig
 import Commands
@@ -26,7 +26,7 @@ extension ClientConnection {
         case .info(let sections):
             var info = NodeInfo(reactor.node, port: port)
             writer.bulk(info.text(sections))
-        case .command(let question): CommandDescriptions.write(question, into: &writer)
+        case .command(let query): CommandDescriptions.write(query, into: &writer)
         case .configGet(let patterns): answerConfiguration(patterns)
         case .role:
             writer.array(3)
@@ -39,7 +39,7 @@ extension ClientConnection {
             writer.bulk(String(now / 1_000_000))
             writer.bulk(String(now % 1_000_000))
         case .readMode: writer.status("OK")
-        case .cluster(let question): answer(question)
+        case .cluster(let query): answer(query)
         case .absent(let reply): writer.absent(reply)
         case .nonce:
             nonce = Array("\(UInt64.random(in: 0 ... .max))-\(UInt64.random(in: 0 ... .max))".utf8)
@@ -48,9 +48,9 @@ extension ClientConnection {
             writer.array(lines.count)
             for line in lines { writer.status(line) }
         case .levels: writeLevels()
-        case .users(let question): answer(question)
+        case .users(let query): answer(query)
         case .slowLog(let command): answer(command)
-        case .latency(let question): answer(question)
+        case .latency(let query): answer(query)
         // `start` has handled these.
         case .members, .backup, .hello, .authenticate: break
         }
@@ -95,23 +95,23 @@ extension ClientConnection {
             self.name = name
             writer.status("OK")
         case .accepted: writer.status("OK")
-        case .info: writer.bulk(line + "\n")
+        case .info: writer.bulk(clientInfo + "\n")
         case .list:
             // Only clients of this reactor: enough for a connection pool that looks for its own
             // client.
             let all = reactor.connections.values.sorted { $0.id < $1.id }
-            writer.bulk(all.map { $0.line + "\n" }.joined())
+            writer.bulk(all.map { $0.clientInfo + "\n" }.joined())
         case .user: writer.bulk(user)
         }
     }
 
     /// Lists the users as Redis does, with the role instead of a command category.
-    private func answer(_ question: UsersQuery) {
+    private func answer(_ query: UsersQuery) {
         let users = reactor.node.users.all
         writer.array(users.count)
         for user in users {
             let name = String(decoding: user.name, as: UTF8.self)
-            switch question {
+            switch query {
             case .names: writer.bulk(name)
             case .rules:
                 let state = user.isEnabled ? "on" : "off"
@@ -128,10 +128,11 @@ extension ClientConnection {
         }
     }
 
-    private var line: String {
+    /// This connection's line in CLIENT LIST and CLIENT INFO.
+    private var clientInfo: String {
         let name = String(decoding: name, as: UTF8.self)
         let version = writer.version.rawValue
-        return "id=\(number) addr=\(remoteEnd) name=\(name) db=0 user=\(user) resp=\(version)"
+        return "id=\(number) addr=\(remoteEndpoint) name=\(name) db=0 user=\(user) resp=\(version)"
     }
 
     private func answerConfiguration(_ patterns: [GlobPattern]) {
@@ -153,12 +154,12 @@ extension ClientConnection {
         }
     }
 
-    private func answer(_ question: ClusterQuery) {
+    private func answer(_ query: ClusterQuery) {
         guard port == .cluster else {
             return writer.error("ERR This instance has cluster support disabled")
         }
         let view = ClusterView(reactor.node, from: channel.localAddress)
-        switch question {
+        switch query {
         case .slots: view.writeSlots(into: &writer)
         case .shards: view.writeShards(into: &writer)
         case .nodes: writer.bulk(view.nodesText)

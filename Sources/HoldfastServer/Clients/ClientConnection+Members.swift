@@ -39,7 +39,7 @@ extension ClientConnection {
     }
 
     private func begin(_ change: MembershipChange, of group: UInt16) -> Bool {
-        guard let group = existing(group) else { return false }
+        guard let group = validatedGroup(group) else { return false }
         // Groups are changed one by one: only the first group records an event.
         let event = group.rawValue == 0 ? event(of: change) : nil
         reactor.submit(
@@ -77,7 +77,7 @@ extension ClientConnection {
     }
 
     /// Returns the group with this number. Writes an error if there is none.
-    func existing(_ number: UInt16) -> GroupID? {
+    func validatedGroup(_ number: UInt16) -> GroupID? {
         if Int(number) < reactor.node.configuration.groupCount { return GroupID(number) }
         writer.error("ERR there is no group \(number); see HOLDFAST MEMBERS LIST")
         return nil

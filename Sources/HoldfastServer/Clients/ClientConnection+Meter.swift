@@ -19,7 +19,7 @@ extension ClientConnection {
         )
         // The size of a login would reveal the length of the password. One slow request per tick is
         // enough: if the disk is slow, all requests are.
-        guard microseconds >= Limits.slowTime, request.access != .anyone,
+        guard microseconds >= Limits.slowLogThreshold, request.access != .anyone,
             reactor.lastSlowTick != reactor.ticks
         else { return }
         reactor.lastSlowTick = reactor.ticks
@@ -30,23 +30,24 @@ extension ClientConnection {
                 command: CommandTable.names[request.command],
                 slot: request.operation.slot,
                 byteCount: request.frame.bytes.readableBytes,
-                address: remoteEnd,
+                address: remoteEndpoint,
                 clientName: name
             )
         )
     }
 
     /// The client's address and port, as Redis shows them.
-    var remoteEnd: String {
+    var remoteEndpoint: String {
         let remote = channel.remoteAddress
         return "\(remote?.ipAddress ?? "?"):\(remote?.port ?? 0)"
     }
 
-    /// Counts a malformed session id, since somebody may be guessing.
-    func noteMalformedID(_ frame: RequestFrame) {
-        let label = (3..<max(3, frame.count - 1)).first { frame.equals($0, "IP") }
-        let address = label.map { frame.bytes($0 + 1)[...] } ?? []
-        reactor.node.guesses.note(address, at: WallClock.now())
+    /// Counts a malformed session id, which may be a guess. The optional `IP address` pair after
+    /// the id (argument 2) names the end user's address.
+    func recordMalformedID(_ frame: RequestFrame) {
+        let keywordIndex = (3..<max(3, frame.count - 1)).first { frame.equals($0, "IP") }
+        let address = keywordIndex.map { frame.bytes($0 + 1)[...] } ?? []
+        reactor.node.guesses.record(address, at: WallClock.now())
     }
 
     /// Answers SLOWLOG. Shows the command, its slot and its size instead of the arguments: keys and
@@ -71,16 +72,16 @@ extension ClientConnection {
         writer.integer(Int64(clamping: request.at.millisecondsSince1970 / 1_000))
         writer.integer(Int64(clamping: request.microseconds))
         let slot = request.slot.map { ["slot \($0)"] } ?? []
-        let words = [request.command] + slot + ["\(request.byteCount) bytes"]
-        writer.array(words.count)
-        for word in words { writer.bulk(word) }
+        let arguments = [request.command] + slot + ["\(request.byteCount) bytes"]
+        writer.array(arguments.count)
+        for argument in arguments { writer.bulk(argument) }
         writer.bulk(request.address)
         writer.bulk(request.clientName)
     }
 
     /// Answers LATENCY.
-    func answer(_ question: LatencyQuery) {
-        guard case .histogram(let names) = question else { return writer.array(0) }
+    func answer(_ query: LatencyQuery) {
+        guard case .histogram(let names) = query else { return writer.array(0) }
         let reports = reactor.node.commandReports.filter { report in
             names.isEmpty || names.contains { report.name == $0 || report.name.hasPrefix($0 + "|") }
         }
@@ -89,12 +90,12 @@ extension ClientConnection {
             writer.bulk(report.name)
             writer.map(2)
             writer.pair("calls", Int64(clamping: report.times.count))
-            let steps = report.times.belowPowersOfTwo
+            let buckets = report.times.belowPowersOfTwo
             writer.bulk("histogram_usec")
-            writer.map(steps.count)
-            for step in steps {
-                writer.integer(Int64(clamping: step.microseconds))
-                writer.integer(Int64(clamping: step.count))
+            writer.map(buckets.count)
+            for bucket in buckets {
+                writer.integer(Int64(clamping: bucket.microseconds))
+                writer.integer(Int64(clamping: bucket.count))
             }
         }
     }

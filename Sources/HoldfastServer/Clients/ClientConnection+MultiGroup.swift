@@ -43,7 +43,7 @@ struct Join {
     var kind: Kind
     var parts: [Part]
     var values: [RESPValue?]
-    var missing: Int
+    var pendingCount: Int
     /// Size of the parts' replies. Above the limit, replies are dropped as they arrive.
     private var bytes = 0
     var isTooLarge: Bool { bytes > RequestBounds.replyBytesMax }
@@ -55,7 +55,7 @@ struct Join {
     mutating func record(_ value: RESPValue, _ byteCount: Int, at index: Int) -> Bool {
         guard index < values.count, values[index] == nil else { return false }
         bytes += byteCount
-        missing -= 1
+        pendingCount -= 1
         values[index] = value
         if isTooLarge {
             for other in values.indices where values[other] != nil { values[other] = .null }
@@ -67,7 +67,7 @@ struct Join {
         self.kind = kind
         self.parts = parts
         values = Array(repeating: nil, count: parts.count)
-        missing = parts.count
+        pendingCount = parts.count
     }
 }
 
@@ -82,7 +82,7 @@ extension ClientConnection {
         case .policy(let command): start(command, frame)
         case .events(let cursor, let count, let withCluster):
             start(cursor, count: count, withCluster: withCluster)
-        case .raiseLevel(let level): startRaising(to: level)
+        case .raiseLevel(let level): startRaisingLevel(to: level)
         case .users(let request): start(request, frame)
         }
     }
@@ -96,6 +96,7 @@ extension ClientConnection {
 
     // MARK: Many keys
 
+    /// Splits a multi-key command into one part per hash slot.
     private func startKeys(_ command: MultiKeyCommand, _ keys: [Key]) {
         var bySlot: [UInt16: Int] = [:]
         var parts: [(slot: UInt16, keys: [Key], positions: [Int])] = []
@@ -150,20 +151,20 @@ extension ClientConnection {
     /// Cluster node counts its own keys; the standalone port counts all.
     private func startCount() {
         let status = reactor.node.board.snapshot()
-        let own = status.indices.filter { status[$0].role == .leader }
+        let ledGroups = status.indices.filter { status[$0].role == .leader }
         let frame = RequestFrame(arguments: [Array("DBSIZE".utf8)])
-        var parts = own.map { part(of: $0, .count, frame) }
+        var parts = ledGroups.map { part(of: $0, .count, frame) }
         let local = parts.count
-        var others: [NodeID] = []
+        var remoteLeaders: [NodeID] = []
         if port == .standalone {
             for group in status where group.role != .leader {
                 guard let leader = group.leader, leader != reactor.node.id else {
                     return fail("UNAVAILABLE a shard group has no leader; try again")
                 }
-                if !others.contains(leader) { others.append(leader) }
+                if !remoteLeaders.contains(leader) { remoteLeaders.append(leader) }
             }
         }
-        parts += others.map { _ in part(of: 0, .count, frame) }
+        parts += remoteLeaders.map { _ in part(of: 0, .count, frame) }
         guard !parts.isEmpty else {
             writer.integer(0)
             return finishFront()
@@ -171,7 +172,7 @@ extension ClientConnection {
         join = Join(kind: .count, parts: parts)
         let sequence = pipeline.front
         for index in 0..<local { submit(target(of: sequence, part: index)) }
-        for (index, leader) in others.enumerated() {
+        for (index, leader) in remoteLeaders.enumerated() {
             let target = target(of: sequence, part: local + index)
             forward(frame, target, .init(peer: leader, isForWrites: false))
         }
@@ -214,22 +215,22 @@ extension ClientConnection {
     func complete(part index: Int, with bytes: ByteBuffer) {
         // Changed in place: a copy of the join would copy all values for each part.
         guard join?.record(RESPValue(encoded: bytes), bytes.readableBytes, at: index) == true,
-            join?.missing == 0, let done = join
+            join?.pendingCount == 0, let completed = join
         else { return }
-        finish(done)
+        finish(completed)
     }
 
-    private func finish(_ done: Join) {
+    private func finish(_ completed: Join) {
         join = nil
-        let values = done.values.map { $0 ?? .null }
-        if done.isTooLarge { return fail("ERR \(RequestBounds.tooLargeReply)") }
+        let values = completed.values.map { $0 ?? .null }
+        if completed.isTooLarge { return fail("ERR \(RequestBounds.tooLargeReply)") }
         for case .error(let text) in values {
             // One group's "nothing was done" is wrong if another group has executed its part.
-            let isShared = values.allSatisfy { $0 == .error(text) }
-            guard done.isWrite, !isShared else { return fail(text) }
+            let isUnanimous = values.allSatisfy { $0 == .error(text) }
+            guard completed.isWrite, !isUnanimous else { return fail(text) }
             return fail("UNAVAILABLE not all groups have answered; the outcome is unknown")
         }
-        switch done.kind {
+        switch completed.kind {
         case .sum, .count:
             var sum: Int64 = 0
             for case .integer(let count) in values { sum = sum &+ count }
@@ -270,6 +271,7 @@ extension ClientConnection {
         finishFront()
     }
 
+    /// Returns the cursor of the next SCAN page; `nil` after the last group.
     private func next(after cursor: ScanCursor, position: UInt64) -> ScanCursor? {
         if position != 0 {
             return ScanCursor(

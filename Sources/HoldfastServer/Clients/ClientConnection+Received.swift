@@ -29,13 +29,15 @@ extension ClientConnection {
 }
 
 extension Operation {
-    var greetsAsNode: Bool {
+    /// Whether this is the HELLO with which another node's `Forwarder` identifies itself.
+    var isNodeHello: Bool {
         guard case .local(.hello(let hello)) = self else { return false }
         return hello.name == Array(Forwarder.clientName.utf8)
     }
 
-    var asksForInfo: Bool { if case .local(.info) = self { true } else { false } }
+    var isInfo: Bool { if case .local(.info) = self { true } else { false } }
 
+    /// How the request is ordered relative to the others on its connection.
     var rule: RequestPipeline<ClientConnection.Received>.Rule {
         switch self {
         case .keyed(let operation): .init(isWrite: operation.isWrite, isExclusive: false)

@@ -29,6 +29,7 @@ enum ForwardResult {
 }
 
 extension ClientConnection {
+    /// Replies MOVED, or forwards the request to `leader`.
     func redirected(_ target: ReplyTarget, to leader: NodeID) {
         guard let part = part(target) else { return }
         if isCount(target) { return failCount(target) }
@@ -37,7 +38,7 @@ extension ClientConnection {
         guard port == .cluster, !spansAllGroups else {
             return forward(part.frame, target, .init(peer: leader, isForWrites: part.isWrite))
         }
-        let host = reactor.node.members.shown(address, to: channel.localAddress).host
+        let host = reactor.node.members.advertised(address, to: channel.localAddress).host
         complete(target) {
             $0.error("MOVED \(part.slot) \(host):\(address.clusterPort)")
         }
@@ -52,7 +53,7 @@ extension ClientConnection {
     func forwarded(_ target: ReplyTarget, _ result: ForwardResult) {
         guard let part = part(target) else { return }
         switch result {
-        case .reply(.error(let text)) where !isCount(target) && Self.isFromOtherThanLeader(text):
+        case .reply(.error(let text)) where !isCount(target) && Self.isNotLeaderError(text):
             retry(target)
         case .reply(let value):
             complete(target) { $0.value(value) }
@@ -76,7 +77,7 @@ extension ClientConnection {
     }
 
     /// Whether a node replied with this error because it does not lead, and did nothing.
-    private static func isFromOtherThanLeader(_ text: String) -> Bool {
+    private static func isNotLeaderError(_ text: String) -> Bool {
         text.hasPrefix("MOVED ") || text.hasPrefix("UNAVAILABLE no leader")
     }
 
@@ -112,13 +113,15 @@ extension ClientConnection {
         // Restore request order: they may have been postponed out of order.
         let postponed = pipeline.takePostponed().sorted { $0.sequence < $1.sequence }
         guard !postponed.isEmpty else { return }
-        let numbers = Set(postponed.map(\.sequence))
+        let sequences = Set(postponed.map(\.sequence))
         // Later writes that still run may be postponed, too; then all are submitted together.
-        let mustWait = postponed.contains { hasLaterWrite($0, notOf: numbers, isRunning: true) }
+        let mustWait = postponed.contains {
+            hasLaterWrite($0, excluding: sequences, isRunning: true)
+        }
         for target in postponed {
             if mustWait {
                 retry(target)
-            } else if hasLaterWrite(target, notOf: numbers, isRunning: false) {
+            } else if hasLaterWrite(target, excluding: sequences, isRunning: false) {
                 // Executing this write now would undo the later one.
                 complete(target) {
                     $0.error("UNAVAILABLE a later write was executed first; nothing was done")
@@ -131,16 +134,16 @@ extension ClientConnection {
     }
 
     /// Whether a later write to the same slot is running or, if `isRunning` is false, has finished.
-    /// Ignores the sequence numbers in `again`.
+    /// Ignores the sequence numbers in `excluded`.
     private func hasLaterWrite(
         _ target: ReplyTarget,
-        notOf again: Set<UInt64>,
+        excluding excluded: Set<UInt64>,
         isRunning: Bool
     ) -> Bool {
         guard let part = part(target), part.isWrite else { return false }
         return pipeline.hasStartedWrite(after: target.sequence) { sequence, request in
             guard case .keyed(let later) = request.operation else { return false }
-            return later.slot == part.slot && !again.contains(sequence)
+            return later.slot == part.slot && !excluded.contains(sequence)
                 && (pipeline.running(sequence) != nil) == isRunning
         }
     }

@@ -1,5 +1,6 @@
 // Attaches the requester to an administrative change. Only the node that the client is connected to
-// knows the requester, so it sends both to the first group, which records them as one event.
+// knows the requester, so it sends the change and the requester to the first Raft group (group 0),
+// which records them as one event.
 
 import Bytes
 import Commands
@@ -10,8 +11,8 @@ import Replica
 import SessionMachine
 
 extension ClientConnection {
-    /// Describes the client of this connection, with the arguments `words` of its command.
-    func requester(words: [String] = []) -> Requester {
+    /// Describes the client of this connection, with the arguments of its command.
+    func requester(arguments: [String] = []) -> Requester {
         let user: [UInt8] =
             switch identity {
             case .anonymous: []
@@ -21,7 +22,7 @@ extension ClientConnection {
         return Requester(
             user: user,
             address: address.utf8,
-            words: words.joined(separator: " ").utf8
+            words: arguments.joined(separator: " ").utf8
         )
     }
 
@@ -36,16 +37,16 @@ extension ClientConnection {
         var part = part
         // HOLDFAST POLICY SET name ... SLOT n. The arguments of other changes are omitted: they
         // either contain password verifiers or add nothing to the event.
-        var words: [String] = []
+        var arguments: [String] = []
         if case .setPolicy = change {
-            words = (4..<max(4, part.frame.count - 2)).map(part.frame.string)
+            arguments = (4..<max(4, part.frame.count - 2)).map(part.frame.string)
         }
-        let asked = Command.asked(change, by: requester(words: words))
-        part.action = .write(asked, reply)
+        let attributed = Command.asked(change, by: requester(arguments: arguments))
+        part.action = .write(attributed, reply)
         // A leader of the first release only knows the original command, and records no event.
         if max(reactor.node.board.snapshot()[0].level, change.level) > .first {
-            let words = ["HOLDFAST", "LOG", asked.text]
-            part.frame = RequestFrame(arguments: words.map { Array($0.utf8) })
+            let arguments = ["HOLDFAST", "LOG", attributed.text]
+            part.frame = RequestFrame(arguments: arguments.map { Array($0.utf8) })
         }
         return part
     }

@@ -3,7 +3,7 @@
 // `RequestPipeline` decides which request may start and when to stop reading.
 //
 // This file: serving, replies, closing. `+MultiGroup`: requests that several groups answer.
-// `+Redirects`: groups that other nodes lead. The names of the other extensions say what they do.
+// `+Redirects`: groups that other nodes lead. `+Login`: authentication.
 
 import ClusterConfig
 import Commands
@@ -21,7 +21,7 @@ enum ClientPort: Sendable {
 
 final class ClientConnection {
     /// The kind of connection, which limits the commands that it may send.
-    enum Standing {
+    enum Category {
         case client
         /// Opened above the limit of clients, and not identified yet.
         case onTrial
@@ -42,7 +42,7 @@ final class ClientConnection {
     var pipeline: RequestPipeline<Received>
     /// The parts of the request in front, if several groups answer it.
     var join: Join?
-    var standing = Standing.client
+    var category = Category.client
     var identity = Identity.anonymous
     /// The client's address, if a request was refused because the client had not logged in.
     var refusedAddress: String?
@@ -70,7 +70,7 @@ final class ClientConnection {
     /// Whether the connection is queued in the reactor's rotation.
     private var isQueued = false
     /// Whether the last read has ended and the next one has not been requested.
-    private var isReadWanted = true
+    private var needsRead = true
     /// The number of requests that were read.
     private(set) var served = 0
 
@@ -87,7 +87,7 @@ final class ClientConnection {
         pipeline = RequestPipeline(
             bounds: .init(
                 requestsMax: limits.requestsPerClientMax,
-                requestBytesMax: Limits.heldBytesMax,
+                requestBytesMax: Limits.bufferedRequestBytesMax,
                 runningMax: Limits.runningMax,
                 replyBytesMax: Limits.unsentReplyBytesMax
             )
@@ -103,9 +103,9 @@ final class ClientConnection {
 
     /// Handles the end of a read.
     func readComplete() {
-        isReadWanted = true
+        needsRead = true
         // Requesting the next read immediately saves two system calls per request.
-        if !isQueued || parser.bufferedBytes < Limits.readAheadMax { readIfWanted() }
+        if !isQueued || parser.bufferedBytes < Limits.readAheadMax { readIfNeeded() }
     }
 
     /// Handles the end of the input. The client may still read, as `printf … | nc` does.
@@ -114,11 +114,11 @@ final class ClientConnection {
         serveLater()
     }
 
-    private func readIfWanted() {
-        guard isReadWanted, !isClosing, !hasInputEnded, !isHeld, pipeline.hasRoom,
+    private func readIfNeeded() {
+        guard needsRead, !isClosing, !hasInputEnded, !isPaused, pipeline.hasCapacity,
             channel.isWritable
         else { return }
-        isReadWanted = false
+        needsRead = false
         channel.read()
     }
 
@@ -134,23 +134,23 @@ final class ClientConnection {
     /// Parses and starts requests, for at most `steps` steps and until `end`. Returns `true` if
     /// work may remain, so that the reactor queues the connection again.
     func serve(steps: Int, until end: Instant) -> Bool {
-        var left = steps
-        while left > 0, !isClosed, step() {
-            left -= 1
+        var remaining = steps
+        while remaining > 0, !isClosed, step() {
+            remaining -= 1
             // A local command such as INFO can take as long as hundreds of other requests.
-            if MonotonicClock.now() >= end { left = 0 }
+            if MonotonicClock.now() >= end { remaining = 0 }
         }
-        guard left > 0 else { return true }
+        guard remaining > 0 else { return true }
         isQueued = false
         // All input has been read.
-        if hasInputEnded, !isClosing, !isHeld, pipeline.hasRoom { closeWhenDone() }
-        readIfWanted()
+        if hasInputEnded, !isClosing, !isPaused, pipeline.hasCapacity { closeWhenDone() }
+        readIfNeeded()
         return false
     }
 
     /// Whether serving is paused, for a password check or because the next request waits for the
     /// list of users.
-    private var isHeld: Bool {
+    private var isPaused: Bool {
         if isLoggingIn { return true }
         guard reactor.loginRule == .unknown, let next = pipeline.nextWaiting else { return false }
         return mustWaitForUsers(next)
@@ -158,7 +158,7 @@ final class ClientConnection {
 
     /// Starts a request, or reads one.
     private func step() -> Bool {
-        guard !isHeld else { return false }
+        guard !isPaused else { return false }
         // A client that does not read its replies gets no new ones.
         if pipeline.hasWaiting, channel.isWritable,
             let next = pipeline.startNext(unsentBytes: writer.buffer.readableBytes)
@@ -166,7 +166,7 @@ final class ClientConnection {
             start(next.request, next.sequence)
             return true
         }
-        guard !isClosing, pipeline.hasRoom, let parsed = parser.next() else { return false }
+        guard !isClosing, pipeline.hasCapacity, let parsed = parser.next() else { return false }
         switch parsed {
         case .request(let frame): process(frame)
         case .tooLarge(let text): refuse(text)
@@ -204,24 +204,24 @@ final class ClientConnection {
     /// Returns whether the connection may send this request. Reserves the connection if needed.
     private func maySend(_ operation: Operation, _ access: Access) -> Bool {
         // A login does not identify the kind of connection, so the connection stays on trial.
-        if access == .anyone, !operation.greetsAsNode { return true }
-        switch standing {
+        if access == .anyone, !operation.isNodeHello { return true }
+        switch category {
         case .client, .node: return true
         case .onTrial, .operators:
-            let isNode = operation.greetsAsNode
-            guard isNode || access.isForOperators || operation.asksForInfo,
+            let isNode = operation.isNodeHello
+            guard isNode || access.isForOperators || operation.isInfo,
                 reactor.reserve.admit(id)
             else { return false }
-            standing = isNode ? .node : .operators
+            category = isNode ? .node : .operators
             return true
         }
     }
 
     /// Withdraws the reservation of a connection that has no right to it.
     func withdrawReservation() {
-        guard standing == .operators || standing == .node else { return }
+        guard category == .operators || category == .node else { return }
         reactor.reserve.withdraw(id, at: reactor.ticks)
-        standing = .onTrial
+        category = .onTrial
     }
 
     /// Refuses the connection, because there are too many clients.
@@ -253,9 +253,9 @@ final class ClientConnection {
         case .local(.members(let command)): if !begin(command) { finishFront() }
         case .local(.backup(let command)): if !begin(command) { finishFront() }
         case .local(.authenticate(let credentials)): logIn(credentials)
-        case .local(.hello(let hello)): greet(hello)
+        case .local(.hello(let hello)): handleHello(hello)
         case .local(let command):
-            if case .absent(.unknownSession) = command { noteMalformedID(request.frame) }
+            if case .absent(.unknownSession) = command { recordMalformedID(request.frame) }
             answer(command)
             finishFront()
         }
@@ -293,6 +293,7 @@ final class ClientConnection {
         )
     }
 
+    /// Returns the single-group request that `target` refers to; `nil` if it is no longer running.
     func part(_ target: ReplyTarget) -> Part? {
         guard let request = pipeline.running(target.sequence) else { return nil }
         switch request.operation {
@@ -324,14 +325,14 @@ final class ClientConnection {
             guard join != nil else { return .written }
             var writer = ReplyWriter(buffer: ByteBuffer(), version: .three)
             body(&writer)
-            if Self.isLate(validUntil) { return .late }
+            if Self.isLeaseExpired(validUntil) { return .late }
             complete(part: part, with: writer.buffer)
             return .written
         }
         if target.sequence == pipeline.front {
             let start = writer.buffer.writerIndex
             body(&writer)
-            if Self.isLate(validUntil) {
+            if Self.isLeaseExpired(validUntil) {
                 writer.buffer.moveWriterIndex(to: start)
                 return .late
             }
@@ -340,7 +341,7 @@ final class ClientConnection {
             let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
             var writer = ReplyWriter(buffer: buffer, version: writer.version)
             body(&writer)
-            if Self.isLate(validUntil) { return .late }
+            if Self.isLeaseExpired(validUntil) { return .late }
             measure(request, writer.buffer, from: 0)
             pipeline.finish(target.sequence, with: writer.buffer)
             continueServing()
@@ -350,7 +351,7 @@ final class ClientConnection {
 
     /// Whether the lease has expired. Called after the lookup: a lease that is valid now was also
     /// valid during the lookup.
-    private static func isLate(_ validUntil: Instant?) -> Bool {
+    private static func isLeaseExpired(_ validUntil: Instant?) -> Bool {
         guard let validUntil else { return false }
         return MonotonicClock.now() >= validUntil
     }
@@ -377,7 +378,7 @@ final class ClientConnection {
 
     /// Continues with waiting requests: a reply may have made room for them.
     func continueServing() {
-        if pipeline.hasWaiting || parser.bufferedBytes > 0 || isReadWanted || hasInputEnded {
+        if pipeline.hasWaiting || parser.bufferedBytes > 0 || needsRead || hasInputEnded {
             serveLater()
         }
     }

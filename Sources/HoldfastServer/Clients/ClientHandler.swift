@@ -1,5 +1,6 @@
-// Connects a client's channel to its `ClientConnection`. Reads only when the connection has room:
-// if a client sends without reading, its own socket fills up, not the memory of this node.
+// Connects a client's channel to its `ClientConnection`. Reads only when the connection can accept
+// more requests: if a client sends without reading, its own socket fills up, not the memory of this
+// node.
 
 import ClusterConfig
 import Logging
@@ -53,18 +54,19 @@ final class ClientHandler: ChannelInboundHandler {
 }
 
 extension Reactor {
-    /// Registers a new connection, on trial if there are too many clients.
+    /// Registers a new connection. Above the client limit it is put on trial: it must identify
+    /// itself as a node or an operator (`ConnectionReserve`).
     func open(_ channel: any Channel, _ port: ClientPort) -> ClientConnection {
-        lastConnection += 1
+        lastConnectionID += 1
         let connection = ClientConnection(
-            id: lastConnection,
+            id: lastConnectionID,
             port: port,
             reactor: self,
             channel: channel
         )
         connections[connection.id] = connection
         if !node.board.open(limit: node.configuration.limits.clientsMax) {
-            connection.standing = .onTrial
+            connection.category = .onTrial
             if let oldest = reserve.open(connection.id, at: ticks) {
                 connections[oldest]?.refuseConnection()
             }
@@ -82,7 +84,7 @@ extension Reactor {
     func closed(_ connection: ClientConnection) {
         connection.closed()
         connections[connection.id] = nil
-        guard case .client = connection.standing else { return reserve.close(connection.id) }
+        guard case .client = connection.category else { return reserve.close(connection.id) }
         node.board.close()
     }
 
@@ -90,7 +92,7 @@ extension Reactor {
     /// for a web server's.
     func reportWebRequest(from address: SocketAddress?) {
         let now = MonotonicClock.now()
-        guard node.admissions.mustReport(.webRequest, of: nil, at: now) else { return }
+        guard node.admissions.shouldLog(.webRequest, of: nil, at: now) else { return }
         node.logger.warning(
             "closed a connection that sent HTTP to a client port; nothing of it was executed",
             metadata: ["from": "\(address.map { "\($0)" } ?? "unknown")"]

@@ -14,7 +14,7 @@ import RaftCore
 struct ClusterView {
     private let node: NodeContext
     private let groups: [GroupStatus]
-    private let own: NodeConfiguration
+    private let localNode: NodeConfiguration
     private let members: [NodeConfiguration]
     /// Nodes that lead a group, with their slots in ascending ranges.
     private let shards: [(node: NodeConfiguration, ranges: [ClosedRange<UInt16>])]
@@ -23,23 +23,23 @@ struct ClusterView {
     init(_ node: NodeContext, from address: SocketAddress?) {
         self.node = node
         groups = node.board.snapshot()
-        own = node.members.shown(node.own, to: address)
-        members = node.members.members.map { node.members.shown($0, to: address) }
+        localNode = node.members.advertised(node.localNode, to: address)
+        members = node.members.members.map { node.members.advertised($0, to: address) }
         let known = Set(members.map(\.id))
         var ranges: [NodeID: [ClosedRange<UInt16>]] = [:]
         for (group, status) in groups.enumerated() {
             // If this node has left the group, it names a member, which knows the leader.
             let candidates = status.membership.members.map(\.id).filter(known.contains)
-            let usual = [status.latestLeader, node.id].compactMap(\.self)
-            let leader = usual.first(where: candidates.contains) ?? candidates.first ?? node.id
+            let preferred = [status.latestLeader, node.id].compactMap(\.self)
+            let leader = preferred.first(where: candidates.contains) ?? candidates.first ?? node.id
             let range = HashSlot.range(ofGroup: group, groupCount: groups.count)
-            var own = ranges[leader] ?? []
-            if let last = own.last, last.upperBound + 1 == range.lowerBound {
-                own[own.count - 1] = last.lowerBound...range.upperBound
+            var merged = ranges[leader] ?? []
+            if let last = merged.last, last.upperBound + 1 == range.lowerBound {
+                merged[merged.count - 1] = last.lowerBound...range.upperBound
             } else {
-                own.append(range)
+                merged.append(range)
             }
-            ranges[leader] = own
+            ranges[leader] = merged
         }
         shards = members.compactMap { member in ranges[member.id].map { (member, $0) } }
     }
@@ -103,7 +103,7 @@ struct ClusterView {
             let slots = shard.ranges.map { "\($0.lowerBound)-\($0.upperBound)" }
             return line(shard.node) + " " + slots.joined(separator: " ")
         }
-        if !shards.contains(where: { $0.node.id == node.id }) { lines.append(line(own)) }
+        if !shards.contains(where: { $0.node.id == node.id }) { lines.append(line(localNode)) }
         return lines.map { $0 + "\n" }.joined()
     }
 

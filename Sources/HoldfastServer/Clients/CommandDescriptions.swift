@@ -4,9 +4,9 @@ import Commands
 import HoldfastWire
 
 enum CommandDescriptions {
-    static func write(_ question: CommandQuery, into writer: inout ReplyWriter) {
+    static func write(_ query: CommandQuery, into writer: inout ReplyWriter) {
         let all = CommandTable.all
-        switch question {
+        switch query {
         case .all:
             writer.array(all.count)
             for spec in all { describe(spec, into: &writer) }
@@ -21,16 +21,17 @@ enum CommandDescriptions {
                 }
             }
         case .docs(let names):
-            let shown =
+            let selected =
                 names.isEmpty ? all : names.compactMap { CommandTable.spec(named: $0.utf8) }
-            writer.map(shown.count)
-            for spec in shown { document(spec, into: &writer) }
+            writer.map(selected.count)
+            for spec in selected { document(spec, into: &writer) }
         case .list:
             writer.array(all.count)
             for spec in all { writer.bulk(spec.name) }
         }
     }
 
+    /// Writes a command's ten-element entry, in the format of COMMAND INFO in Redis 7.
     private static func describe(_ spec: CommandSpec, into writer: inout ReplyWriter) {
         writer.array(10)
         writer.bulk(spec.name)

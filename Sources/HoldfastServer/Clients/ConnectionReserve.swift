@@ -3,7 +3,7 @@
 // its first request identifies it.
 //
 //     on trial -> admitted, by a request of a node or an operator
-//              -> closed: by another request, by time, or by newcomers
+//              -> closed: by any other request, a timeout, or too many newer connections
 
 import NIOCore
 

@@ -7,7 +7,7 @@ import Logging
 import NIOConcurrencyHelpers
 import SessionMachine
 
-/// The counts of one minute. Pure: the caller supplies the time.
+/// The counts of one minute. The caller supplies the time.
 struct GuessTally {
     struct Source: Hashable {
         var address: String
@@ -23,8 +23,8 @@ struct GuessTally {
 
     /// Counts an unknown id from `address`. Returns `true` when the count reaches the limit for a
     /// warning.
-    mutating func note(_ address: String, at now: MachineTime) -> Bool {
-        turn(at: now)
+    mutating func record(_ address: String, at now: MachineTime) -> Bool {
+        rollOver(at: now)
         total += 1
         // A client that keeps changing its address must not exhaust memory.
         guard counts[address] != nil || counts.count < Limits.guessSourcesMax else { return false }
@@ -37,10 +37,11 @@ struct GuessTally {
     func count(of address: String) -> Int { counts[address] ?? 0 }
 
     /// Starts a new minute if the current one is over.
-    mutating func turn(at now: MachineTime) {
+    mutating func rollOver(at now: MachineTime) {
         guard now >= minuteEndsAt else { return }
-        let isLast = now < minuteEndsAt.advanced(by: .seconds(60))
-        let sources = isLast ? counts.map { Source(address: $0.key, count: $0.value) } : []
+        let isPreviousMinute = now < minuteEndsAt.advanced(by: .seconds(60))
+        let sources =
+            isPreviousMinute ? counts.map { Source(address: $0.key, count: $0.value) } : []
         lastMinute = Array(
             sources.sorted { ($1.count, $0.address) < ($0.count, $1.address) }
                 .prefix(Limits.guessSourcesReported)
@@ -50,6 +51,7 @@ struct GuessTally {
     }
 }
 
+/// A thread-safe `GuessTally` that logs a warning when an address reaches the limit.
 final class GuessWatch: Sendable {
     /// The kind of attempts that are counted.
     enum Kind: Sendable {
@@ -77,20 +79,20 @@ final class GuessWatch: Sendable {
         self.logger = logger
     }
 
-    func note(_ address: ArraySlice<UInt8>, at now: MachineTime) {
+    func record(_ address: ArraySlice<UInt8>, at now: MachineTime) {
         let name = Self.name(of: address)
-        let (isWarning, count) = tally.withLockedValue { tally in
-            (tally.note(name, at: now), tally.count(of: name))
+        let (shouldWarn, count) = tally.withLockedValue { tally in
+            (tally.record(name, at: now), tally.count(of: name))
         }
         if kind == .unknownIDs, count >= Limits.guessesToReport {
             let isFirst = count == Limits.guessesToReport
-            reports.note(
+            reports.record(
                 .idsGuessed,
                 from: NetworkAddress(address) == nil ? [] : address,
                 count: isFirst ? UInt64(count) : 1
             )
         }
-        guard isWarning else { return }
+        guard shouldWarn else { return }
         logger.warning(
             kind.warning,
             metadata: [
@@ -109,7 +111,7 @@ final class GuessWatch: Sendable {
 
     func report(at now: MachineTime) -> NodeReport.RefusedAttempts {
         tally.withLockedValue { tally in
-            tally.turn(at: now)
+            tally.rollOver(at: now)
             var report = NodeReport.RefusedAttempts()
             report.total = tally.total
             report.byAddress = tally.lastMinute.map { ($0.address, $0.count) }

@@ -1,4 +1,4 @@
-// INFO: the sections that Redis clients and monitors read, and those of a node's report.
+// Builds the reply to INFO: the standard Redis sections, and Holdfast's own from `NodeReport`.
 
 import ClusterConfig
 import Commands
@@ -10,11 +10,11 @@ struct NodeInfo {
     /// The version of Redis whose behavior this node follows.
     static let redisVersion = "7.0.15"
 
-    private static let usual = [
+    private static let defaultSections = [
         "Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "Errorstats",
         "Cluster", "Keyspace", "Holdfast", "Latency",
     ]
-    private static let rare = ["Commandstats", "Latencystats"]
+    private static let extraSections = ["Commandstats", "Latencystats"]
 
     private let node: NodeContext
     private let port: ClientPort
@@ -27,14 +27,14 @@ struct NodeInfo {
     }
 
     /// Returns the requested sections; the default ones if none is named.
-    mutating func text(_ wanted: [String]) -> String {
-        let isWhole = !Set(wanted).isDisjoint(with: ["all", "everything"])
-        let isUsual = isWhole || wanted.isEmpty || wanted.contains("default")
-        let shown =
-            Self.usual.filter { isUsual || wanted.contains($0.lowercased()) }
-            + Self.rare.filter { isWhole || wanted.contains($0.lowercased()) }
+    mutating func text(_ requested: [String]) -> String {
+        let includesAll = !Set(requested).isDisjoint(with: ["all", "everything"])
+        let includesDefaults = includesAll || requested.isEmpty || requested.contains("default")
+        let sections =
+            Self.defaultSections.filter { includesDefaults || requested.contains($0.lowercased()) }
+            + Self.extraSections.filter { includesAll || requested.contains($0.lowercased()) }
         return
-            shown
+            sections
             .map { "# \($0)\r\n" + lines(of: $0).map { $0 + "\r\n" }.joined() }
             .joined(separator: "\r\n")
     }
@@ -42,11 +42,12 @@ struct NodeInfo {
     private mutating func lines(of section: String) -> [String] {
         switch section {
         case "Server":
+            let localNode = node.localNode
             return [
                 "redis_version:\(Self.redisVersion)", "holdfast_version:\(NodeContext.version)",
                 "redis_mode:\(port == .cluster ? "cluster" : "standalone")", "os:Linux",
                 "process_id:\(getpid())",
-                "tcp_port:\(port == .cluster ? node.own.clusterPort : node.own.standalonePort)",
+                "tcp_port:\(port == .cluster ? localNode.clusterPort : localNode.standalonePort)",
                 "uptime_in_seconds:\(node.uptimeSeconds)",
             ]
         case "Clients":
@@ -78,8 +79,8 @@ struct NodeInfo {
             return report.values == 0 ? [] : ["db0:keys=\(report.values),expires=0,avg_ttl=0"]
         case "Holdfast": return report.ownLines
         case "Latency": return report.latencyLines
-        case "Commandstats": return node.commandReports.map(\.calls)
-        case "Latencystats": return node.commandReports.map(\.percentiles)
+        case "Commandstats": return node.commandReports.map(\.commandStatsLine)
+        case "Latencystats": return node.commandReports.map(\.latencyStatsLine)
         default: return []
         }
     }
@@ -92,21 +93,21 @@ struct CommandReport {
     var rejections: UInt64 = 0
     var times = Histogram()
 
-    fileprivate var calls: String {
+    fileprivate var commandStatsLine: String {
         let count = times.count
         // In hundredths, since no formatter for fractions is available here.
-        let each = times.sum &* 100 / max(count, 1)
-        let fraction = each % 100
-        return "cmdstat_\(name):calls=\(count),usec=\(times.sum),usec_per_call=\(each / 100)."
+        let average = times.sum &* 100 / max(count, 1)
+        let fraction = average % 100
+        return "cmdstat_\(name):calls=\(count),usec=\(times.sum),usec_per_call=\(average / 100)."
             + (fraction < 10 ? "0" : "")
             + "\(fraction),rejected_calls=\(rejections),failed_calls=\(failures)"
     }
 
-    fileprivate var percentiles: String {
-        let shares = [("p50", 500), ("p99", 990), ("p99.9", 999)].map { name, share in
-            "\(name)=\(times.permille(UInt64(share))).000"
+    fileprivate var latencyStatsLine: String {
+        let quantiles = [("p50", 500), ("p99", 990), ("p99.9", 999)].map { name, permille in
+            "\(name)=\(times.permille(UInt64(permille))).000"
         }
-        return "latency_percentiles_usec_\(name):" + shares.joined(separator: ",")
+        return "latency_percentiles_usec_\(name):" + quantiles.joined(separator: ",")
     }
 }
 

@@ -1,5 +1,5 @@
 // Decides, for the requests of one connection, which one may start next, in which order the replies
-// leave, and when to stop reading. Pure: the connection supplies requests and replies.
+// leave, and when to stop reading. It does no I/O: the connection supplies requests and replies.
 //
 //     waiting -> running -> answered; replies leave from the front
 //
@@ -63,7 +63,9 @@ struct RequestPipeline<Request> {
     var isEmpty: Bool { slots.isEmpty }
 
     /// Whether the pipeline can accept another request.
-    var hasRoom: Bool { slots.count < bounds.requestsMax && requestBytes < bounds.requestBytesMax }
+    var hasCapacity: Bool {
+        slots.count < bounds.requestsMax && requestBytes < bounds.requestBytesMax
+    }
 
     /// Whether a request is waiting to start.
     var hasWaiting: Bool { next < slots.count }
@@ -120,13 +122,14 @@ struct RequestPipeline<Request> {
         return slots[offset: offset].request
     }
 
-    /// Whether a later write for which `matters` returns true has been started.
-    func hasStartedWrite(after sequence: UInt64, where matters: (UInt64, Request) -> Bool) -> Bool {
+    /// Whether a later write for which `predicate` returns true has been started.
+    func hasStartedWrite(after sequence: UInt64, where predicate: (UInt64, Request) -> Bool) -> Bool
+    {
         guard let offset = offset(of: sequence) else { return false }
         return (offset + 1..<max(offset + 1, next)).contains { later in
             guard slots[offset: later].rule.isWrite, let request = slots[offset: later].request
             else { return false }
-            return matters(front + UInt64(later), request)
+            return predicate(front + UInt64(later), request)
         }
     }
 

@@ -33,11 +33,11 @@ struct GatewayCheck {
         guard let id = ids.first, ids.count == 1 else {
             return Self.reply(.unauthorized, ids.isEmpty ? "no session" : "several sessions")
         }
-        let begun = MonotonicClock.now()
-        let words = ["SESSION", "VALIDATE", id] + clientArguments(request)
+        let start = MonotonicClock.now()
+        let arguments = ["SESSION", "VALIDATE", id] + clientArguments(request)
         let answer: ReplyFields
         do {
-            let value = try await observed.own.ask(words, within: Limits.gatewayTime)
+            let value = try await observed.client.ask(arguments, within: Limits.gatewayTimeout)
             if case .error(let text) = value { return Self.reply(.serviceUnavailable, text) }
             answer = ReplyFields(value)
         } catch {
@@ -53,12 +53,12 @@ struct GatewayCheck {
             return Self.reply(.forbidden, "another login is needed", answer)
         }
         var reply = Self.reply(.ok, "valid", answer)
-        let spent = MonotonicClock.now().milliseconds(since: begun)
-        if settings.rotates, answer["rotate"] != nil, spent < Limits.gatewayMilliseconds / 2 {
-            let left = Duration.milliseconds(Limits.gatewayMilliseconds - spent)
-            if let new = await rotate(id, within: left) {
+        let elapsed = MonotonicClock.now().milliseconds(since: start)
+        if settings.rotates, answer["rotate"] != nil, elapsed < Limits.gatewayMilliseconds / 2 {
+            let remaining = Duration.milliseconds(Limits.gatewayMilliseconds - elapsed)
+            if let newID = await rotate(id, within: remaining) {
                 let attributes = "Path=/; Secure; HttpOnly; SameSite=Lax"
-                reply.headers.append(("Set-Cookie", "\(settings.cookie)=\(new); \(attributes)"))
+                reply.headers.append(("Set-Cookie", "\(settings.cookie)=\(newID); \(attributes)"))
             }
         }
         return reply
@@ -67,20 +67,22 @@ struct GatewayCheck {
     /// Rotates the session id. If the reply is lost, the browser keeps its old id: that stays valid
     /// for ten minutes, and the next request gets the same new one.
     private func rotate(_ id: String, within limit: Duration) async -> String? {
-        let words = ["SESSION", "ROTATE", id, "GRACE", "600"]
-        let value = try? await observed.own.ask(words, within: limit)
+        let arguments = ["SESSION", "ROTATE", id, "GRACE", "600"]
+        let value = try? await observed.client.ask(arguments, within: limit)
         return value.flatMap { ReplyFields($0).text("id") }
     }
 
     /// The browser's address and user agent: a policy may bind sessions to them.
     private func clientArguments(_ request: HttpRequest) -> [String] {
-        var words: [String] = []
+        var arguments: [String] = []
         let forwarded = request.headers["X-Forwarded-For"]
-        if let address = settings.clientAddress(forwarded: forwarded) { words += ["IP", address] }
-        if let agent = request.headers.first(name: "User-Agent"), !agent.isEmpty {
-            words += ["AGENT", agent]
+        if let address = settings.clientAddress(forwarded: forwarded) {
+            arguments += ["IP", address]
         }
-        return words
+        if let agent = request.headers.first(name: "User-Agent"), !agent.isEmpty {
+            arguments += ["AGENT", agent]
+        }
+        return arguments
     }
 
     // MARK: Text

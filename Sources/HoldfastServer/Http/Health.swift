@@ -11,7 +11,7 @@ struct Health {
 
     init(_ stage: HttpServer.Stage) { self.stage = stage }
 
-    var alive: HttpReply {
+    var liveness: HttpReply {
         guard case .running(let observed) = stage else { return HttpReply("alive\n") }
         let node = observed.context
         let now = MonotonicClock.now()
@@ -24,12 +24,12 @@ struct Health {
         return HttpReply(.serviceUnavailable, "event loops do not run: \(numbers)\n")
     }
 
-    func ready() async -> HttpReply {
+    func readiness() async -> HttpReply {
         let problem =
             switch stage {
             case .starting: "starting: the node reads its data"
             case .stopping: "stopping"
-            case .running(let observed): await observed.obstacle.value()
+            case .running(let observed): await observed.notReadyReason.value()
             }
         guard let problem else { return HttpReply("ready\n") }
         return HttpReply(.serviceUnavailable, "not ready: \(problem)\n")

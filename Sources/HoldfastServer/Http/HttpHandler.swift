@@ -43,26 +43,26 @@ final class HttpHandler: ChannelInboundHandler {
     private let server: HttpServer
     private var head: HTTPRequestHead?
     private var body: [UInt8] = []
-    private var alarm: Scheduled<Void>?
+    private var timeout: Scheduled<Void>?
 
     init(_ server: HttpServer) { self.server = server }
 
     func channelActive(context: ChannelHandlerContext) {
         server.opened(context.channel)
-        setAlarm(context)
+        restartTimeout(context)
         context.fireChannelActive()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        alarm?.cancel()
+        timeout?.cancel()
         server.closed(context.channel)
         context.fireChannelInactive()
     }
 
-    private func setAlarm(_ context: ChannelHandlerContext) {
-        alarm?.cancel()
+    private func restartTimeout(_ context: ChannelHandlerContext) {
+        timeout?.cancel()
         let channel = context.channel
-        alarm = context.eventLoop.scheduleTask(in: Limits.httpTimeout) {
+        timeout = context.eventLoop.scheduleTask(in: Limits.httpTimeout) {
             channel.close(promise: nil)
         }
     }
@@ -72,8 +72,8 @@ final class HttpHandler: ChannelInboundHandler {
         case .head(let head):
             self.head = head
             body = []
-            server.used(context.channel)
-            setAlarm(context)
+            server.recordActivity(context.channel)
+            restartTimeout(context)
         case .body(var part):
             guard head != nil else { return }
             guard body.count + part.readableBytes <= Limits.httpBodyBytesMax else {
@@ -135,8 +135,8 @@ final class HttpHandler: ChannelInboundHandler {
         context.writeAndFlush(wrapOutboundOut(.end(nil))).whenComplete { _ in
             if !keepsAlive { channel.close(promise: nil) }
         }
-        server.used(channel)
-        setAlarm(context)
+        server.recordActivity(channel)
+        restartTimeout(context)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

@@ -10,7 +10,7 @@ import NIOPosix
 import SessionMachine
 
 struct HttpLogin {
-    enum Answer {
+    enum Decision {
         /// The user's name; `nil` if the cluster has no users.
         case accepted(String?)
         case refused(HttpReply)
@@ -20,7 +20,7 @@ struct HttpLogin {
 
     init(_ node: NodeContext) { self.node = node }
 
-    func check(_ request: HttpRequest, _ access: Access) async -> Answer {
+    func check(_ request: HttpRequest, _ access: Access) async -> Decision {
         // A removed node's list of users is no longer updated.
         let isUnknown = [.unknown, .removed].contains(node.users.rule)
         // Administrative requests are refused until the node has the latest users.
@@ -44,7 +44,9 @@ struct HttpLogin {
                 )
             )
         }
-        guard let (name, password) = Self.credentials(request.headers) else { return Self.askAgain }
+        guard let (name, password) = Self.credentials(request.headers) else {
+            return Self.challenge
+        }
         let user: User?
         switch node.users.check(name, password, on: MultiThreadedEventLoopGroup.singleton.next()) {
         case .checked(let found): user = found
@@ -53,12 +55,12 @@ struct HttpLogin {
             return .refused(HttpReply(.serviceUnavailable, "too many logins wait; try later\n"))
         }
         guard let user else {
-            node.noteDenial(.loginRefused, from: request.address)
-            return Self.askAgain
+            node.recordDenial(.loginRefused, from: request.address)
+            return Self.challenge
         }
         let text = String(decoding: user.name, as: UTF8.self)
         guard user.role.allows(access) else {
-            node.noteDenial(.commandRefused, by: user.name, from: request.address)
+            node.recordDenial(.commandRefused, by: user.name, from: request.address)
             return .refused(
                 HttpReply(.forbidden, "the role '\(user.role.word)' does not allow this\n")
             )
@@ -73,10 +75,12 @@ struct HttpLogin {
         let host = String(header[..<(port ?? header.endIndex)])
         let bare = host.hasPrefix("[") ? String(host.dropFirst().dropLast()) : host
         return HostName.isAddress(bare) || HostName.isLoopback(bare)
-            || [node.own.host, node.own.listen].contains { $0?.lowercased() == bare.lowercased() }
+            || [node.localNode.host, node.localNode.listen].contains {
+                $0?.lowercased() == bare.lowercased()
+            }
     }
 
-    private static var askAgain: Answer {
+    private static var challenge: Decision {
         var reply = HttpReply(.unauthorized, "log in as a user of the cluster\n")
         reply.headers = [("WWW-Authenticate", "Basic realm=\"Holdfast\", charset=\"UTF-8\"")]
         return .refused(reply)
@@ -85,10 +89,10 @@ struct HttpLogin {
     /// The name and the password of `Authorization: Basic`.
     static func credentials(_ headers: HTTPHeaders) -> (name: [UInt8], password: [UInt8])? {
         guard let header = headers.first(name: "Authorization") else { return nil }
-        let words = header.split(separator: " ", omittingEmptySubsequences: true)
-        guard words.count == 2, words[0].lowercased() == "basic" else { return nil }
+        let fields = header.split(separator: " ", omittingEmptySubsequences: true)
+        guard fields.count == 2, fields[0].lowercased() == "basic" else { return nil }
         // The alphabet of RFC 4648 section 4, with padding.
-        let digits = words[1].utf8.filter { $0 != UInt8(ascii: "=") }.map { digit in
+        let digits = fields[1].utf8.filter { $0 != UInt8(ascii: "=") }.map { digit in
             switch digit {
             case UInt8(ascii: "+"): UInt8(ascii: "-")
             case UInt8(ascii: "/"): UInt8(ascii: "_")

@@ -15,16 +15,17 @@ struct HttpRoutes {
 
     func reply(to request: HttpRequest) async -> HttpReply {
         switch request.path {
-        case "/livez": return only([.GET, .HEAD], request) ?? Health(server.stage).alive
+        case "/livez":
+            return requireMethod([.GET, .HEAD], request) ?? Health(server.stage).liveness
         case "/readyz":
-            if let refusal = only([.GET, .HEAD], request) { return refusal }
-            return await Health(server.stage).ready()
+            if let refusal = requireMethod([.GET, .HEAD], request) { return refusal }
+            return await Health(server.stage).readiness()
         case "/metrics", "/status", "/cluster", "/", "/dashboard.js", "/dashboard.css":
-            if let refusal = only([.GET, .HEAD], request) { return refusal }
-            return await show(request)
+            if let refusal = requireMethod([.GET, .HEAD], request) { return refusal }
+            return await serveMonitoring(request)
         case "/sessions/list", "/sessions/end", "/sessions/end-all":
-            if let refusal = only([.POST], request) { return refusal }
-            return await change(request)
+            if let refusal = requireMethod([.POST], request) { return refusal }
+            return await manageSessions(request)
         case "/auth/nginx", "/auth/forward", "/auth/envoy": return await checkSession(request)
         default:
             // Envoy appends the path of the page.
@@ -33,7 +34,8 @@ struct HttpRoutes {
         }
     }
 
-    private func only(_ methods: [HTTPMethod], _ request: HttpRequest) -> HttpReply? {
+    /// Returns a 405 reply unless the request uses one of `methods`.
+    private func requireMethod(_ methods: [HTTPMethod], _ request: HttpRequest) -> HttpReply? {
         guard !methods.contains(request.method) else { return nil }
         var reply = HttpReply(.methodNotAllowed, "method not allowed\n")
         reply.headers = [("Allow", methods.map(\.rawValue).joined(separator: ", "))]
@@ -48,7 +50,7 @@ struct HttpRoutes {
         }
     }
 
-    private func show(_ request: HttpRequest) async -> HttpReply {
+    private func serveMonitoring(_ request: HttpRequest) async -> HttpReply {
         switch request.path {
         // These files need no login: they are part of the published source.
         case "/dashboard.js": return Dashboard.script
@@ -95,7 +97,7 @@ struct HttpRoutes {
     // MARK: Sessions
 
     /// Lists or ends sessions for the dashboard. The body is a subject or a handle.
-    private func change(_ request: HttpRequest) async -> HttpReply {
+    private func manageSessions(_ request: HttpRequest) async -> HttpReply {
         // No page of another origin can send this header.
         guard request.headers.first(name: "X-Holdfast") == "dashboard" else {
             return HttpReply(.forbidden, "the header 'X-Holdfast: dashboard' is missing\n")
@@ -111,15 +113,15 @@ struct HttpRoutes {
         case .refused(let reply): return reply
         case .accepted(let user): name = user ?? "dashboard"
         }
-        let note = ["REASON", "ended by an operator", "BY", name]
-        let words =
+        let auditArguments = ["REASON", "ended by an operator", "BY", name]
+        let arguments =
             switch request.path {
             case "/sessions/list": ["SESSION", "LIST", text]
-            case "/sessions/end": ["SESSION", "REVOKE", text] + note
-            default: ["SESSION", "REVOKEALL", text] + note
+            case "/sessions/end": ["SESSION", "REVOKE", text] + auditArguments
+            default: ["SESSION", "REVOKEALL", text] + auditArguments
             }
         do {
-            let reply = try await observed.own.ask(words, within: Limits.probeTimeout)
+            let reply = try await observed.client.ask(arguments, within: Limits.probeTimeout)
             guard case .error(let text) = reply else { return json(JSON(reply)) }
             return HttpReply(.badRequest, text + "\n")
         } catch {

@@ -68,7 +68,7 @@ final class HttpServer: Sendable {
     }
 
     func close() {
-        if case .stopping(let observed) = stage { observed.own.close() }
+        if case .stopping(let observed) = stage { observed.client.close() }
         let (listeners, connections) = state.withLockedValue { state in
             defer { state.listeners = [] }
             return (state.listeners, state.connections.values.map(\.channel))
@@ -80,24 +80,24 @@ final class HttpServer: Sendable {
 
     /// Adds a new connection. If there are too many, closes the one that was idle for longest.
     func opened(_ channel: any Channel) {
-        let surplus: (any Channel)? = state.withLockedValue { state in
-            var surplus: (any Channel)?
+        let evicted: (any Channel)? = state.withLockedValue { state in
+            var evicted: (any Channel)?
             if state.connections.count >= Limits.httpConnectionsMax {
-                surplus = state.connections.values.min { $0.idleSince < $1.idleSince }?.channel
+                evicted = state.connections.values.min { $0.idleSince < $1.idleSince }?.channel
             }
             // It may take a while to close, and must not be chosen again.
-            if let surplus { state.connections[ObjectIdentifier(surplus)] = nil }
+            if let evicted { state.connections[ObjectIdentifier(evicted)] = nil }
             state.connections[ObjectIdentifier(channel)] = Connection(
                 channel: channel,
                 idleSince: MonotonicClock.now()
             )
-            return surplus
+            return evicted
         }
-        surplus?.close(promise: nil)
+        evicted?.close(promise: nil)
     }
 
     /// Notes that a request has arrived or was answered.
-    func used(_ channel: any Channel) {
+    func recordActivity(_ channel: any Channel) {
         state.withLockedValue {
             $0.connections[ObjectIdentifier(channel)]?.idleSince = MonotonicClock.now()
         }

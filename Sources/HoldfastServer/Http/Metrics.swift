@@ -26,7 +26,7 @@ struct Metrics {
         writeRequests()
         writeSessions()
         writeGroups()
-        output.write(ProcessFigures.read())
+        output.write(ProcessStatistics.read())
     }
 
     var text: String { output.text }
@@ -236,13 +236,14 @@ struct MetricsOutput {
     mutating func histogram(_ labels: KeyValuePairs<String, String>, _ histogram: Histogram) {
         let count = histogram.count
         // Always writes the same buckets: `rate()` needs a sample from before a bucket's first use.
-        var below = histogram.belowPowersOfTwo
-        var next = below.last?.microseconds ?? 1
+        // The bounds are the powers of two from 64 microseconds to 2^24 (about 17 seconds).
+        var buckets = histogram.belowPowersOfTwo
+        var next = buckets.last?.microseconds ?? 1
         while next < 1 << 24 {
             next *= 2
-            below.append((next, count))
+            buckets.append((next, count))
         }
-        for (microseconds, count) in below where 64...(1 << 24) ~= microseconds {
+        for (microseconds, count) in buckets where 64...(1 << 24) ~= microseconds {
             let bound = (key: "le", value: Self.seconds(microseconds))
             line(name + "_bucket", Array(labels) + [bound], "\(count)")
         }
@@ -278,16 +279,16 @@ struct MetricsOutput {
         return "\(microseconds / 1_000_000).\(zeros)\(fraction)"
     }
 
-    mutating func write(_ figures: ProcessFigures) {
+    mutating func write(_ statistics: ProcessStatistics) {
         gauge(
             "process_resident_memory_bytes",
             "Memory of the process that is in RAM.",
-            figures.residentBytes
+            statistics.residentBytes
         )
         family("process_cpu_seconds_total", .counter, "CPU time of the process.") {
-            $0.sample([:], microseconds: figures.cpuMicroseconds)
+            $0.sample([:], microseconds: statistics.cpuMicroseconds)
         }
-        gauge("process_open_fds", "Open files and connections.", figures.openFiles)
-        gauge("process_max_fds", "Limit of open files and connections.", figures.openFilesMax)
+        gauge("process_open_fds", "Open files and connections.", statistics.openFiles)
+        gauge("process_max_fds", "Limit of open files and connections.", statistics.openFilesMax)
     }
 }

@@ -9,15 +9,15 @@ import RaftCore
 final class ObservedNode: Sendable {
     let context: NodeContext
     /// The reports of all nodes.
-    let cluster: Recent<ClusterStatus>
+    let cluster: Cached<ClusterStatus>
     /// Why this node could not serve clients now; `nil` if it could.
-    let obstacle: Recent<String?>
+    let notReadyReason: Cached<String?>
     /// The connection to the node's own standalone port.
-    let own: NodeClient
+    let client: NodeClient
 
     init(_ context: NodeContext) {
         self.context = context
-        cluster = Recent {
+        cluster = Cached {
             var known = KnownCluster(context.configuration, context.encryption)
             let members = context.members.members
             if !members.isEmpty { known.nodes = members }
@@ -27,9 +27,9 @@ final class ObservedNode: Sendable {
                 timeout: Limits.probeTimeout
             )
         }
-        obstacle = Recent { await context.findObstacle() }
-        own = NodeClient(
-            context.here(.standalone),
+        notReadyReason = Cached { await context.checkReadiness() }
+        client = NodeClient(
+            context.localAddress(.standalone),
             using: context.encryption,
             requestsMax: Limits.gatewayRequestsMax
         )
@@ -37,7 +37,7 @@ final class ObservedNode: Sendable {
 }
 
 extension NodeContext {
-    fileprivate func findObstacle() async -> String? {
+    fileprivate func checkReadiness() async -> String? {
         if let missing = bootstrap?.missing, !missing.isEmpty {
             let names = configuration.nodes.filter { missing.contains($0.id) }.map(\.name)
             return "the new cluster waits for \(names.joined(separator: ", "))"
@@ -54,7 +54,7 @@ extension NodeContext {
         do {
             // This command reads from every group, whichever node leads it.
             let reply = try await NodeProbe.ask(
-                here(.cluster),
+                localAddress(.cluster),
                 ["HOLDFAST", "POLICY", "LIST"],
                 using: encryption,
                 timeout: Limits.probeTimeout
@@ -67,30 +67,30 @@ extension NodeContext {
     }
 
     /// The address at which the node reaches itself, with `port` as the cluster port.
-    fileprivate func here(_ port: ClientPort) -> NodeConfiguration {
-        var here = own
-        here.host = own.listen ?? own.host
-        if HostName.isWildcard(here.host) {
-            here.host = here.host.contains(":") ? "::1" : "127.0.0.1"
+    fileprivate func localAddress(_ port: ClientPort) -> NodeConfiguration {
+        var address = localNode
+        address.host = localNode.listen ?? localNode.host
+        if HostName.isWildcard(address.host) {
+            address.host = address.host.contains(":") ? "::1" : "127.0.0.1"
         }
-        if port == .standalone { here.clusterPort = own.standalonePort }
-        return here
+        if port == .standalone { address.clusterPort = localNode.standalonePort }
+        return address
     }
 }
 
 /// A value that is expensive to compute, cached for one second.
-actor Recent<Value: Sendable> {
-    private let find: @Sendable () async -> Value
-    private var latest: (task: Task<Value, Never>, begun: Instant)?
+actor Cached<Value: Sendable> {
+    private let compute: @Sendable () async -> Value
+    private var latest: (task: Task<Value, Never>, startedAt: Instant)?
 
-    init(_ find: @escaping @Sendable () async -> Value) { self.find = find }
+    init(_ compute: @escaping @Sendable () async -> Value) { self.compute = compute }
 
     func value() async -> Value {
         let now = MonotonicClock.now()
-        if let latest, now.milliseconds(since: latest.begun) < 1_000 {
+        if let latest, now.milliseconds(since: latest.startedAt) < 1_000 {
             return await latest.task.value
         }
-        let task = Task { await find() }
+        let task = Task { await compute() }
         latest = (task, now)
         return await task.value
     }

@@ -20,14 +20,14 @@ package final class LogOutput: TextOutputStream, Sendable {
         var isRunning = false
         /// The total numbers of lines queued and of lines processed.
         var queued: UInt64 = 0
-        var done: UInt64 = 0
+        var processed: UInt64 = 0
     }
 
     private let file: CInt
     private let pool = NIOThreadPool(numberOfThreads: 1)
     private let state: NIOLockedValueBox<State>
     /// Lines that are missing in the output and not reported yet. Used on the thread only.
-    private let missing = NIOLockedValueBox(0)
+    private let dropped = NIOLockedValueBox(0)
 
     /// Creates an output for a file descriptor, which may be blocking.
     init(_ file: CInt, bytesMax: Int = Limits.logBytesMax) {
@@ -67,7 +67,7 @@ package final class LogOutput: TextOutputStream, Sendable {
     func flush(within timeout: UInt64) -> Bool {
         let end = MonotonicClock.now().advanced(by: timeout)
         let last = state.withLockedValue(\.queued)
-        while state.withLockedValue({ $0.done < last }) {
+        while state.withLockedValue({ $0.processed < last }) {
             guard MonotonicClock.now() < end else { return false }
             // Poll: timed waits on condition variables use the wall clock, which may be set back.
             usleep(500)
@@ -96,29 +96,29 @@ package final class LogOutput: TextOutputStream, Sendable {
             }
             guard !items.isEmpty else { return }
             for item in items { write(item) }
-            reportMissing()
-            state.withLockedValue { $0.done = last }
+            reportDropped()
+            state.withLockedValue { $0.processed = last }
         }
     }
 
     private func write(_ item: LogQueue.Item) {
         switch item {
         case .line(let line):
-            reportMissing()
-            if !writeNow(line) { missing.withLockedValue { $0 += 1 } }
-        case .dropped(let count): missing.withLockedValue { $0 += count }
+            reportDropped()
+            if !writeNow(line) { dropped.withLockedValue { $0 += 1 } }
+        case .dropped(let count): dropped.withLockedValue { $0 += count }
         }
     }
 
-    private func reportMissing() {
-        let count = missing.withLockedValue(\.self)
-        guard count > 0, writeNow(Self.report(missing: count)) else { return }
-        missing.withLockedValue { $0 = 0 }
+    private func reportDropped() {
+        let count = dropped.withLockedValue(\.self)
+        guard count > 0, writeNow(Self.report(dropped: count)) else { return }
+        dropped.withLockedValue { $0 = 0 }
     }
 
     /// Formats the report like any other log line.
-    private static func report(missing count: Int) -> String {
-        let text = Text()
+    private static func report(dropped count: Int) -> String {
+        let text = StringSink()
         Logger(label: "holdfastd") { StreamLogHandler(label: $0, stream: text) }.warning(
             "log lines were dropped: standard error was read too slowly, or could not be written",
             metadata: ["lines": "\(count)"]
@@ -126,7 +126,7 @@ package final class LogOutput: TextOutputStream, Sendable {
         return text.value.withLockedValue(\.self)
     }
 
-    private final class Text: TextOutputStream, Sendable {
+    private final class StringSink: TextOutputStream, Sendable {
         let value = NIOLockedValueBox("")
         func write(_ text: String) { value.withLockedValue { $0 += text } }
     }
@@ -140,8 +140,8 @@ package final class LogOutput: TextOutputStream, Sendable {
                 rest.removeFirst(count)
             } else if errno == EAGAIN {
                 // Another process has made the file non-blocking for all that share it.
-                var wanted = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
-                poll(&wanted, 1, -1)
+                var descriptor = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
+                poll(&descriptor, 1, -1)
             } else if errno != EINTR {
                 return false
             }

@@ -1,5 +1,5 @@
 // A size-limited queue of log lines. Lines that do not fit are dropped and replaced by a marker
-// with their count. Pure.
+// with their count. `LogOutput` does the locking and the I/O.
 
 struct LogQueue {
     enum Item: Equatable {

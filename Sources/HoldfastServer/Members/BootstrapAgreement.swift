@@ -19,7 +19,7 @@ import RaftCore
 
 final class BootstrapAgreement: Sendable {
     private let mark: BootstrapMark
-    private let own: Incarnation?
+    private let incarnation: Incarnation?
     /// The nodes that have not agreed yet.
     private let waiting: NIOLockedValueBox<Set<NodeID>>
 
@@ -33,19 +33,20 @@ final class BootstrapAgreement: Sendable {
     }
 
     /// Returns `nil` if no bootstrap is pending. `others` are the other nodes of the new cluster.
-    init?(directory: String, own: Incarnation?, others: [NodeID]) {
+    init?(directory: String, incarnation: Incarnation?, others: [NodeID]) {
         mark = BootstrapMark(directory: directory)
         guard mark.exists else { return nil }
-        self.own = own
+        self.incarnation = incarnation
         waiting = NIOLockedValueBox(Set(others))
     }
 
     /// The nodes that have not agreed yet, in order.
     var missing: [NodeID] { waiting.withLockedValue { $0.sorted() } }
 
+    /// Counts the sender as agreeing if it has recorded this node's current incarnation.
     func receive(_ notice: Notice) -> Effect {
-        guard let met = notice.met else { return .nothing }
-        guard met == own else { return .isKnown(by: notice.from) }
+        guard let recorded = notice.met else { return .nothing }
+        guard recorded == incarnation else { return .isKnown(by: notice.from) }
         return waiting.withLockedValue { waiting in
             guard waiting.remove(notice.from) != nil, waiting.isEmpty else { return .nothing }
             return .allAgree

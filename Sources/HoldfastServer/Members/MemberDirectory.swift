@@ -1,7 +1,7 @@
 // Keeps the addresses of all nodes. A link tries these in turn, and uses the first that works:
 //
-//     configured    the one in this node's configuration, also if all nodes have moved at once
-//     added         the one with which the node became a member, which its groups store
+//     configured    the address in this node's configuration; works even if all nodes have moved
+//     added         the address with which the node became a member, which its groups store
 //     seen          the host from which the node connects: it may have moved, and this node's
 //                   configuration may be outdated
 //
@@ -26,11 +26,11 @@ final class MemberDirectory: Sendable {
     }
 
     private let configured: [NodeID: NodeConfiguration]
-    private let areNamesCertified: Bool
+    private let usesOperatorCertificates: Bool
     private let state: NIOLockedValueBox<State>
 
     init(configuration: ClusterConfiguration) {
-        areNamesCertified = configuration.transport?.files != nil
+        usesOperatorCertificates = configuration.transport?.files != nil
         // Only the address matters here, not the rest of a node's configuration.
         let nodes = configuration.nodes.map { ($0.id, $0.address) }
         configured = Dictionary(uniqueKeysWithValues: nodes)
@@ -56,7 +56,7 @@ final class MemberDirectory: Sendable {
     }
 
     /// Notes that the node has connected from this host.
-    func seen(_ id: NodeID, at host: String) {
+    func recordConnection(_ id: NodeID, at host: String) {
         state.withLockedValue { $0.seen[id] = host }
     }
 
@@ -77,11 +77,11 @@ final class MemberDirectory: Sendable {
     }
 
     /// Returns the address of a node for a client that has reached this one at `address`.
-    func shown(_ node: NodeConfiguration, to address: SocketAddress?) -> NodeConfiguration {
+    func advertised(_ node: NodeConfiguration, to address: SocketAddress?) -> NodeConfiguration {
         var node = node
         // The operator's certificates contain the configured names, but rarely the addresses at
         // which nodes were found.
-        if areNamesCertified, let host = configured[node.id]?.host { node.host = host }
+        if usesOperatorCertificates, let host = configured[node.id]?.host { node.host = host }
         return node.reachable(from: address)
     }
 

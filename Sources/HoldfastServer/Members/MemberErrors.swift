@@ -1,5 +1,5 @@
-// Explains why a change of members was not started, and what to do next. The first word is for
-// programs.
+// Builds the error replies for refused membership changes. Each has an error code for programs,
+// followed by the reason and advice for the operator.
 
 import ClusterConfig
 import RaftCore
@@ -13,8 +13,8 @@ enum MemberErrors {
         let group = "group \(group.rawValue)"
         switch refusal {
         case .notLeader(let leader?):
-            let place = address(leader).map { " at \($0.host):\($0.clusterPort)" } ?? ""
-            return "NOTLEADER node \(leader.rawValue)\(place) leads \(group); ask it"
+            let location = address(leader).map { " at \($0.host):\($0.clusterPort)" } ?? ""
+            return "NOTLEADER node \(leader.rawValue)\(location) leads \(group); ask it"
         case .notLeader(nil):
             return "NOTLEADER \(group) has no leader now; try again in a second"
         case .inProgress:

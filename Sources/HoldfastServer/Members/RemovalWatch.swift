@@ -1,7 +1,7 @@
 // Detects that this node was removed from a group. The group stops sending to a removed node and
-// rejects its pre-votes; that does no harm, but the operator should know. So if this node has known
-// no leader of a group for a while, it asks the leader, which it finds through the other nodes,
-// whether it is still a member.
+// rejects its pre-votes; that does no harm, but the operator should know. If this node has known no
+// leader of a group for a while, it finds the leader through the other nodes and checks the
+// leader's member list.
 
 import HoldfastWire
 import Links
@@ -14,31 +14,32 @@ struct RemovalWatch {
 
     private static let interval = Duration.seconds(3)
 
+    /// Polls until the task is cancelled.
     func run() async {
-        var silent: Set<Int> = []
-        var doubted: Set<Int> = []
+        var previouslyLeaderless: Set<Int> = []
+        var previouslyRemoved: Set<Int> = []
         while !Task.isCancelled {
             do {
-                // A removed node may never be told, so it asks the others regularly.
+                // No message notifies a node of its removal, so it polls the other nodes.
                 try await Task.sleep(for: Self.interval)
             } catch {
                 return
             }
             let groups = context.board.snapshot()
-            let now = Set(groups.indices.filter { isSilent(groups[$0]) })
-            let asked = now.intersection(silent)
-            silent = now
-            guard !asked.isEmpty else { continue }
-            let removed = await removals(among: asked)
+            let leaderless = Set(groups.indices.filter { isLeaderless(groups[$0]) })
+            let candidates = leaderless.intersection(previouslyLeaderless)
+            previouslyLeaderless = leaderless
+            guard !candidates.isEmpty else { continue }
+            let removed = await removals(among: candidates)
             // The removal may not be committed yet, and may be undone: report it only if two
             // consecutive checks find it.
-            for group in removed.intersection(doubted) { report(group) }
-            doubted = removed
+            for group in removed.intersection(previouslyRemoved) { report(group) }
+            previouslyRemoved = removed
         }
     }
 
     /// Whether this node is a member, as far as it knows, but knows no leader.
-    private func isSilent(_ group: GroupStatus) -> Bool {
+    private func isLeaderless(_ group: GroupStatus) -> Bool {
         group.leader == nil && group.membership[context.id] != nil
     }
 
@@ -57,7 +58,7 @@ struct RemovalWatch {
     private func report(_ number: Int) {
         let reactor = reactors[number % reactors.count]
         reactor.loop.execute {
-            reactor.reportRemoval(from: reactor.own(GroupID(UInt16(number))))
+            reactor.reportRemoval(from: reactor.localGroup(GroupID(UInt16(number))))
         }
     }
 }

@@ -19,19 +19,19 @@ struct CertificateWatch {
         guard let transport = context.configuration.transport else { return }
         let paths = transport.files.map { [$0.certificate, $0.privateKey] } ?? []
         // The files may have changed since startup read them.
-        var seen: [FileStatus?] = []
+        var loadedStatuses: [FileStatus?] = []
         // Replaced links and mounts cause no event on the file, so its status is polled.
         while (try? await Task.sleep(for: Self.interval)) != nil {
             // The status follows symbolic links, so it also changes if a link in the path is
             // replaced.
-            let stamps = paths.map { FileStatus($0) }
-            guard stamps != seen || context.encryption.isRenewalDue else { continue }
+            let statuses = paths.map { FileStatus($0) }
+            guard statuses != loadedStatuses || context.encryption.isRenewalDue else { continue }
             // This fails only when the process ends.
-            let isRead = try? await NIOThreadPool.singleton.runIfActive {
+            let didReload = try? await NIOThreadPool.singleton.runIfActive {
                 context.reloadCertificates()
             }
             // If they could not be read, try again.
-            if isRead == true { seen = stamps }
+            if didReload == true { loadedStatuses = statuses }
         }
     }
 }

@@ -27,9 +27,9 @@ final class DiskSpace: Sendable {
     }
 
     private enum Problem {
-        case unknown
-        case notMade
-        case notRemoved
+        case freeSpaceUnknown
+        case ballastNotCreated
+        case ballastNotRemoved
     }
 
     private let directory: String
@@ -79,8 +79,8 @@ final class DiskSpace: Sendable {
         switch updateLevel() {
         case nil: break
         case .makeBallast: makeBallast()
-        case .giveUpBallast:
-            giveUpBallast()
+        case .releaseBallast:
+            releaseBallast()
             // That may not have been enough.
             _ = updateLevel()
         }
@@ -92,9 +92,9 @@ final class DiskSpace: Sendable {
     /// directory may turn out to belong to another node.
     func waitForSpace() async {
         var count = 0
-        let isThere = FileStatus(ballastPath) != nil
+        let ballastExists = FileStatus(ballastPath) != nil
         while true {
-            state.withLockedValue { $0.hasBallast = isThere }
+            state.withLockedValue { $0.hasBallast = ballastExists }
             _ = updateLevel(adding: LogStore.unfinishedBytes(directory: directory))
             guard level == .exhausted else { break }
             if count.isMultiple(of: 10) {
@@ -114,14 +114,16 @@ final class DiskSpace: Sendable {
     /// ballast.
     private func updateLevel(adding removable: UInt64 = 0) -> SpaceWatch.Step? {
         guard let measured = measure(directory) else {
-            reportOnce(.unknown, "cannot read the free space of the disk", "statvfs")
+            reportOnce(.freeSpaceUnknown, "cannot read the free space of the disk", "statvfs")
             return nil
         }
         let free = measured + min(removable, .max - measured)
         let (before, after, step, low) = state.withLockedValue { state in
             var marks = marks
             // If the ballast cannot be created or removed, the node does without it.
-            if state.reported.contains(.notMade) || state.reported.contains(.notRemoved) {
+            if state.reported.contains(.ballastNotCreated)
+                || state.reported.contains(.ballastNotRemoved)
+            {
                 marks.ballast = 0
             }
             let before = state.watch.level
@@ -180,7 +182,7 @@ final class DiskSpace: Sendable {
         if let size, size != marks.ballast { removeBallast() }
     }
 
-    private func giveUpBallast() {
+    private func releaseBallast() {
         guard removeBallast() else { return }
         logger.warning(
             "the disk is full: removed the ballast, which leaves space to clean up",
@@ -192,7 +194,11 @@ final class DiskSpace: Sendable {
     @discardableResult
     private func removeBallast() -> Bool {
         guard unlink(ballastPath) == 0 || errno == ENOENT else {
-            reportOnce(.notRemoved, "the ballast cannot be removed: remove it by hand", lastError)
+            reportOnce(
+                .ballastNotRemoved,
+                "the ballast cannot be removed: remove it by hand",
+                lastError
+            )
             return false
         }
         state.withLockedValue { $0.hasBallast = false }
@@ -201,20 +207,20 @@ final class DiskSpace: Sendable {
 
     private func makeBallast() {
         let file = open(ballastPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else { return failedToMake(lastError) }
+        guard file >= 0 else { return reportCreationFailure(lastError) }
         defer { close(file) }
         // The configuration keeps this far below the maximum of `off_t`.
         let code = posix_fallocate(file, 0, off_t(marks.ballast))
         guard code == 0 else {
             unlink(ballastPath)
-            return failedToMake(String(cString: strerror(code)))
+            return reportCreationFailure(String(cString: strerror(code)))
         }
         state.withLockedValue { $0.hasBallast = true }
     }
 
-    private func failedToMake(_ reason: String) {
+    private func reportCreationFailure(_ reason: String) {
         reportOnce(
-            .notMade,
+            .ballastNotCreated,
             "cannot create the ballast: on a full disk, this node cannot free any space",
             reason
         )
@@ -231,10 +237,10 @@ private func freeBytes(below directory: String) -> UInt64? {
     while true {
         var status = statvfs()
         if statvfs(path, &status) == 0 {
-            let (bytes, isOver) = UInt64(status.f_bavail).multipliedReportingOverflow(
+            let (bytes, didOverflow) = UInt64(status.f_bavail).multipliedReportingOverflow(
                 by: UInt64(status.f_frsize)
             )
-            return isOver ? .max : bytes
+            return didOverflow ? .max : bytes
         }
         // The directory does not exist yet. It will be on the same disk as its parent.
         guard errno == ENOENT, path != ".", path != "/" else { return nil }

@@ -33,7 +33,7 @@ final class DiskThread: @unchecked Sendable {
         /// Whether the store is closed: later batches are not written.
         var isClosed = false
         /// Whether there may be something to clean.
-        var isCleaningWanted = true
+        var needsCleaning = true
         /// Counts the stores and slices of cleaning that the thread starts.
         var stores: UInt64 = 0
     }
@@ -47,16 +47,16 @@ final class DiskThread: @unchecked Sendable {
     private let times = NIOLockedValueBox(Histogram())
     private var lastStore = Instant.zero
     private var lastSlice = Instant.zero
-    private var nextCheck = Instant.zero
+    private var nextSpaceCheck = Instant.zero
     /// Unused bytes in the log's file, and when they are counted again.
     private var reusable = 0
-    private var nextCount = Instant.zero
+    private var nextReusableCount = Instant.zero
 
     init(store: LogStore, space: DiskSpace, keys: NodeKeys) {
         self.store = store
         self.space = space
         self.keys = keys
-        keys.note(journal: store.keysInUse)
+        keys.record(journal: store.keysInUse)
         pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
     }
@@ -75,12 +75,12 @@ final class DiskThread: @unchecked Sendable {
 
     /// Resumes cleaning if work remains and the thread is idle. Called each tick.
     func continueCleaning() {
-        if state.withLockedValue({ $0.isCleaningWanted && !$0.isRunning }) { submit([]) }
+        if state.withLockedValue({ $0.needsCleaning && !$0.isRunning }) { submit([]) }
     }
 
     /// Starts cleaning, which re-encrypts old data with the new keys.
     func startCleaning() {
-        state.withLockedValue { $0.isCleaningWanted = true }
+        state.withLockedValue { $0.needsCleaning = true }
         checkSpace()
     }
 
@@ -94,13 +94,13 @@ final class DiskThread: @unchecked Sendable {
     /// The thread's next unit of work.
     private struct Work {
         var batches: [DiskBatch]
-        var cleans: Bool
+        var shouldClean: Bool
     }
 
     private func work() {
         while !state.withLockedValue({ $0.isClosed }) {
             do {
-                guard try hasRoom() else {
+                guard try hasFreeSpace() else {
                     return state.withLockedValue { $0.isRunning = false }
                 }
                 guard let next = nextWork() else { return }
@@ -112,7 +112,7 @@ final class DiskThread: @unchecked Sendable {
                     let microseconds = lastStore.microseconds(since: start)
                     times.withLockedValue { $0.add(microseconds: microseconds) }
                 }
-                if next.cleans { try clean() }
+                if next.shouldClean { try clean() }
                 // The reactors were already notified, so the checkpoint does not delay these
                 // batches.
                 try store.checkpointIfDue()
@@ -126,15 +126,15 @@ final class DiskThread: @unchecked Sendable {
     private func nextWork() -> Work? {
         let mayClean = isSliceDue
         return state.withLockedValue { state in
-            let cleans = mayClean && state.isCleaningWanted && !state.isClosing
-            guard cleans || !state.waiting.isEmpty else {
+            let shouldClean = mayClean && state.needsCleaning && !state.isClosing
+            guard shouldClean || !state.waiting.isEmpty else {
                 state.isRunning = false
                 return nil
             }
             state.stores += 1
             let batches = Self.takeFirst(of: &state.waiting)
-            state.isCleaningWanted = !batches.isEmpty || !cleans
-            return Work(batches: batches, cleans: cleans)
+            state.needsCleaning = !batches.isEmpty || !shouldClean
+            return Work(batches: batches, shouldClean: shouldClean)
         }
     }
 
@@ -148,13 +148,13 @@ final class DiskThread: @unchecked Sendable {
     }
 
     /// Returns whether there is space to store. Checks the disk if the last check was long ago.
-    private func hasRoom() throws(LogStoreError) -> Bool {
+    private func hasFreeSpace() throws(LogStoreError) -> Bool {
         let now = MonotonicClock.now()
-        guard now >= nextCheck else { return space.level != .exhausted }
-        nextCheck = now.advanced(by: Limits.spaceCheckInterval)
+        guard now >= nextSpaceCheck else { return space.level != .exhausted }
+        nextSpaceCheck = now.advanced(by: Limits.spaceCheckInterval)
         // Asking the database takes far longer than asking the disk.
-        if now >= nextCount || space.level != .ample {
-            nextCount = now.advanced(by: Limits.reusableCountInterval)
+        if now >= nextReusableCount || space.level != .ample {
+            nextReusableCount = now.advanced(by: Limits.reusableCountInterval)
             reusable = try store.reusableBytes()
         }
         return space.check(reusable: reusable) != .exhausted
@@ -179,16 +179,17 @@ final class DiskThread: @unchecked Sendable {
     private func clean() throws(LogStoreError) {
         let cleaning = try store.clean(freeBytes: space.spare)
         lastSlice = MonotonicClock.now()
-        if cleaning == .unfinished { state.withLockedValue { $0.isCleaningWanted = true } }
-        keys.note(journal: store.keysInUse)
+        if cleaning == .unfinished { state.withLockedValue { $0.needsCleaning = true } }
+        keys.record(journal: store.keysInUse)
     }
 
+    /// Notifies each reactor once that its batches are durable.
     private func report(_ batches: [DiskBatch]) {
         var rest = batches[...]
         while let reactor = rest.first?.reactor {
-            let own = rest.filter { $0.reactor === reactor }
+            let reactorBatches = rest.filter { $0.reactor === reactor }
             rest = rest.filter { $0.reactor !== reactor }[...]
-            reactor.stored(own.map { (group: $0.group, mark: $0.batch.mark) })
+            reactor.stored(reactorBatches.map { (group: $0.group, mark: $0.batch.mark) })
         }
     }
 

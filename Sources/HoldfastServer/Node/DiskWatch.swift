@@ -3,7 +3,7 @@
 //
 //     fine -> stalled      after `stallTicks`: leaders step down (RaftCore), and the node reports
 //                          that it is unhealthy
-//     stalled -> fine      the store has ended
+//     stalled -> fine      the write has completed
 //     stalled -> dead      after `stopTicks`: the node has to stop. A disk that hangs for so long
 //                          rarely recovers, and a supervisor can do more than the node
 
@@ -37,7 +37,7 @@ struct DiskWatch {
     }
 
     /// Returns the fatal error for a write that has hung for `milliseconds`.
-    static func death(after milliseconds: Int) -> FatalReason {
+    static func fatalReason(after milliseconds: Int) -> FatalReason {
         .disk(
             """
             one write to the disk has hung for \(milliseconds) ms (timing.disk-stop). It may have \

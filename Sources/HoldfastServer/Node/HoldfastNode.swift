@@ -34,7 +34,7 @@ package struct HoldfastNode: Service {
         first: FirstStart,
         logger: Logger
     ) async throws(StartError) -> HoldfastNode {
-        guard let own = configuration.node(named: name) else {
+        guard let localNode = configuration.node(named: name) else {
             let names = configuration.nodes.map(\.name).joined(separator: ", ")
             throw .reason(.usage("--node \(name) is not in the configuration; it has \(names)"))
         }
@@ -49,27 +49,27 @@ package struct HoldfastNode: Service {
             limit: OpenFiles.raiseLimit(),
             logger
         )
-        let directory = dataDirectory ?? own.defaultDirectory
+        let directory = dataDirectory ?? localNode.defaultDirectory
         let keys = try NodeKeys.read(configuration.atRest)
         keys.keepOutOfSwap(logger)
         if !configuration.atRest.seals {
             logger.warning("encryption at rest is off: anybody who gets the disk can read its data")
         }
-        warn(of: configuration, own, logger)
+        warn(of: configuration, localNode, logger)
         let encryption = try Encryption(
-            of: own,
+            of: localNode,
             in: configuration,
             atRest: keys.keys.ring,
             logger
         )
-        var ports = try await Ports.bind(own, logger)
+        var ports = try await Ports.bind(localNode, logger)
         let http = try await HttpServer.start(&ports, encryption)
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
         await space.waitForSpace()
         do {
             let recovery = NodeRecovery(
                 configuration: configuration,
-                own: own,
+                localNode: localNode,
                 first: first,
                 space: space,
                 keys: keys
@@ -77,7 +77,7 @@ package struct HoldfastNode: Service {
             let recovered = try recovery.open(directory, logger)
             return try await run(
                 configuration,
-                own,
+                localNode,
                 encryption,
                 ports,
                 recovered,
@@ -95,10 +95,10 @@ package struct HoldfastNode: Service {
     /// Warns of settings that make a node unsafe, or hard to reach.
     private static func warn(
         of configuration: ClusterConfiguration,
-        _ own: NodeConfiguration,
+        _ localNode: NodeConfiguration,
         _ logger: Logger
     ) {
-        if configuration.transport == nil, !HostName.isLoopback(own.host) {
+        if configuration.transport == nil, !HostName.isLoopback(localNode.host) {
             logger.warning(
                 """
                 connections are not encrypted. Once no node will go back to an earlier release, \
@@ -122,7 +122,7 @@ package struct HoldfastNode: Service {
 
     private static func run(
         _ configuration: ClusterConfiguration,
-        _ own: NodeConfiguration,
+        _ localNode: NodeConfiguration,
         _ encryption: Encryption,
         _ ports: Ports,
         _ recovered: RecoveredNode,
@@ -135,7 +135,7 @@ package struct HoldfastNode: Service {
         let (context, reactors) = recovered.makeReactors(
             on: Array(loops.makeIterator()),
             configuration,
-            own,
+            localNode,
             encryption,
             space,
             logger
@@ -151,9 +151,10 @@ package struct HoldfastNode: Service {
         logger.notice(
             "listening",
             metadata: [
-                "node": "\(own.name)", "cluster-port": "\(own.clusterPort)",
-                "standalone-port": "\(own.standalonePort)", "peer-port": "\(own.peerPort)",
-                "http-port": "\(own.httpPort.map(String.init) ?? "none")",
+                "node": "\(localNode.name)", "cluster-port": "\(localNode.clusterPort)",
+                "standalone-port": "\(localNode.standalonePort)",
+                "peer-port": "\(localNode.peerPort)",
+                "http-port": "\(localNode.httpPort.map(String.init) ?? "none")",
             ]
         )
         http.stage = .running(ObservedNode(context))
@@ -190,7 +191,7 @@ package struct HoldfastNode: Service {
         let watch = Task { [context, reactors] in
             async let certificates: Void = CertificateWatch(context: context).run()
             async let users: Void = UserWatch(context: context, reactors: reactors).run()
-            async let reports: Void = ReportWatch(context: context, reactors: reactors).run()
+            async let reports: Void = EventReporter(context: context, reactors: reactors).run()
             await RemovalWatch(context: context, reactors: reactors).run()
             await certificates
             await users
@@ -206,7 +207,7 @@ package struct HoldfastNode: Service {
         http.stop()
         context.logger.notice("stopping: transferring leadership")
         for listener in listeners { listener.close(promise: nil) }
-        await ReportWatch(context: context, reactors: reactors).sendRest()
+        await EventReporter(context: context, reactors: reactors).sendRemaining()
         await drain()
         // Close the port so that proxies fail over immediately. A 503 would reach their users.
         http.close()
@@ -232,12 +233,12 @@ package struct HoldfastNode: Service {
     /// watches for disk stalls has stopped.
     private func closeDisk() async throws {
         let timeout = context.configuration.timing.diskStop
-        let alarm = reactors[0].loop.scheduleTask(in: .milliseconds(Int64(timeout))) {
-            fatal(DiskWatch.death(after: timeout))
+        let watchdog = reactors[0].loop.scheduleTask(in: .milliseconds(Int64(timeout))) {
+            fatal(DiskWatch.fatalReason(after: timeout))
         }
         try await context.snapshots.close()
         try await context.disk.close()
-        alarm.cancel()
+        watchdog.cancel()
     }
 
     /// Waits until this node leads no group, at most for the configured time.

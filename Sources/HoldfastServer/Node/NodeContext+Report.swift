@@ -1,4 +1,4 @@
-// Builds a node's status report.
+// Builds the `NodeReport` behind INFO, the metrics and the dashboard from a node's shared state.
 
 import ClusterConfig
 import Links
@@ -15,9 +15,9 @@ extension NodeContext {
     func report() -> NodeReport {
         let now = WallClock.now()
         var report = NodeReport()
-        report.name = own.name
+        report.name = localNode.name
         report.id = id.rawValue
-        report.address = "\(own.host):\(own.clusterPort)"
+        report.address = "\(localNode.host):\(localNode.clusterPort)"
         report.version = Self.version
         report.clusterID = configuration.cluster.text
         report.uptimeSeconds = uptimeSeconds

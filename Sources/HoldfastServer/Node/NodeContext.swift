@@ -10,7 +10,7 @@ import SessionMachine
 
 final class NodeContext: Sendable {
     let configuration: ClusterConfiguration
-    let own: NodeConfiguration
+    let localNode: NodeConfiguration
     let reactorCount: Int
     let board: StatusBoard
     let members: MemberDirectory
@@ -18,6 +18,7 @@ final class NodeContext: Sendable {
     /// `nil` if the cluster is not new.
     let bootstrap: BootstrapAgreement?
     let returnPaths = ReturnPaths()
+    /// Requests with unknown session ids.
     let guesses: GuessWatch
     /// Wrong passwords, and commands without permission.
     let denials: GuessWatch
@@ -37,7 +38,7 @@ final class NodeContext: Sendable {
 
     init(
         configuration: ClusterConfiguration,
-        own: NodeConfiguration,
+        localNode: NodeConfiguration,
         reactorCount: Int,
         hello: Hello,
         admissions: PeerAdmissions,
@@ -50,7 +51,7 @@ final class NodeContext: Sendable {
         logger: Logger
     ) {
         self.configuration = configuration
-        self.own = own
+        self.localNode = localNode
         self.reactorCount = reactorCount
         meters = (0..<reactorCount).map { _ in
             ReactorMeter(commandCount: CommandTable.names.count)
@@ -71,20 +72,20 @@ final class NodeContext: Sendable {
         members = MemberDirectory(configuration: configuration)
     }
 
-    var id: NodeID { own.id }
+    var id: NodeID { localNode.id }
 
     /// Counts a wrong password, or a command without permission.
-    func noteDenial(
+    func recordDenial(
         _ kind: SessionEvent.Kind,
         by user: some Collection<UInt8> = [],
         from address: String
     ) {
-        denials.note(Array(address.utf8)[...], at: WallClock.now())
-        reports.note(kind, by: user, from: address.utf8)
+        denials.record(Array(address.utf8)[...], at: WallClock.now())
+        reports.record(kind, by: user, from: address.utf8)
     }
 
-    /// How the node introduces itself. The origin can change: a new member gets its data from
-    /// others.
+    /// The first frame on each peer connection. Its `DataOrigin` can change, because a new member
+    /// gets its data from other nodes.
     var hello: Hello {
         var hello = identity
         hello.origin = admissions.origin
@@ -108,9 +109,9 @@ final class NodeContext: Sendable {
         to peer: NodeID,
         _ group: GroupID,
         _ version: CodecVersion,
-        _ more: Logger.Metadata
+        _ extraMetadata: Logger.Metadata
     ) {
-        guard admissions.mustReport(.inexpressible, of: peer, at: MonotonicClock.now()) else {
+        guard admissions.shouldLog(.inexpressible, of: peer, at: MonotonicClock.now()) else {
             return
         }
         let metadata: Logger.Metadata = [
@@ -122,7 +123,7 @@ final class NodeContext: Sendable {
             dropped a message that the peer does not support: the peer has not sent its version \
             yet, or runs an older release
             """,
-            metadata: metadata.merging(more) { $1 }
+            metadata: metadata.merging(extraMetadata) { $1 }
         )
     }
 }

@@ -1,5 +1,5 @@
-// Manages the keys with which a node's files are sealed: their source, and which of them are still
-// in use.
+// Manages the keys with which a node's files are sealed (encrypted at rest): their source, and
+// which of them are still in use.
 //
 // In: the configuration, an operator's request to read the keys again, and reports of the disk and
 // snapshot threads about their files. Out: the keys for both. It must never drop a key with which
@@ -14,16 +14,16 @@ import Sealing
 final class NodeKeys: Sendable {
     /// The keys that encrypt the files. A `nil` element means unencrypted; a `nil` set means
     /// unknown.
-    private struct Use {
+    private struct Usage {
         var journal: Set<KeyID?>?
         var snapshots: Set<KeyID?>?
     }
 
     let keys: SealingKeys
     private let source: KeySource?
-    private let use = NIOLockedValueBox(Use())
+    private let usage = NIOLockedValueBox(Usage())
     /// Whether it was logged that the keys cannot be locked in memory.
-    private let isRefusalReported = NIOLockedValueBox(false)
+    private let isLockFailureLogged = NIOLockedValueBox(false)
 
     init(_ keys: SealingKeys, source: KeySource? = nil) {
         self.keys = keys
@@ -61,7 +61,7 @@ final class NodeKeys: Sendable {
     /// Locks the keys in memory. Logs a failure once.
     private func lockInMemory(_ ring: KeyRing, _ logger: Logger) {
         guard let reason = ring.lockInMemory(),
-            !isRefusalReported.withLockedValue({ reported in
+            !isLockFailureLogged.withLockedValue({ reported in
                 defer { reported = true }
                 return reported
             })
@@ -75,18 +75,18 @@ final class NodeKeys: Sendable {
         )
     }
 
-    // MARK: What is in use
+    // MARK: Keys in use
 
-    func note(journal: Set<KeyID?>) { use.withLockedValue { $0.journal = journal } }
+    func record(journal: Set<KeyID?>) { usage.withLockedValue { $0.journal = journal } }
 
     /// Notes the keys of the snapshots; `nil` if they cannot be read.
-    func note(snapshots: Set<KeyID?>?) { use.withLockedValue { $0.snapshots = snapshots } }
+    func record(snapshots: Set<KeyID?>?) { usage.withLockedValue { $0.snapshots = snapshots } }
 
     /// The keys with which the files are sealed, as last reported; `nil` if not all are known. A
     /// `nil` element stands for files that are not encrypted.
     var inUse: Set<KeyID?>? {
-        use.withLockedValue { use in
-            guard let journal = use.journal, let snapshots = use.snapshots else { return nil }
+        usage.withLockedValue { usage in
+            guard let journal = usage.journal, let snapshots = usage.snapshots else { return nil }
             return journal.union(snapshots)
         }
     }
@@ -132,9 +132,9 @@ final class NodeKeys: Sendable {
         keys.replace(with: ring)
         // Mark the old key as in use only after replacing it. Any write that still uses the old key
         // has started by now, so its thread will include the key in its next report.
-        use.withLockedValue { use in
-            use.journal?.insert(old.active)
-            use.snapshots?.insert(old.active)
+        usage.withLockedValue { usage in
+            usage.journal?.insert(old.active)
+            usage.snapshots?.insert(old.active)
         }
         logger.notice(
             "the keys were read again; files that use other keys will be encrypted again",

@@ -11,7 +11,7 @@
 // Damaged data is fetched from the other nodes, if there are any. A damaged log is set aside: all
 // groups continue from their snapshots, or without data. If the log is intact, but a group has no
 // usable snapshot, only that group starts without data. These groups repair their logs and do not
-// vote until the other nodes have sent what is missing (RaftCore).
+// vote until the other nodes have sent the missing entries (RaftCore).
 
 import Bytes
 import ClusterConfig
@@ -33,14 +33,14 @@ package enum FirstStart: Hashable, Sendable {
 
 struct NodeRecovery {
     let configuration: ClusterConfiguration
-    let own: NodeConfiguration
+    let localNode: NodeConfiguration
     let first: FirstStart
     /// The space on the directory's disk; `nil` if it is not managed.
     var space: DiskSpace?
     let keys: NodeKeys
 
     /// The data that the directory contains.
-    private struct Found {
+    private struct DirectoryContents {
         var store: LogStore
         var groups: [RecoveredGroup]
         /// The state machines of the groups' snapshots.
@@ -48,16 +48,17 @@ struct NodeRecovery {
     }
 
     /// Without other nodes, no data can be fetched.
-    private var hasOthers: Bool { configuration.nodes.count > 1 }
+    private var hasPeers: Bool { configuration.nodes.count > 1 }
 
     private var identity: NodeIdentity {
-        NodeIdentity(cluster: configuration.cluster, node: own.id)
+        NodeIdentity(cluster: configuration.cluster, node: localNode.id)
     }
 
+    /// Recovers the node from `directory`, which is initialized if it is new.
     func open(_ directory: String, _ logger: Logger) throws(StartError) -> RecoveredNode {
         do {
-            let found = try readOrRepair(directory, logger)
-            return try make(found, directory, logger)
+            let contents = try readOrRepair(directory, logger)
+            return try makeNode(contents, directory, logger)
         } catch let error as StartError {
             throw error
         } catch let error as LogStoreError {
@@ -67,15 +68,15 @@ struct NodeRecovery {
         }
     }
 
-    /// Reads the directory. Damaged data is given up only after a second attempt.
+    /// Reads the directory. Damaged data is set aside only after a second attempt.
     private func readOrRepair(
         _ directory: String,
         _ logger: Logger
-    ) throws(LogStoreError) -> Found {
+    ) throws(LogStoreError) -> DirectoryContents {
         do throws(LogStoreError) {
             return try read(directory, .areFatal, logger)
         } catch {
-            guard case .damage(let damage) = error, damage.isDiskFault, hasOthers else {
+            guard case .damage(let damage) = error, damage.isDiskFault, hasPeers else {
                 throw error
             }
             logger.warning(
@@ -97,7 +98,7 @@ struct NodeRecovery {
         _ directory: String,
         _ lostGroups: LostGroups,
         _ logger: Logger
-    ) throws(LogStoreError) -> Found {
+    ) throws(LogStoreError) -> DirectoryContents {
         let store = try LogStore.open(
             directory: directory,
             identity: identity,
@@ -120,7 +121,7 @@ struct NodeRecovery {
             )
             try requireLatestLog(of: groups)
             try store.sealUnencrypted(free: space?.free) { report($0, logger) }
-            return Found(store: store, groups: groups, machines: machines)
+            return DirectoryContents(store: store, groups: groups, machines: machines)
         } catch {
             store.abandon()
             throw error
@@ -132,7 +133,7 @@ struct NodeRecovery {
     /// Repairing groups are exempt: they fetch the lost log from other nodes.
     private func requireLatestLog(of groups: [RecoveredGroup]) throws(LogStoreError) {
         for group in groups where !group.hardState.isRepairing {
-            guard let snapshot = group.snapshot, snapshot.membership.voters == [own.id] else {
+            guard let snapshot = group.snapshot, snapshot.membership.voters == [localNode.id] else {
                 continue
             }
             let last = group.entries.last?.index ?? group.base.index
@@ -162,9 +163,9 @@ struct NodeRecovery {
         because damage: Damage,
         _ logger: Logger
     ) throws(LogStoreError) {
-        let place: String
+        let keptPath: String
         do throws(LogStoreError) {
-            place = try LogStore.setJournalAside(
+            keptPath = try LogStore.setJournalAside(
                 directory: directory,
                 identity: identity,
                 groupCount: configuration.groupCount,
@@ -184,40 +185,40 @@ struct NodeRecovery {
             the other nodes; until then it does not vote. Check the disk, and remove 'kept-as' \
             when 'holdfast status' no longer reports the repair
             """,
-            metadata: ["damage": "\(damage)", "kept-as": "\(place)"]
+            metadata: ["damage": "\(damage)", "kept-as": "\(keptPath)"]
         )
     }
 
-    private func make(
-        _ found: Found,
+    private func makeNode(
+        _ contents: DirectoryContents,
         _ directory: String,
         _ logger: Logger
     ) throws -> RecoveredNode {
         let hello = Hello(
             of: identity,
             groupCount: configuration.groupCount,
-            incarnation: found.store.incarnation
+            incarnation: contents.store.incarnation
         )
-        for group in found.groups { reportLosses(of: group, logger) }
+        for group in contents.groups { reportLosses(of: group, logger) }
         // A first startup that was interrupted may have created some of the snapshots.
-        let isNew = found.groups.contains { $0.snapshot == nil && !$0.hardState.isRepairing }
+        let isNew = contents.groups.contains { $0.snapshot == nil && !$0.hardState.isRepairing }
         let admissions = try PeerAdmissions(directory: directory, own: hello, isNew: isNew)
-        let founders = try founders(directory, found.groups)
+        let founders = try founders(directory, contents.groups)
         let bootstrap = BootstrapAgreement(
             directory: directory,
-            own: hello.incarnation,
-            others: configuration.nodes.map(\.id).filter { $0 != own.id }
+            incarnation: hello.incarnation,
+            others: configuration.nodes.map(\.id).filter { $0 != localNode.id }
         )
         // The cluster counts as new only if this process created the directory. The bootstrap mark
         // is not enough: an earlier release may have left it while the other nodes continued.
         let isNewCluster = isNew && !founders.members.isEmpty
         var replicas: [Replica] = []
-        for group in found.groups {
+        for group in contents.groups {
             var replica = try replica(
                 group,
-                found.machines[group.group],
+                contents.machines[group.group],
                 founders,
-                found.store.snapshots
+                contents.store.snapshots
             )
             replica.isNewCluster = isNewCluster
             // A configuration of the first release has no `transport` section, and serves all
@@ -233,7 +234,7 @@ struct NodeRecovery {
         if let restored = admissions.restored { report(restored, logger) }
         checkAddress(replicas, logger)
         return RecoveredNode(
-            store: found.store,
+            store: contents.store,
             keys: keys,
             hello: hello,
             admissions: admissions,
@@ -255,15 +256,15 @@ struct NodeRecovery {
 
     private func reportLosses(of group: RecoveredGroup, _ logger: Logger) {
         let number = "\(group.group.rawValue)"
-        let isServed = group.snapshot != nil && group.loss == nil
-        for passedOver in group.skipped {
+        let hasFallback = group.snapshot != nil && group.loss == nil
+        for skipped in group.skipped {
             logger.error(
-                isServed
+                hasFallback
                     ? "a snapshot cannot be used; an older one and the log replace it"
                     : "a snapshot cannot be used; the other nodes will send one",
                 metadata: [
-                    "group": "\(number)", "file": "\(passedOver.file)",
-                    "kept-as": "\(passedOver.keptAs)", "reason": "\(passedOver.reason)",
+                    "group": "\(number)", "file": "\(skipped.file)",
+                    "kept-as": "\(skipped.keptAs)", "reason": "\(skipped.reason)",
                 ]
             )
         }
@@ -282,16 +283,16 @@ struct NodeRecovery {
     /// the other nodes learn the new one only from their configurations.
     private func checkAddress(_ replicas: [Replica], _ logger: Logger) {
         for replica in replicas {
-            guard let member = replica.raft.membership[own.id],
-                let known = NodeConfiguration(own.id, contact: member.contact),
-                known.contact != own.contact
+            guard let member = replica.raft.membership[localNode.id],
+                let known = NodeConfiguration(localNode.id, contact: member.contact),
+                known.contact != localNode.contact
             else { continue }
             return logger.notice(
                 """
                 this node has moved since it became a member: the configurations of all nodes must \
                 have its new address
                 """,
-                metadata: ["old": "\(known.contact)", "new": "\(own.contact)"]
+                metadata: ["old": "\(known.contact)", "new": "\(localNode.contact)"]
             )
         }
     }
@@ -312,14 +313,14 @@ struct NodeRecovery {
         switch first {
         case .bootstrap:
             founders = Membership(bootstrap: configuration.nodes)
-            if configuration.nodes.count > 1 { try markFounding(in: directory) }
+            if configuration.nodes.count > 1 { try markBootstrap(in: directory) }
         case .join: founders = .none
         }
         try file.write(founders)
         return founders
     }
 
-    private func markFounding(in directory: String) throws(StartError) {
+    private func markBootstrap(in directory: String) throws(StartError) {
         do {
             try BootstrapMark(directory: directory).make()
         } catch {
@@ -327,6 +328,7 @@ struct NodeRecovery {
         }
     }
 
+    /// Creates a group's replica. If the group has no snapshot, stores an empty one first.
     private func replica(
         _ group: RecoveredGroup,
         _ loaded: SessionMachine?,
@@ -336,8 +338,8 @@ struct NodeRecovery {
         let mark: SnapshotMark
         let machine: SessionMachine
         switch (group.snapshot, loaded) {
-        case (let found?, let loaded?):
-            mark = found
+        case (let stored?, let loaded?):
+            mark = stored
             machine = loaded
         case (nil, nil):
             mark = SnapshotMark(position: .origin, membership: founders)
@@ -377,13 +379,13 @@ struct NodeRecovery {
         var limits = RaftCore.Limits()
         limits.trailingEntries = configuration.snapshot.trailing
         return RaftConfiguration(
-            id: own.id,
+            id: localNode.id,
             electionTicks: timing.electionTicks,
             heartbeatTicks: timing.heartbeatTicks,
             seed: UInt64.random(in: 0...UInt64.max),
             votesWithheldFor: timing.votesWithheldFor,
             reads: readRule,
-            priority: membership.preferredLeader(of: group) == own.id ? .preferred : .normal,
+            priority: membership.preferredLeader(of: group) == localNode.id ? .preferred : .normal,
             diskStallTicks: timing.diskStallTicks,
             limits: limits
         )

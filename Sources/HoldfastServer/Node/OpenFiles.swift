@@ -18,17 +18,19 @@ enum OpenFiles {
         return Int(clamping: isRaised ? limit.rlim_max : before)
     }
 
-    /// Returns how many of the `wanted` clients can connect.
-    static func clientsMax(_ wanted: Int, limit: Int, _ logger: Logger) -> Int {
-        let most = max(limit - Limits.filesReserved, 1)
-        guard wanted > most else { return wanted }
+    /// Returns how many of the `configured` clients can connect.
+    static func clientsMax(_ configured: Int, limit: Int, _ logger: Logger) -> Int {
+        let available = max(limit - Limits.filesReserved, 1)
+        guard configured > available else { return configured }
         logger.warning(
             """
             fewer clients than configured can connect (limits.clients): raise the limit of open \
             files, such as LimitNOFILE= in a systemd unit
             """,
-            metadata: ["clients": "\(most)", "configured": "\(wanted)", "open-files": "\(limit)"]
+            metadata: [
+                "clients": "\(available)", "configured": "\(configured)", "open-files": "\(limit)",
+            ]
         )
-        return most
+        return available
     }
 }

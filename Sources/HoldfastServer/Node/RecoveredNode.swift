@@ -24,7 +24,7 @@ struct RecoveredNode {
     func makeReactors(
         on loops: [any EventLoop],
         _ configuration: ClusterConfiguration,
-        _ own: NodeConfiguration,
+        _ localNode: NodeConfiguration,
         _ encryption: Encryption,
         _ space: DiskSpace,
         _ logger: Logger
@@ -32,7 +32,7 @@ struct RecoveredNode {
         precondition(!loops.isEmpty, "groups need a reactor")
         let node = NodeContext(
             configuration: configuration,
-            own: own,
+            localNode: localNode,
             reactorCount: loops.count,
             hello: hello,
             admissions: admissions,

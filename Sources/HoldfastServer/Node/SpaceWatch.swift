@@ -1,9 +1,10 @@
-// Decides what the free space of a disk means for a node. Pure: it gets numbers, and returns the
-// space level and what to do about the ballast.
+// Derives a node's `SpaceLevel` from its free disk space, and decides when to create or remove the
+// ballast: a preallocated file that is deleted to gain space. `DiskSpace` does the I/O. The
+// thresholds `low` and `reserve` come from `SpaceMarks`.
 //
 //     ample       until less than `low` is free
 //     low         requests that add data are refused, and other nodes should lead. Below `reserve`
-//                 the ballast is removed first: what frees space, a snapshot or the removal of
+//                 the ballast is removed first: freeing space, by a snapshot or by deleting log
 //                 rows, needs space itself
 //     exhausted   less than `reserve` is free, and there is no ballast: nothing is stored
 //
@@ -20,7 +21,7 @@ import Replica
 struct SpaceWatch {
     /// What to do about the ballast.
     enum Step: Hashable {
-        case giveUpBallast
+        case releaseBallast
         case makeBallast
     }
 
@@ -37,28 +38,30 @@ struct SpaceWatch {
         _ marks: SpaceMarks
     ) -> Step? {
         let low = marks.low(reusable: reusable, snapshot: snapshot)
-        let enough = Self.sum(low, max(marks.low / 8, snapshot))
+        let recoveryThreshold = Self.saturatingSum(low, max(marks.low / 8, snapshot))
         if free < marks.reserve {
-            let canGiveUp = hasBallast && marks.ballast > 0
-            level = canGiveUp ? .low : .exhausted
-            return canGiveUp ? .giveUpBallast : nil
+            let canRelease = hasBallast && marks.ballast > 0
+            level = canRelease ? .low : .exhausted
+            return canRelease ? .releaseBallast : nil
         }
-        if level == .exhausted, free < Self.sum(marks.reserve, marks.reserve / 8) { return nil }
-        guard free >= (level == .ample ? low : enough) else {
+        if level == .exhausted, free < Self.saturatingSum(marks.reserve, marks.reserve / 8) {
+            return nil
+        }
+        guard free >= (level == .ample ? low : recoveryThreshold) else {
             level = .low
             return nil
         }
         guard hasBallast else {
             if level != .ample { level = .low }
-            let mayMake = free >= Self.sum(enough, marks.ballast)
-            return mayMake ? .makeBallast : nil
+            let canCreate = free >= Self.saturatingSum(recoveryThreshold, marks.ballast)
+            return canCreate ? .makeBallast : nil
         }
         level = .ample
         return nil
     }
 
-    private static func sum(_ left: UInt64, _ right: UInt64) -> UInt64 {
-        let (sum, isOver) = left.addingReportingOverflow(right)
-        return isOver ? .max : sum
+    private static func saturatingSum(_ left: UInt64, _ right: UInt64) -> UInt64 {
+        let (sum, didOverflow) = left.addingReportingOverflow(right)
+        return didOverflow ? .max : sum
     }
 }

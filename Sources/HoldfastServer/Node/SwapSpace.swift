@@ -12,7 +12,7 @@ struct SwapSpace {
     /// Returns the swap areas on disks that do not seem to be encrypted; none if the process's
     /// control group keeps it out of swap.
     func exposed() -> [String] {
-        guard !isKeptOut else { return [] }
+        guard !isSwapDisabled else { return [] }
         var exposed: [String] = []
         // After a header line: name, type, size, used, priority.
         for line in lines("/proc/swaps").dropFirst() {
@@ -27,11 +27,11 @@ struct SwapSpace {
     }
 
     /// Whether swap is disabled for the process's control group or one of its ancestors.
-    private var isKeptOut: Bool {
-        guard let own = lines("/proc/self/cgroup").first(where: { $0.hasPrefix("0::") }) else {
+    private var isSwapDisabled: Bool {
+        guard let entry = lines("/proc/self/cgroup").first(where: { $0.hasPrefix("0::") }) else {
             return false
         }
-        var group = own.dropFirst(3)
+        var group = entry.dropFirst(3)
         while true {
             if lines("/sys/fs/cgroup\(group)/memory.swap.max").first == "0" { return true }
             guard let slash = group.lastIndex(of: "/") else { return false }
@@ -66,11 +66,11 @@ struct SwapSpace {
             return ["none", nil].contains(lines(at: "\(device)/backing_dev").first)
         }
         if lines(at: "\(device)/dm/uuid").first?.hasPrefix("CRYPT-") == true { return true }
-        var below = glob_t()
-        defer { globfree(&below) }
-        guard glob("\(device)/slaves/*", 0, nil, &below) == 0 else { return false }
-        return (0..<Int(below.gl_pathc)).allSatisfy { index in
-            below.gl_pathv[index].map { isSafe(String(cString: $0)) } ?? false
+        var backingDevices = glob_t()
+        defer { globfree(&backingDevices) }
+        guard glob("\(device)/slaves/*", 0, nil, &backingDevices) == 0 else { return false }
+        return (0..<Int(backingDevices.gl_pathc)).allSatisfy { index in
+            backingDevices.gl_pathv[index].map { isSafe(String(cString: $0)) } ?? false
         }
     }
 

@@ -1,5 +1,5 @@
-// The node's wall clock. A leader writes the time of day into the log, and checks with this clock
-// when the next such stamp is due. Only the log decides what has expired.
+// Reads the host's wall clock. A leader writes timestamps into the Raft log, and uses this clock to
+// decide when the next is due. Sessions expire by the logged time, so all replicas agree.
 
 import Glibc
 import SessionMachine

@@ -9,18 +9,18 @@ struct Acknowledgements {
     /// The number of consecutive unanswered zero-window probes.
     var unansweredProbes: Int
     /// Milliseconds since the last acknowledgement of any kind.
-    var sinceLast: Int
+    var sinceLastAck: Int
     /// Milliseconds since data was last sent or resent.
-    var sinceData: Int
+    var sinceLastSend: Int
 
     /// Maximum expected round-trip time in milliseconds.
     private static let roundTripMax = 200
 
     /// Whether the peer has acknowledged nothing for `milliseconds`, although there was something
     /// to acknowledge.
-    func areMissing(for milliseconds: Int) -> Bool {
-        guard sinceLast >= milliseconds else { return false }
-        let isDataUnanswered = sinceData >= Self.roundTripMax && sinceData < sinceLast
+    func areOverdue(for milliseconds: Int) -> Bool {
+        guard sinceLastAck >= milliseconds else { return false }
+        let isDataUnanswered = sinceLastSend >= Self.roundTripMax && sinceLastSend < sinceLastAck
         return isDataUnanswered || unansweredProbes >= 2
     }
 }
@@ -28,7 +28,7 @@ struct Acknowledgements {
 extension Acknowledgements {
     init(_ info: tcp_info) {
         unansweredProbes = Int(info.tcpi_probes)
-        sinceLast = Int(info.tcpi_last_ack_recv)
-        sinceData = Int(info.tcpi_last_data_sent)
+        sinceLastAck = Int(info.tcpi_last_ack_recv)
+        sinceLastSend = Int(info.tcpi_last_data_sent)
     }
 }

@@ -1,5 +1,5 @@
 // Decides in which order requests are sent on a connection to another node, whose replies come back
-// in the same order. Pure.
+// in the same order. It does no I/O; `Forwarder` owns the connection.
 //
 // Clients share the connection, and one client may queue hundreds of requests. So the number of
 // requests in flight is limited, and clients are served round-robin. Each client's requests keep

@@ -2,13 +2,13 @@
 // their order. Writes have a separate connection: the peer replies in order, and no read should
 // wait for a disk.
 //
-//   idle -> connecting -> greeting -> open -> idle
+//   idle -> connecting -> handshaking -> open -> idle
 //
 // If the connection breaks, unsent requests are returned as `notDone`, and sent requests without a
 // reply as `lost`: only the caller knows whether these can be repeated.
 //
-// A connection that a firewall has forgotten still looks open. The kernel closes it if sent data is
-// not acknowledged (`ackTimeout`), and `tick` closes it if replies take too long.
+// A connection that a firewall has silently dropped still looks open. The kernel closes it if sent
+// data is not acknowledged (`ackTimeout`), and `tick` closes it if replies take too long.
 
 import ClusterConfig
 import Glibc
@@ -31,13 +31,13 @@ final class Forwarder {
         case idle
         case connecting
         /// This node logs in and sends HELLO. Requests wait for the reply to HELLO.
-        case greeting(any Channel, Greeting)
+        case handshaking(any Channel, HandshakeStep)
         case open(any Channel)
         case closed
     }
 
     /// The awaited reply. Older releases reject `HOLDFAST NONCE`; then there is no login.
-    private enum Greeting {
+    private enum HandshakeStep {
         case nonce, login, hello
     }
 
@@ -55,9 +55,9 @@ final class Forwarder {
     }
 
     func send(_ request: ByteBuffer, for target: ReplyTarget) {
-        if case .closed = state { return give(back: [target], .notDone) }
+        if case .closed = state { return complete([target], .notDone) }
         guard queue.waitingBytes < Limits.forwardedBytesMax else {
-            return give(back: [target], .busy)
+            return complete([target], .busy)
         }
         if queue.isEmpty { lastProgress = reactor.ticks }
         queue.append(request, for: target, at: reactor.ticks)
@@ -83,7 +83,7 @@ final class Forwarder {
         let timing = reactor.node.configuration.timing
         let expired = queue.expire(before: reactor.ticks - timing.parkingTicks)
         let isOpen = if case .open = state { true } else { false }
-        give(back: expired, isOpen ? .busy : .notDone)
+        complete(expired, isOpen ? .busy : .notDone)
         guard let channel, !queue.isEmpty else { return }
         var limit = timing.electionTicks
         if isOpen, reactor.peers[peer.id]?.isAlive(at: reactor.ticks) == true {
@@ -96,7 +96,7 @@ final class Forwarder {
 
     private var channel: (any Channel)? {
         switch state {
-        case .greeting(let channel, _), .open(let channel): channel
+        case .handshaking(let channel, _), .open(let channel): channel
         case .idle, .connecting, .closed: nil
         }
     }
@@ -128,31 +128,39 @@ final class Forwarder {
         parser = ReplyParser()
         lastProgress = reactor.ticks
         if reactor.node.encryption.login.hasKeys {
-            greet(with: ["HOLDFAST", "NONCE"], .nonce, channel)
+            sendHandshake(with: ["HOLDFAST", "NONCE"], .nonce, channel)
         } else {
-            sayHello(channel)
+            sendHello(channel)
         }
     }
 
-    private func sayHello(_ channel: any Channel) {
-        greet(with: ["HELLO", "3", "SETNAME", Self.clientName], .hello, channel)
+    private func sendHello(_ channel: any Channel) {
+        sendHandshake(with: ["HELLO", "3", "SETNAME", Self.clientName], .hello, channel)
     }
 
-    private func greet(with words: [String], _ greeting: Greeting, _ channel: any Channel) {
-        state = .greeting(channel, greeting)
+    private func sendHandshake(
+        with arguments: [String],
+        _ step: HandshakeStep,
+        _ channel: any Channel
+    ) {
+        state = .handshaking(channel, step)
         var request = channel.allocator.buffer(capacity: 64)
-        RequestEncoder.encode(words.map { Array($0.utf8) }, into: &request)
+        RequestEncoder.encode(arguments.map { Array($0.utf8) }, into: &request)
         channel.writeAndFlush(request, promise: nil)
     }
 
-    private func greeted(_ reply: RESPValue, _ greeting: Greeting, _ channel: any Channel) {
-        switch greeting {
+    private func continueHandshake(
+        _ reply: RESPValue,
+        _ step: HandshakeStep,
+        _ channel: any Channel
+    ) {
+        switch step {
         case .nonce:
-            guard let words = reactor.node.encryption.login.proof(after: reply) else {
-                return sayHello(channel)
+            guard let arguments = reactor.node.encryption.login.proof(after: reply) else {
+                return sendHello(channel)
             }
-            greet(with: words, .login, channel)
-        case .login: sayHello(channel)
+            sendHandshake(with: arguments, .login, channel)
+        case .login: sendHello(channel)
         case .hello:
             if case .error = reply {
                 // For example, the peer has too many clients. No request was sent yet.
@@ -166,7 +174,7 @@ final class Forwarder {
     private func failed() {
         guard case .connecting = state else { return }
         state = .idle
-        giveAllBack()
+        failAll()
     }
 
     fileprivate func received(_ bytes: inout ByteBuffer) {
@@ -174,10 +182,10 @@ final class Forwarder {
         lastProgress = reactor.ticks
         do {
             while let value = try parser.next() {
-                if case .greeting(let channel, let greeting) = state {
-                    greeted(value, greeting, channel)
+                if case .handshaking(let channel, let step) = state {
+                    continueHandshake(value, step, channel)
                 } else if let target = queue.answered() {
-                    give(back: [target], .reply(value))
+                    complete([target], .reply(value))
                 }
             }
         } catch {
@@ -187,20 +195,20 @@ final class Forwarder {
         if queue.hasWaiting { reactor.scheduleTurn() }
     }
 
-    fileprivate func broken() {
+    fileprivate func disconnected() {
         guard channel != nil else { return }
         state = .idle
-        giveAllBack()
+        failAll()
     }
 
-    private func giveAllBack() {
+    private func failAll() {
         let targets = queue.removeAll()
-        give(back: targets.sent, .lost)
-        give(back: targets.unsent, .notDone)
+        complete(targets.sent, .lost)
+        complete(targets.unsent, .notDone)
     }
 
-    private func give(back waiting: [ReplyTarget], _ result: ForwardResult) {
-        for target in waiting {
+    private func complete(_ targets: [ReplyTarget], _ result: ForwardResult) {
+        for target in targets {
             reactor.connections[target.connection]?.forwarded(target, result)
         }
     }
@@ -208,7 +216,7 @@ final class Forwarder {
     func close() {
         channel?.close(promise: nil)
         state = .closed
-        giveAllBack()
+        failAll()
     }
 }
 
@@ -226,7 +234,7 @@ private final class ForwardHandler: ChannelInboundHandler {
 
     func channelWritabilityChanged(context: ChannelHandlerContext) { forwarder.flush() }
 
-    func channelInactive(context: ChannelHandlerContext) { forwarder.broken() }
+    func channelInactive(context: ChannelHandlerContext) { forwarder.disconnected() }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         context.close(promise: nil)

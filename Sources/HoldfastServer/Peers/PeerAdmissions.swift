@@ -2,7 +2,8 @@
 // rules of PeerWire. The known peers are in the file `peers` of the data directory: a peer that
 // returns with another disk must be detected after a restart too.
 //
-// In: hellos, from any reactor. Out: admissions. A new peer is admitted only after it is persisted.
+// In: hellos (the first frame of a peer connection), from any reactor. Out: admissions. A new peer
+// is admitted only after it is persisted.
 
 import Bytes
 import LogStore
@@ -39,15 +40,15 @@ final class PeerAdmissions: Sendable {
     init(directory: String, own hello: Hello, isNew: Bool) throws(StartError) {
         self.directory = directory
         file = PeersFile(directory: directory)
-        let met = try file.read(own: hello)
-        guard met != nil || isNew else { throw file.unusable("is missing") }
-        var known = met ?? KnownPeers(own: hello)
+        let persisted = try file.read(own: hello)
+        guard persisted != nil || isNew else { throw file.unusable("is missing") }
+        var known = persisted ?? KnownPeers(own: hello)
         let restored = try RestoreRecord.read(in: directory)
         if let restored { known.origin = restored.origin }
         state = NIOLockedValueBox(
             State(known: known, restored: restored, versions: PeerVersions(own: .latest))
         )
-        guard met == nil else { return }
+        guard persisted == nil else { return }
         do {
             try file.write(known)
         } catch {
@@ -109,7 +110,7 @@ final class PeerAdmissions: Sendable {
     }
 
     /// Returns whether to log the event now. Unidentified peers (`nil`) count as one.
-    func mustReport(_ kind: Report, of node: NodeID?, at now: Instant) -> Bool {
+    func shouldLog(_ kind: Report, of node: NodeID?, at now: Instant) -> Bool {
         state.withLockedValue { state in
             state.reports.removeAll { $0.at.advanced(by: Limits.reportInterval) <= now }
             let isKnown = state.reports.contains { $0.kind == kind && $0.node == node }

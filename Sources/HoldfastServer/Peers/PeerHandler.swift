@@ -41,7 +41,7 @@ final class PeerHandler: ChannelInboundHandler {
     /// Set on an open connection that the peer has opened.
     private var returnPath: ReturnPath?
     /// The node that the peer's certificate names; `nil` without TLS.
-    private var certified: NodeID?
+    private var certifiedNode: NodeID?
 
     init(reactor: Reactor, openedBy opener: Opener) {
         self.reactor = reactor
@@ -88,7 +88,7 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if let peer = event as? CertifiedPeer { certified = peer.node }
+        if let peer = event as? CertifiedPeer { certifiedNode = peer.node }
         context.fireUserInboundEventTriggered(event)
     }
 
@@ -105,45 +105,47 @@ final class PeerHandler: ChannelInboundHandler {
     private func process(_ frame: Frame, _ context: ChannelHandlerContext) {
         switch (frame, state) {
         case (.hello(let hello), .waiting):
-            greet(hello, context)
+            handleHello(hello, context)
         case (.message(let group, let message), .open(let peer)):
             if let path = returnPath, reactor.peers[peer] == nil {
-                reactor.node.returnPaths.asked(on: path)
+                reactor.node.returnPaths.recordRequest(on: path)
             }
-            guard isFor(peer, from: message.from, to: message.to), has(group) else {
+            guard isAddressedCorrectly(peer, from: message.from, to: message.to),
+                isValidGroup(group)
+            else {
                 return refuse("a message that is not from this peer to this node", context)
             }
             reactor.received(message, for: group, at: MonotonicClock.now())
         case (.heartbeats(let heartbeats), .open(let peer)):
-            guard isFor(peer, from: heartbeats.from, to: heartbeats.to),
-                heartbeats.allSatisfy({ has($0.group) })
+            guard isAddressedCorrectly(peer, from: heartbeats.from, to: heartbeats.to),
+                heartbeats.allSatisfy({ isValidGroup($0.group) })
             else { return refuse("heartbeats that are not from this peer to this node", context) }
             let now = MonotonicClock.now()
             for (group, message) in heartbeats {
                 reactor.received(message, for: group, at: now)
             }
         case (.notice(let notice), .open(let peer)):
-            guard isFor(peer, from: notice.from, to: notice.to) else {
+            guard isAddressedCorrectly(peer, from: notice.from, to: notice.to) else {
                 return refuse("a notice that is not from this peer to this node", context)
             }
-            reactor.learned(notice)
+            reactor.receivedNotice(notice)
         case (.hello, _), (.message, _), (.heartbeats, _), (.notice, _):
             refuse("a hello must come first, and once", context)
         }
     }
 
-    private func isFor(_ peer: NodeID, from: NodeID, to: NodeID) -> Bool {
+    private func isAddressedCorrectly(_ peer: NodeID, from: NodeID, to: NodeID) -> Bool {
         from == peer && to == reactor.node.id
     }
 
-    private func has(_ group: GroupID) -> Bool {
+    private func isValidGroup(_ group: GroupID) -> Bool {
         Int(group.rawValue) < reactor.node.configuration.groupCount
     }
 
     // MARK: Admission
 
-    private func greet(_ hello: Hello, _ context: ChannelHandlerContext) {
-        guard certified == nil || certified == hello.node else {
+    private func handleHello(_ hello: Hello, _ context: ChannelHandlerContext) {
+        guard certifiedNode == nil || certifiedNode == hello.node else {
             return refuse("its certificate belongs to another node", of: hello.node, context)
         }
         switch reactor.node.admissions.check(hello) {
@@ -159,7 +161,7 @@ final class PeerHandler: ChannelInboundHandler {
         versionChanged(of: hello.node)
         guard case .peer = opener else { return }
         if let host = context.remoteAddress?.host {
-            reactor.node.members.seen(hello.node, at: host)
+            reactor.node.members.recordConnection(hello.node, at: host)
         }
         let path = ReturnPath(to: hello.node, over: context.channel, node: reactor.node)
         reactor.node.returnPaths.opened(path)
@@ -195,6 +197,7 @@ final class PeerHandler: ChannelInboundHandler {
         }
     }
 
+    /// Resumes reading after `admit`. `admission` is `nil` if the disk was full.
     private func admitted(
         _ hello: Hello,
         _ admission: Admission?,
@@ -233,13 +236,13 @@ final class PeerHandler: ChannelInboundHandler {
         _ hello: Hello,
         _ context: ChannelHandlerContext
     ) {
-        if case .otherIncarnation = refusal, opener == .peer { reportOldDisk(hello, context) }
+        if case .otherIncarnation = refusal, opener == .peer { notifyOfLostDisk(hello, context) }
         refuse(refusal.reason, of: hello.node, context)
     }
 
     /// Notifies a peer that it has lost its disk, which it may not know (`BootstrapAgreement`). The
     /// notice may be lost because the connection closes immediately, but the peer will reconnect.
-    private func reportOldDisk(_ hello: Hello, _ context: ChannelHandlerContext) {
+    private func notifyOfLostDisk(_ hello: Hello, _ context: ChannelHandlerContext) {
         let node = reactor.node
         var encoder = FrameEncoder(cluster: node.configuration.cluster, version: hello.version)
         var bytes = context.channel.allocator.buffer(capacity: 256)
@@ -264,7 +267,7 @@ final class PeerHandler: ChannelInboundHandler {
         let address = context.remoteAddress.map { "\($0)" } ?? "unknown"
         if case .peer = opener { context.close(promise: nil) }
         let node = reactor.node
-        guard node.admissions.mustReport(.refusal, of: peer, at: MonotonicClock.now()) else {
+        guard node.admissions.shouldLog(.refusal, of: peer, at: MonotonicClock.now()) else {
             return
         }
         node.logger.warning(

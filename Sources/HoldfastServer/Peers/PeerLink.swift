@@ -172,7 +172,7 @@ final class PeerLink {
         case .idle(let retryIn) where retryIn > 0: state = .idle(retryIn: retryIn - 1)
         case .idle: connect()
         case .open(let channel) where reactor.ticks.isMultiple(of: Self.retryTicks):
-            closeIfVanished(channel)
+            closeIfUnresponsive(channel)
         case .connecting, .open, .closed: return
         }
     }
@@ -180,13 +180,13 @@ final class PeerLink {
     /// Closes the connection if the peer has acknowledged nothing for two election timeouts. A peer
     /// that lost its power sends nothing, and TCP would wait for minutes even if the peer has
     /// restarted.
-    private func closeIfVanished(_ channel: any Channel) {
+    private func closeIfUnresponsive(_ channel: any Channel) {
         let timing = reactor.node.configuration.timing
         let timeout = 2 * timing.electionTicks * timing.tick
         let (meter, id) = (reactor.meter, peer.id)
         (channel as? any SocketOptionProvider)?.getTCPInfo().whenSuccess { info in
             meter.counts.withLockedValue { $0.roundTrips[id] = UInt64(info.tcpi_rtt) }
-            if Acknowledgements(info).areMissing(for: timeout) { channel.close(promise: nil) }
+            if Acknowledgements(info).areOverdue(for: timeout) { channel.close(promise: nil) }
         }
     }
 
@@ -210,7 +210,7 @@ final class PeerLink {
         }
         guard !useNextAddress() else { return connect() }
         isReportedOffline = true
-        broken()
+        disconnected()
     }
 
     /// Switches to the next address. After the last address, wraps around and returns `false`.
@@ -225,8 +225,16 @@ final class PeerLink {
         return true
     }
 
-    private func log(_ level: Logger.Level, _ message: Logger.Message, _ more: Logger.Metadata) {
-        reactor.node.logger.log(level: level, message, metadata: metadata.merging(more) { $1 })
+    private func log(
+        _ level: Logger.Level,
+        _ message: Logger.Message,
+        _ extraMetadata: Logger.Metadata
+    ) {
+        reactor.node.logger.log(
+            level: level,
+            message,
+            metadata: metadata.merging(extraMetadata) { $1 }
+        )
     }
 
     private var metadata: Logger.Metadata {
@@ -246,23 +254,24 @@ final class PeerLink {
         if isReportedOffline { log(.notice, "peer reached", [:]) }
         isReportedOffline = false
         reactor.reached(peer)
-        forgetUnsent()
+        discardUnsent()
         // The hello must come before everything else.
         encoder.encode(reactor.node.hello, to: peer.id, into: &urgent)
         let link = NIOLoopBound(self, eventLoop: reactor.loop)
-        channel.closeFuture.whenComplete { _ in link.value.broken() }
+        channel.closeFuture.whenComplete { _ in link.value.disconnected() }
         flush()
     }
 
-    private func broken() {
+    private func disconnected() {
         if case .closed = state { return }
         if case .open = state { countRefusal() }
-        forgetRoundTrip()
+        clearRoundTrip()
         state = .idle(retryIn: Self.retryTicks)
-        forgetUnsent()
+        discardUnsent()
         reactor.lostContact(with: peer.id)
     }
 
+    /// Counts a connection that closed right after it opened as refused by the peer.
     private func countRefusal() {
         let isRefusal = reactor.ticks - openedAt <= Self.retryTicks
         refusals = isRefusal ? refusals + 1 : 0
@@ -277,7 +286,7 @@ final class PeerLink {
         }
     }
 
-    private func forgetUnsent() {
+    private func discardUnsent() {
         encoder.dropTurn()
         buffer.clear()
         urgent.clear()
@@ -285,12 +294,12 @@ final class PeerLink {
     }
 
     /// Removes the round trip from the metrics, which would otherwise keep the last value.
-    private func forgetRoundTrip() {
+    private func clearRoundTrip() {
         reactor.meter.counts.withLockedValue { $0.roundTrips[peer.id] = nil }
     }
 
     func close() {
-        forgetRoundTrip()
+        clearRoundTrip()
         if case .open(let channel) = state { channel.close(promise: nil) }
         state = .closed
     }

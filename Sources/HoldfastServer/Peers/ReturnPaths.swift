@@ -21,13 +21,14 @@ final class ReturnPaths: Sendable {
     /// latest request is last.
     private let paths = NIOLockedValueBox<[NodeID: [NIOLoopBound<ReturnPath>]]>([:])
 
-    /// Call `opened`, `asked` and `closed` on the loop of the path.
+    /// Call `opened`, `recordRequest` and `closed` on the loop of the path.
     func opened(_ path: ReturnPath) {
         let bound = NIOLoopBound(path, eventLoop: path.loop)
         paths.withLockedValue { $0[path.peer, default: []].append(bound) }
     }
 
-    func asked(on path: ReturnPath) {
+    /// Makes `path` the preferred connection to its peer.
+    func recordRequest(on path: ReturnPath) {
         paths.withLockedValue { paths in
             guard let last = paths[path.peer]?.last, !Self.isSame(last, path) else { return }
             paths[path.peer]?.removeAll { Self.isSame($0, path) }
@@ -57,7 +58,7 @@ final class ReturnPath {
     let peer: NodeID
     private let channel: any Channel
     private let node: NodeContext
-    private var isGreeted = false
+    private var hasSentHello = false
 
     init(to peer: NodeID, over channel: any Channel, node: NodeContext) {
         self.peer = peer
@@ -75,12 +76,12 @@ final class ReturnPath {
             version: node.admissions.version(of: peer)
         )
         var bytes = channel.allocator.buffer(capacity: 256)
-        if !isGreeted { encoder.encode(node.hello, to: peer, into: &bytes) }
+        if !hasSentHello { encoder.encode(node.hello, to: peer, into: &bytes) }
         guard encoder.encode(message, group: group, into: &bytes) != .inexpressible else {
             return node.reportInexpressible(to: peer, group, encoder.version, [:])
         }
         encoder.finishTurn(into: &bytes)
-        isGreeted = true
+        hasSentHello = true
         channel.writeAndFlush(bytes, promise: nil)
     }
 }

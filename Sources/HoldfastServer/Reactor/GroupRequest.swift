@@ -1,5 +1,5 @@
-// The requests to groups, and their replies. A request may come from a connection on another
-// reactor; then the reply is passed as bytes.
+// Defines the requests that client connections send to Raft groups, and their replies. A request
+// may come from a connection on another reactor; then the reply is passed as bytes.
 
 import Commands
 import HoldfastWire

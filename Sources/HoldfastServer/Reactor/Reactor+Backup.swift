@@ -16,7 +16,7 @@ struct BackupWaiter {
     var target: ReplyTarget
     var through: LogIndex
     /// Whether the present snapshot is damaged, so that only a later one can be used.
-    var needsNew = false
+    var needsNewSnapshot = false
 }
 
 extension Reactor {
@@ -25,20 +25,20 @@ extension Reactor {
     func beginBackup(_ target: ReplyTarget, _ group: LocalGroup) {
         let waiter = BackupWaiter(target: target, through: group.replica.applied)
         let snapshot = group.replica.raft.snapshot.position
-        guard waiter.through <= snapshot.index else { return wait(waiter, group) }
+        guard waiter.through <= snapshot.index else { return waitForSnapshot(waiter, group) }
         let id = group.id
         node.snapshots.check(snapshot, of: id) { isIntact in
             self.loop.execute {
-                let group = self.own(id)
+                let group = self.localGroup(id)
                 var waiter = waiter
-                waiter.needsNew = !isIntact
-                if waiter.needsNew { group.replica.snapshotLost() }
-                self.wait(waiter, group)
+                waiter.needsNewSnapshot = !isIntact
+                if waiter.needsNewSnapshot { group.replica.snapshotLost() }
+                self.waitForSnapshot(waiter, group)
             }
         }
     }
 
-    private func wait(_ waiter: BackupWaiter, _ group: LocalGroup) {
+    private func waitForSnapshot(_ waiter: BackupWaiter, _ group: LocalGroup) {
         group.backups.append(waiter)
         group.replica.requestSnapshot(through: waiter.through)
         markDirty(group)
@@ -53,7 +53,7 @@ extension Reactor {
         let isLeader = group.replica.raft.isLeader
         group.backups = []
         for waiter in waiting {
-            if waiter.through <= position.index, !waiter.needsNew {
+            if waiter.through <= position.index, !waiter.needsNewSnapshot {
                 render(waiter.target) { writer in
                     writer.array(2)
                     writer.integer(Int64(clamping: position.term.rawValue))

@@ -13,9 +13,9 @@ extension Reactor {
         let wall = WallClock.now()
         // The process may have been paused since the last turn; that is not a clock step.
         clock.read(wall: wall, at: MonotonicClock.now())
-        let isOff = clock.time.difference(from: wall) >= SteadyClock.differenceMax
-        defer { isClockOff = isOff }
-        guard isOff, !isClockOff else { return }
+        let isSkewed = clock.time.difference(from: wall) >= SteadyClock.differenceMax
+        defer { isClockSkewed = isSkewed }
+        guard isSkewed, !isClockSkewed else { return }
         node.logger.warning(
             clock.isFollowingNodes
                 ? """

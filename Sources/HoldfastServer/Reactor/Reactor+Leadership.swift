@@ -14,8 +14,13 @@ import SessionMachine
 
 /// The state of a reactor's leader balancing.
 struct LeaderBalance {
+    /// Ticks between checks for a leadership to transfer.
+    static let checkTicks = 20
+    /// Ticks between updates of the `StatusBoard`.
+    static let publishTicks = 5
+
     /// Ticks until the next check.
-    var wait = 40
+    var ticksUntilCheck = 2 * LeaderBalance.checkTicks
     /// Set at shutdown: all groups are transferred, and none is kept.
     var isDraining = false
 }
@@ -74,7 +79,7 @@ extension Reactor {
     private func reportLevel(of group: LocalGroup) {
         let level = group.replica.machine.level
         guard node.admissions.reached(level) else { return }
-        node.snapshots.noteLevel(level)
+        node.snapshots.recordLevel(level)
         guard !group.replica.isNewCluster else { return }
         node.logger.notice(
             """
@@ -86,16 +91,16 @@ extension Reactor {
 
     /// Publishes the groups and balances their leaders. Called each tick.
     func balanceLeaders() {
-        if ticks.isMultiple(of: 5) {
+        if ticks.isMultiple(of: LeaderBalance.publishTicks) {
             for case let group? in groups {
                 publish(group)
                 reportRepair(of: group)
                 reportLevel(of: group)
             }
         }
-        balance.wait -= 1
-        guard balance.wait <= 0 || balance.isDraining else { return }
-        balance.wait = 20
+        balance.ticksUntilCheck -= 1
+        guard balance.ticksUntilCheck <= 0 || balance.isDraining else { return }
+        balance.ticksUntilCheck = LeaderBalance.checkTicks
         for case let group? in groups where group.replica.isLeader {
             guard !group.replica.raft.isTransferring, let target = successor(of: group) else {
                 continue
@@ -112,20 +117,22 @@ extension Reactor {
         let preferred = raft.membership.preferredLeader(of: group.id)
         if balance.isDraining { return drainTarget(of: group, preferred: preferred) }
         if node.space.level == .ample {
-            return raft.progress.first { $0.id == preferred && isFit($0, raft) }?.id
+            return raft.progress.first { $0.id == preferred && isEligible($0, raft) }?.id
         }
         // The numbers of this node's groups differ by the number of voters. Dividing by it spreads
-        // the groups over all fit nodes.
-        let fit = raft.progress.filter { !raft.membership.isJoint && isFit($0, raft) }
-        return fit.isEmpty ? nil : fit[Int(group.id.rawValue) / raft.progress.count % fit.count].id
+        // the groups over all eligible nodes.
+        let eligible = raft.progress.filter { !raft.membership.isJoint && isEligible($0, raft) }
+        return eligible.isEmpty
+            ? nil : eligible[Int(group.id.rawValue) / raft.progress.count % eligible.count].id
     }
 
     /// Whether another node could lead the group from now on.
-    private func isFit(_ progress: Progress, _ raft: RaftNode) -> Bool {
+    private func isEligible(_ progress: Progress, _ raft: RaftNode) -> Bool {
         guard progress.id != node.id, raft.membership.isVoter(progress.id),
             let peer = peers[progress.id], !peer.isLowOnSpace,
             peer.isSteady(steadyTicks, at: ticks), case .replicate = progress.state
         else { return false }
+        // Under load a follower always lags a little; the transfer sends the remaining entries.
         return raft.log.last.index.distance(from: progress.match) <= 64
     }
 
@@ -138,8 +145,8 @@ extension Reactor {
                 && peers[progress.id]?.isAlive(at: ticks) == true
         }
         // A node without free disk space is better than none.
-        let roomy = alive.filter { peers[$0.id]?.isLowOnSpace == false }
-        let targets = roomy.isEmpty ? alive : roomy
+        let withFreeSpace = alive.filter { peers[$0.id]?.isLowOnSpace == false }
+        let targets = withFreeSpace.isEmpty ? alive : withFreeSpace
         if targets.contains(where: { $0.id == preferred }) { return preferred }
         return targets.max { $0.match < $1.match }?.id
     }

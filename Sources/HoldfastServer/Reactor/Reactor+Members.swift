@@ -80,7 +80,7 @@ extension Reactor {
     }
 
     /// Passes a peer's notice, which only one reactor receives, to all reactors.
-    func learned(_ notice: Notice) {
+    func receivedNotice(_ notice: Notice) {
         let time = MachineTime(millisecondsSince1970: notice.time)
         let now = MonotonicClock.now()
         for other in reactors {
@@ -95,19 +95,19 @@ extension Reactor {
         // Only a joining node, which has no data yet, exits. A node with data may have run on
         // another disk when the peer first saw it, and had its original disk restored since.
         let isJoining = node.members.byID.isEmpty
-        if isJoining, let met = notice.met, met != node.hello.incarnation {
-            exitForLostDisk(known: notice.from)
+        if isJoining, let recorded = notice.met, recorded != node.hello.incarnation {
+            exitForLostDisk(detectedBy: notice.from)
         }
     }
 
     // MARK: A new cluster
 
-    /// Checks whether a peer agrees that the cluster is new, or has met this node with another
-    /// disk.
+    /// Checks whether a peer agrees that the cluster is new, or has recorded a different
+    /// incarnation (disk identity) for this node.
     private func checkAgreement(_ notice: Notice, _ agreement: BootstrapAgreement) {
         switch agreement.receive(notice) {
         case .nothing: return
-        case .isKnown(let peer): exitForLostDisk(known: peer)
+        case .isKnown(let peer): exitForLostDisk(detectedBy: peer)
         case .allAgree:
             node.snapshots.perform {
                 do throws(LogStoreError) {
@@ -123,7 +123,7 @@ extension Reactor {
         }
     }
 
-    private func exitForLostDisk(known peer: NodeID) -> Never {
+    private func exitForLostDisk(detectedBy peer: NodeID) -> Never {
         fatal(
             .damage(
                 "this directory is new, but node \(peer.rawValue) has met this node with another "
@@ -134,7 +134,7 @@ extension Reactor {
     }
 
     /// Logs which nodes a new cluster is still waiting for. Called periodically.
-    func remindOfBootstrap() {
+    func logPendingBootstrap() {
         guard isBootstrapping, let missing = node.bootstrap?.missing, !missing.isEmpty else {
             return
         }
@@ -154,10 +154,10 @@ extension Reactor {
     func membershipChanged(_ membership: Membership, _ group: LocalGroup) {
         publish(group)
         if membership[node.id] != nil {
-            group.part = .member
-            node.users.noteMembership(in: group.id, isRemoved: false)
-        } else if group.part == .member {
-            group.part = .leaving
+            group.memberState = .member
+            node.users.recordMembership(in: group.id, isRemoved: false)
+        } else if group.memberState == .member {
+            group.memberState = .leaving
         }
         guard node.members.update(group.id, membership) == .changed else { return }
         if membership[node.id] != nil { node.admissions.setJoining(false) }
@@ -185,18 +185,18 @@ extension Reactor {
 
     /// Reports this node's removal from a group once it is applied: a membership is in force as
     /// soon as it is in the log, but until it is committed another leader may undo it. (Most
-    /// removed nodes never get there: while another node leads, they receive nothing more from the
+    /// removed nodes never apply it: while another node leads, they receive nothing more from the
     /// group; see `RemovalWatch`.)
     func checkRemoval(from group: LocalGroup) {
-        guard group.part == .leaving else { return }
+        guard group.memberState == .leaving else { return }
         let applied = group.replica.raft.membership(at: group.replica.applied)
         if applied[node.id] == nil { reportRemoval(from: group) }
     }
 
     func reportRemoval(from group: LocalGroup) {
-        guard group.part != .removed else { return }
-        group.part = .removed
-        node.users.noteMembership(in: group.id, isRemoved: true)
+        guard group.memberState != .removed else { return }
+        group.memberState = .removed
+        node.users.recordMembership(in: group.id, isRemoved: true)
         // The reactor of the first group publishes the users to all.
         let first = reactors[0]
         first.loop.execute {
@@ -220,9 +220,9 @@ extension Reactor {
             outgoing[owner].changes.append(request)
             return scheduleTurn()
         }
-        let group = own(request.group)
-        group.lastChange += 1
-        let token = ChangeToken(rawValue: group.lastChange)
+        let group = localGroup(request.group)
+        group.lastChangeToken += 1
+        let token = ChangeToken(rawValue: group.lastChangeToken)
         group.changes[token] = request.target
         group.replica.changeMembership(request.change, token, reporting: request.event)
         markDirty(group)

@@ -35,10 +35,10 @@ extension Reactor {
                 }
                 return
             }
-            deliver(.redirect(leader), from: request.target)
+            route(.redirect(leader), to: request.target)
         case .applied(let outcome):
             guard case .write(_, let reply) = request.action else { return }
-            if case .unknown = outcome { node.guesses.note([], at: now) }
+            if case .unknown = outcome { node.guesses.record([], at: now) }
             render(request.target) { $0.outcome(outcome, as: reply) }
         case .readable(let validUntil):
             if case .backup = request.action { return beginBackup(request.target, group) }
@@ -54,7 +54,7 @@ extension Reactor {
             }
             if case .late = completion { return group.lateReads.append(request) }
             if case .unknown = validation.status, validate.purpose == .use {
-                node.guesses.note(validate.client.ip, at: now)
+                node.guesses.record(validate.client.ip, at: now)
             }
         case .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow, .notUnderstood, .unknown:
             guard let text = errorText(of: answer, slot: request.slot) else { return }
@@ -68,10 +68,11 @@ extension Reactor {
         case .noLeader: return "UNAVAILABLE no leader for slot \(slot); nothing was done"
         case .overloaded: return "OVERLOADED too many requests wait; nothing was done, try later"
         case .noSpace:
-            return "OOM the disk of node \(node.own.name) has no space for this; nothing was done"
+            return "OOM the disk of node \(node.localNode.name) has no space for this; "
+                + "nothing was done"
         case .noMemory:
-            return "OOM the memory of node \(node.own.name) is full (limits.max-memory); nothing "
-                + "was done. End sessions, or raise the limit on every node"
+            return "OOM the memory of node \(node.localNode.name) is full (limits.max-memory); "
+                + "nothing was done. End sessions, or raise the limit on every node"
         case .levelTooLow(let needed):
             return "OLDLEVEL this needs cluster level \(needed); nothing was done. When all nodes "
                 + "run this release, 'holdfast upgrade finalize' raises the level"
@@ -92,6 +93,7 @@ extension Reactor {
         for request in reads { submit(request) }
     }
 
+    /// Writes a reply with `body`: to the connection, or to the outbox for its reactor.
     @discardableResult
     func render(
         _ target: ReplyTarget,
@@ -113,12 +115,14 @@ extension Reactor {
         return .written
     }
 
-    func deliver(_ reply: GroupReply, from target: ReplyTarget) {
+    /// Sends a reply to the reactor that owns the client's connection.
+    func route(_ reply: GroupReply, to target: ReplyTarget) {
         guard target.reactor != index else { return deliver(reply, to: target) }
         outgoing[target.reactor].replies.append((target, reply))
         scheduleTurn()
     }
 
+    /// Passes a reply to a connection of this reactor.
     func deliver(_ reply: GroupReply, to target: ReplyTarget) {
         guard let connection = connections[target.connection] else { return }
         switch reply {

@@ -1,11 +1,12 @@
-// Connects the groups with the snapshot thread: jobs are sent during a turn, and their results come
-// back as inputs.
+// Passes snapshot I/O from a reactor's Raft groups to `SnapshotThread`, and delivers the results
+// back to the replicas on the reactor's event loop.
 
 import NIOCore
 import RaftCore
 import Replica
 
 extension Reactor {
+    /// Submits the group's pending work: a new snapshot ("cut"), and chunks to read or to store.
     func startSnapshotJobs(_ group: LocalGroup) {
         if let cut = group.effects.cut {
             node.snapshots.store(cut, of: group.id, for: self)
@@ -21,8 +22,8 @@ extension Reactor {
     /// Notes that the group has a new snapshot. May be called on any thread.
     func snapshotStored(_ mark: SnapshotMark, of group: GroupID) {
         loop.execute {
-            let local = self.own(group)
-            for index in local.backups.indices { local.backups[index].needsNew = false }
+            let local = self.localGroup(group)
+            for index in local.backups.indices { local.backups[index].needsNewSnapshot = false }
         }
         notify(group) { $0.snapshotStored(mark) }
     }
@@ -30,13 +31,13 @@ extension Reactor {
     /// Notes that the group's snapshot could not be stored. May be called on any thread.
     func snapshotAbandoned(of group: GroupID) {
         notify(group) { $0.snapshotAbandoned() }
-        loop.execute { self.refuseBackups(self.own(group)) }
+        loop.execute { self.refuseBackups(self.localGroup(group)) }
     }
 
     /// Passes a result of the snapshot thread to a group's replica. May be called on any thread.
     func notify(_ group: GroupID, _ input: @escaping @Sendable (inout Replica) -> Void) {
         loop.execute {
-            let local = self.own(group)
+            let local = self.localGroup(group)
             input(&local.replica)
             self.markDirty(local)
         }

@@ -19,7 +19,7 @@ import Replica
 import SessionMachine
 
 /// A replica's answer that has not been rendered as a reply yet.
-struct DueAnswer {
+struct PendingAnswer {
     var group: LocalGroup
     var token: RequestToken
     var answer: Answer
@@ -53,8 +53,8 @@ extension Reactor {
         var now = MonotonicClock.now()
         repeat {
             guard let connection = rotation.next() else { return }
-            let share = now.advanced(by: Limits.servingShareTime)
-            if connection.serve(steps: Limits.servingShare, until: share) {
+            let deadline = now.advanced(by: Limits.servingShareTime)
+            if connection.serve(steps: Limits.servingShare, until: deadline) {
                 rotation.add(connection, isBusy: true)
             }
             now = MonotonicClock.now()
@@ -69,22 +69,22 @@ extension Reactor {
         let count = dirtyGroups.count
         guard count > 0 else { return true }
         let start = MonotonicClock.now()
-        var done = 0
-        while done < count {
+        var processed = 0
+        while processed < count {
             let clockNow = MonotonicClock.now()
-            if done > 0, clockNow >= start.advanced(by: Limits.groupTime) { break }
-            let group = dirtyGroups[done]
-            done += 1
+            if processed > 0, clockNow >= start.advanced(by: Limits.groupTime) { break }
+            let group = dirtyGroups[processed]
+            processed += 1
             group.isDirty = false
             if !clock.isSteady, group.replica.isLeader { clock.stamp() }
             group.replica.endTurn(at: now, clock: clockNow, into: &group.effects)
             clock.learn(group.replica.machine.time)
             executeEffects(of: group)
         }
-        dirtyGroups.removeFirst(done)
+        dirtyGroups.removeFirst(processed)
         let microseconds = MonotonicClock.now().microseconds(since: start)
         meter.counts.withLockedValue { $0.turns.add(microseconds: microseconds) }
-        return done == count
+        return processed == count
     }
 
     private func executeEffects(of group: LocalGroup) {
@@ -94,10 +94,10 @@ extension Reactor {
             diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
         }
         for (token, answer) in group.effects.answers {
-            answers.append(DueAnswer(group: group, token: token, answer: answer))
+            answers.append(PendingAnswer(group: group, token: token, answer: answer))
         }
         if let membership = group.effects.membership { membershipChanged(membership, group) }
-        group.leaderElsewhere = group.effects.redirect
+        group.redirectTarget = group.effects.redirect
         checkRemoval(from: group)
         if let leadership = group.effects.leadership { report(leadership, group) }
         if let index = group.effects.dispute { report(disputeAt: index, group) }
@@ -116,10 +116,10 @@ extension Reactor {
     /// applied since the read was allowed are committed, so the value can only be newer.
     private func writeAnswers(at now: MachineTime) {
         let end = MonotonicClock.now().advanced(by: Limits.answerTime)
-        while let due = answers.popFirst() {
-            if let request = requests.take(due.token) {
-                reply(with: due.answer, to: request, due.group, now)
-                repeatLateReads(of: due.group)
+        while let pending = answers.popFirst() {
+            if let request = requests.take(pending.token) {
+                reply(with: pending.answer, to: request, pending.group, now)
+                repeatLateReads(of: pending.group)
             }
             if MonotonicClock.now() >= end { return }
         }
@@ -144,10 +144,10 @@ extension Reactor {
             unflushed.removeFirst(count)
         }
         for number in outgoing.indices where !outgoing[number].isEmpty {
-            let box = outgoing[number]
+            let outbox = outgoing[number]
             outgoing[number] = Outbox()
             let other = reactors[number]
-            other.loop.execute { other.process(box) }
+            other.loop.execute { other.process(outbox) }
         }
     }
 

@@ -6,8 +6,8 @@
 //     completed disk writes, ticks    ┘                      ├ one batch to the disk thread
 //                                                            └ jobs for the snapshot thread
 //
-// This file: state and inputs. `+Turn`: the turn. `+Replies`: answers become RESP. The names of the
-// other extensions say what they do.
+// This file: state and inputs. `+Turn`: the turn. `+Replies`: answers become RESP. `+Members`: peer
+// links and membership. `+Leadership`: leader balancing.
 //
 // Confinement makes it Sendable: every stored property that is not constant is used on `loop` only.
 // Other threads use `loop.execute`.
@@ -34,11 +34,11 @@ final class LocalGroup {
     /// Whether the replica has received input since its last turn.
     var isDirty = false
     /// The node to which its replica redirected requests when its last turn ended.
-    var leaderElsewhere: NodeID?
+    var redirectTarget: NodeID?
     /// The reply targets of pending membership changes.
     var changes: [ChangeToken: ReplyTarget] = [:]
-    var lastChange: UInt64 = 0
-    var part = Part.unknown
+    var lastChangeToken: UInt64 = 0
+    var memberState = MemberState.unknown
     /// Whether a part of its log was missing at the last check.
     var wasRepairing = false
     /// Reads whose lease ended before the reply was complete; they are submitted again.
@@ -52,7 +52,7 @@ final class LocalGroup {
     ///
     /// It returns to `member` from any state when a membership that contains the node is in force
     /// again.
-    enum Part: Hashable {
+    enum MemberState: Hashable {
         /// The node has not been a member since it started.
         case unknown
         case member
@@ -80,7 +80,7 @@ final class Reactor: @unchecked Sendable {
     let reader: RequestReader
     let meter: ReactorMeter
     var connections: [UInt64: ClientConnection] = [:]
-    var lastConnection: UInt64 = 0
+    var lastConnectionID: UInt64 = 0
     var reserve = ConnectionReserve()
     var peers: [NodeID: PeerLink] = [:]
     var forwarders: [Forwarder.Lane: Forwarder] = [:]
@@ -96,7 +96,7 @@ final class Reactor: @unchecked Sendable {
     /// Used by the first reactor, which watches the disk for all.
     private var diskWatch: DiskWatch
     var clock = SteadyClock(startingAt: WallClock.now(), MonotonicClock.now())
-    var isClockOff = false
+    var isClockSkewed = false
 
     /// `unknown` until the first group has reported whether there are users.
     var loginRule = LoginRule.unknown
@@ -107,7 +107,7 @@ final class Reactor: @unchecked Sendable {
     /// Groups that have received input since their last turn.
     var dirtyGroups: [LocalGroup] = []
     /// Answers of the groups that are not written yet.
-    var answers = CircularBuffer<DueAnswer>()
+    var answers = CircularBuffer<PendingAnswer>()
     /// Connections with requests to read or start.
     var rotation = Rotation<ClientConnection>()
     /// Connections with replies to write out.
@@ -200,7 +200,7 @@ final class Reactor: @unchecked Sendable {
         watchClock()
         node.disk.continueCleaning()
         if ticks % Limits.spaceCheckTicks == 0 { watchSpace() }
-        if ticks % Limits.bootstrapReminderTicks == 1 { remindOfBootstrap() }
+        if ticks % Limits.bootstrapReminderTicks == 1 { logPendingBootstrap() }
         if ticks % Limits.snapshotSweepTicks == 0 { node.snapshots.sweep() }
     }
 
@@ -216,7 +216,7 @@ final class Reactor: @unchecked Sendable {
                 ]
             )
         case .recovered: node.logger.notice("the stalled disk write has ended")
-        case .dead: fatal(DiskWatch.death(after: timing.diskStop))
+        case .dead: fatal(DiskWatch.fatalReason(after: timing.diskStop))
         }
         node.board.isDiskStalled = diskWatch.isStalled
     }
@@ -227,8 +227,8 @@ final class Reactor: @unchecked Sendable {
         node.disk.checkSpace()
     }
 
-    /// Tells the other reactors from which peers this one has received messages: all connections of
-    /// a peer, and all groups that it leads, may belong to one reactor.
+    /// Notifies the other reactors of the peers that sent messages to this reactor: all connections
+    /// of a peer, and all groups that it leads, may belong to one reactor.
     private func shareLiveness() {
         let alive = peers.values.filter { $0.takeHasNewMessage() }.map(\.peer.id)
         guard !alive.isEmpty, reactors.count > 1 else { return }
@@ -261,7 +261,7 @@ final class Reactor: @unchecked Sendable {
     func lostContact(with peer: NodeID) {
         for case let group? in groups {
             group.replica.lostContact(with: peer)
-            group.leaderElsewhere = nil
+            group.redirectTarget = nil
         }
     }
 
@@ -269,14 +269,14 @@ final class Reactor: @unchecked Sendable {
     func stored(_ marks: [(group: GroupID, mark: PersistMark)]) {
         loop.execute {
             for (group, mark) in marks {
-                let local = self.own(group)
+                let local = self.localGroup(group)
                 local.replica.persisted(mark)
                 self.markDirty(local)
             }
         }
     }
 
-    static let removed = """
+    static let removedError = """
         UNAVAILABLE this node was removed from the cluster, connect to another one; nothing was done
         """
 
@@ -287,26 +287,26 @@ final class Reactor: @unchecked Sendable {
             outgoing[owner].requests.append(request)
             return scheduleTurn()
         }
-        let local = own(request.group)
-        guard local.part != .removed else {
+        let local = localGroup(request.group)
+        guard local.memberState != .removed else {
             let others = local.replica.raft.membership.members.map(\.id).filter { $0 != node.id }
             if !others.isEmpty, !request.action.isBackup {
                 // The members know the leader. Each retry is redirected to a different member.
-                return deliver(
+                return route(
                     .redirect(others[request.waited % others.count]),
-                    from: request.target
+                    to: request.target
                 )
             }
-            render(request.target) { $0.error(Self.removed) }
+            render(request.target) { $0.error(Self.removedError) }
             return
         }
         // Redirect without waiting for the group's turn, unless that could overtake an earlier
         // request. Multi-group requests are excluded: they must submit all parts before any result
         // arrives.
-        if let leader = local.leaderElsewhere, !local.isDirty, answers.isEmpty,
+        if let leader = local.redirectTarget, !local.isDirty, answers.isEmpty,
             request.target.part == nil, !request.action.isBackup
         {
-            return deliver(.redirect(leader), from: request.target)
+            return route(.redirect(leader), to: request.target)
         }
         let token = requests.insert(request)
         local.replica.submit(
@@ -320,7 +320,7 @@ final class Reactor: @unchecked Sendable {
     }
 
     /// Returns a group that this reactor owns.
-    func own(_ group: GroupID) -> LocalGroup {
+    func localGroup(_ group: GroupID) -> LocalGroup {
         guard let local = groups[Int(group.rawValue)] else {
             preconditionFailure("another reactor owns this group")
         }
@@ -372,10 +372,10 @@ final class Reactor: @unchecked Sendable {
     }
 
     /// Processes the data that another reactor has sent.
-    func process(_ box: Outbox) {
-        for (group, message, now) in box.messages { process(message, for: group, at: now) }
-        for request in box.requests { submit(request) }
-        for change in box.changes { submit(change) }
-        for (target, reply) in box.replies { deliver(reply, to: target) }
+    func process(_ outbox: Outbox) {
+        for (group, message, now) in outbox.messages { process(message, for: group, at: now) }
+        for request in outbox.requests { submit(request) }
+        for change in outbox.changes { submit(change) }
+        for (target, reply) in outbox.replies { deliver(reply, to: target) }
     }
 }

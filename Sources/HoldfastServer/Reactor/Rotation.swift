@@ -1,6 +1,7 @@
-// Decides in which order connections are served when there is more work than one turn allows: each
-// gets a share of the turn and moves behind the others. A connection with its first request comes
-// before those in the middle of a pipeline, so that long pipelines delay no other client.
+// Decides in which order connections are served when there is more work than one turn (a pass of
+// the event loop, see `Reactor+Turn`) allows: each gets a share of the turn and moves behind the
+// others. A connection without running requests (a newcomer) comes before those in the middle of a
+// pipeline, so that long pipelines delay no other client.
 
 import NIOCore
 

@@ -17,7 +17,7 @@ import Sealing
 import SessionMachine
 
 struct SnapshotIntake {
-    private struct Receiving {
+    private struct Transfer {
         var receiver: SnapshotReceiver
         var reactor: Reactor
         /// The time of the latest chunk.
@@ -27,7 +27,7 @@ struct SnapshotIntake {
     private let files: SnapshotFiles
     private let space: DiskSpace
     private let logger: Logger
-    private var receiving: [GroupID: Receiving] = [:]
+    private var transfers: [GroupID: Transfer] = [:]
 
     init(files: SnapshotFiles, space: DiskSpace, logger: Logger) {
         self.files = files
@@ -36,9 +36,9 @@ struct SnapshotIntake {
     }
 
     /// The keys that encrypt the incoming snapshots, if known yet.
-    var keys: Set<KeyID?> { Set(receiving.values.compactMap(\.receiver.key)) }
+    var keys: Set<KeyID?> { Set(transfers.values.compactMap(\.receiver.key)) }
 
-    mutating func removeAll() { receiving = [:] }
+    mutating func removeAll() { transfers = [:] }
 
     /// Stores a chunk, and reports `chunkStored`. Returns whether it was the last one.
     mutating func store(
@@ -52,16 +52,16 @@ struct SnapshotIntake {
             }
             if chunk.offset == 0 {
                 let receiver = try files.receiver(of: group, at: chunk.mark)
-                receiving[group] = Receiving(receiver: receiver, reactor: reactor)
+                transfers[group] = Transfer(receiver: receiver, reactor: reactor)
             }
-            receiving[group]?.receivedAt = MonotonicClock.now()
+            transfers[group]?.receivedAt = MonotonicClock.now()
             // A transfer that has ended is not continued; RaftCore starts it again.
-            guard let receiver = receiving[group]?.receiver, receiver.mark == chunk.mark else {
+            guard let receiver = transfers[group]?.receiver, receiver.mark == chunk.mark else {
                 return false
             }
             try receiver.append(chunk.bytes, at: chunk.offset)
         } catch {
-            giveUp(chunk, error, group, reactor)
+            abandon(chunk, error, group, reactor)
             return false
         }
         let end = chunk.offset + UInt64(chunk.bytes.count)
@@ -75,15 +75,15 @@ struct SnapshotIntake {
         of group: GroupID,
         for reactor: Reactor
     ) {
-        guard let receiver = receiving[group]?.receiver else { return }
+        guard let receiver = transfers[group]?.receiver else { return }
         let machine: SessionMachine
         do throws(LogStoreError) {
             machine = try SessionMachine.load(from: receiver.verify, invalid: receiver.invalid)
             try receiver.keep(level: machine.level)
         } catch {
-            return giveUp(last, error, group, reactor)
+            return abandon(last, error, group, reactor)
         }
-        receiving[group] = nil
+        transfers[group] = nil
         logger.notice(
             "snapshot received",
             metadata: [
@@ -95,23 +95,23 @@ struct SnapshotIntake {
 
     /// Abandons snapshots that have received no chunk for a long time. There is no notification if
     /// the leader dies or switches to sending entries.
-    mutating func giveUp(at now: Instant) {
-        for (group, one) in receiving
-        where one.receivedAt.advanced(by: Limits.snapshotReceivingTimeout) <= now {
-            receiving[group] = nil
+    mutating func abandonStalled(at now: Instant) {
+        for (group, transfer) in transfers
+        where transfer.receivedAt.advanced(by: Limits.snapshotReceivingTimeout) <= now {
+            transfers[group] = nil
             // If the leader continues after all, it has to start again.
-            let position = one.receiver.mark.position
-            one.reactor.notify(group) { $0.snapshotDamaged(position) }
+            let position = transfer.receiver.mark.position
+            transfer.reactor.notify(group) { $0.snapshotDamaged(position) }
         }
     }
 
-    private mutating func giveUp(
+    private mutating func abandon(
         _ chunk: ReceivedChunk,
         _ error: LogStoreError,
         _ group: GroupID,
         _ reactor: Reactor
     ) {
-        receiving[group] = nil
+        transfers[group] = nil
         var metadata: Logger.Metadata = ["group": "\(group.rawValue)"]
         switch error {
         case .namesNotDurable: fatal(FatalReason(error))

@@ -23,13 +23,13 @@ import SessionMachine
 /// Confinement: mutable state outside the lock is accessed only on the pool's single thread.
 final class SnapshotThread: @unchecked Sendable {
     /// A snapshot that is being written.
-    private struct Cutting {
-        var job: CutJob
+    private struct ActiveWrite {
+        var job: WriteJob
         var writer: SnapshotWriter
         var encoder: SnapshotEncoder
     }
 
-    private struct CutJob: Sendable {
+    private struct WriteJob: Sendable {
         var group: GroupID
         var cut: SnapshotCut
         var reactor: Reactor
@@ -37,7 +37,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     private struct State {
         var jobs: [@Sendable () -> Void] = []
-        var cuts: [CutJob] = []
+        var cuts: [WriteJob] = []
         var isRunning = false
         var isClosed = false
     }
@@ -49,7 +49,7 @@ final class SnapshotThread: @unchecked Sendable {
     private let pool: NIOThreadPool
     private let state = NIOLockedValueBox(State())
 
-    private var cutting: Cutting?
+    private var activeWrite: ActiveWrite?
     private var resealing: SnapshotResealing?
     private var gate = StreamGate(
         limit: Limits.snapshotStreamsMax,
@@ -86,12 +86,12 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Stores the snapshot of a group's replica; reports `snapshotStored` or `snapshotAbandoned`.
     func store(_ cut: SnapshotCut, of group: GroupID, for reactor: Reactor) {
-        enqueue { $0.cuts.append(CutJob(group: group, cut: cut, reactor: reactor)) }
+        enqueue { $0.cuts.append(WriteJob(group: group, cut: cut, reactor: reactor)) }
     }
 
     /// Reads a chunk for a follower; reports `fetched`, or nothing if too many streams are open.
     func read(_ fetch: SnapshotFetch, of group: GroupID, for reactor: Reactor) {
-        perform { self.doRead(fetch, group, reactor) }
+        perform { self.readForFollower(fetch, group, reactor) }
     }
 
     /// A chunk of a snapshot's file, for a backup.
@@ -104,54 +104,55 @@ final class SnapshotThread: @unchecked Sendable {
     }
 
     /// Reads a chunk for a backup. The result is `nil` if the file is gone or was replaced, or if
-    /// it ends before the chunk. Calls `done` on the thread.
+    /// it ends before the chunk. Calls `completion` on the thread.
     func read(
-        _ wanted: BackupChunkRequest,
-        _ done: @escaping @Sendable (Result<Chunk?, LogStoreError>) -> Void
+        _ request: BackupChunkRequest,
+        _ completion: @escaping @Sendable (Result<Chunk?, LogStoreError>) -> Void
     ) {
         perform {
             do throws(LogStoreError) {
-                done(.success(try self.readChunk(wanted)))
+                completion(.success(try self.readChunk(request)))
             } catch {
                 self.logger.error(
                     "cannot read a snapshot for a backup",
-                    metadata: ["group": "\(wanted.group.rawValue)", "reason": "\(error)"]
+                    metadata: ["group": "\(request.group.rawValue)", "reason": "\(error)"]
                 )
-                done(.failure(error))
+                completion(.failure(error))
             }
         }
     }
 
-    private func readChunk(_ wanted: BackupChunkRequest) throws(LogStoreError) -> Chunk? {
-        guard let reader = try files.reader(of: wanted.group, at: wanted.position),
-            wanted.tag.map({ $0 == reader.tag }) ?? true,
+    private func readChunk(_ request: BackupChunkRequest) throws(LogStoreError) -> Chunk? {
+        guard let reader = try files.reader(of: request.group, at: request.position),
+            request.tag.map({ $0 == reader.tag }) ?? true,
             case .bytes(let bytes, _) = try reader.read(
-                at: wanted.offset,
+                at: request.offset,
                 bytesMax: Limits.backupChunkBytes
             )
         else { return nil }
-        if wanted.offset == 0 { try reader.checkEnd() }
+        if request.offset == 0 { try reader.checkEnd() }
         return Chunk(total: reader.byteCount, tag: reader.tag, bytes: bytes)
     }
 
-    /// Reads a whole snapshot to check whether a backup can use it. Calls `done` on any thread.
+    /// Reads a whole snapshot to check whether a backup can use it. Calls `completion` on any
+    /// thread.
     func check(
         _ position: LogPosition,
         of group: GroupID,
-        _ done: @escaping @Sendable (_ isIntact: Bool) -> Void
+        _ completion: @escaping @Sendable (_ isIntact: Bool) -> Void
     ) {
         // Use another thread, so that reads for followers are not delayed.
         NIOThreadPool.singleton.submit { [files, logger] _ in
             do throws(LogStoreError) {
                 let reader = try files.reader(of: group, at: position)
                 try reader?.sections { _ in }
-                done(reader != nil)
+                completion(reader != nil)
             } catch {
                 logger.error(
                     "cannot read a snapshot; creating a new one for the backup",
                     metadata: ["group": "\(group.rawValue)", "reason": "\(error)"]
                 )
-                done(false)
+                completion(false)
             }
         }
     }
@@ -167,7 +168,7 @@ final class SnapshotThread: @unchecked Sendable {
     /// Stores a chunk of a leader's snapshot; after the last one, reports `snapshotReceived` or
     /// `snapshotDamaged`.
     func store(_ chunk: ReceivedChunk, of group: GroupID, for reactor: Reactor) {
-        perform { self.doStore(chunk, group, reactor) }
+        perform { self.storeReceived(chunk, group, reactor) }
     }
 
     private func enqueue(_ change: (inout State) -> Void) {
@@ -188,7 +189,7 @@ final class SnapshotThread: @unchecked Sendable {
             $0.cuts = []
         }
         try await pool.runIfActive {
-            self.cutting = nil
+            self.activeWrite = nil
             self.resealing = nil
             self.streams = [:]
             self.intake.removeAll()
@@ -196,14 +197,16 @@ final class SnapshotThread: @unchecked Sendable {
         try await pool.shutdownGracefully()
     }
 
+    /// Alternates between the queued jobs and one section of a snapshot, until no work is left.
     private func work() {
         while true {
-            let isCutting = cutting != nil
+            let isWriting = activeWrite != nil
             let isResealing = resealing != nil
-            let (jobs, next) = state.withLockedValue { state -> ([@Sendable () -> Void], CutJob?) in
+            let (jobs, next) = state.withLockedValue {
+                state -> ([@Sendable () -> Void], WriteJob?) in
                 defer { state.jobs = [] }
-                let next = isCutting || state.cuts.isEmpty ? nil : state.cuts.removeFirst()
-                let isBusy = isCutting || isResealing
+                let next = isWriting || state.cuts.isEmpty ? nil : state.cuts.removeFirst()
+                let isBusy = isWriting || isResealing
                 let hasWork = !state.jobs.isEmpty || next != nil || isBusy
                 if !hasWork || state.isClosed { state.isRunning = false }
                 return state.isClosed ? ([], nil) : (state.jobs, next)
@@ -211,7 +214,7 @@ final class SnapshotThread: @unchecked Sendable {
             for job in jobs { job() }
             if let next {
                 begin(next)
-            } else if isCutting {
+            } else if isWriting {
                 writeSection()
             } else if isResealing {
                 resealSection()
@@ -222,11 +225,11 @@ final class SnapshotThread: @unchecked Sendable {
 
     // MARK: Cuts
 
-    private func begin(_ job: CutJob) {
+    private func begin(_ job: WriteJob) {
         guard space.level != .exhausted else { return abandon(job, Self.diskFull) }
         do {
             let writer = try files.writer(of: job.group, at: job.cut.mark)
-            cutting = Cutting(
+            activeWrite = ActiveWrite(
                 job: job,
                 writer: writer,
                 encoder: SnapshotEncoder(job.cut.machine)
@@ -237,14 +240,14 @@ final class SnapshotThread: @unchecked Sendable {
     }
 
     private func writeSection() {
-        guard var current = cutting else { return }
+        guard var current = activeWrite else { return }
         // Hold the only reference, so that the encoder's state is not copied.
-        cutting = nil
+        activeWrite = nil
         guard space.level != .exhausted else { return abandon(current.job, Self.diskFull) }
         do {
             if let section = current.encoder.next() {
                 try current.writer.append(section[...])
-                cutting = current
+                activeWrite = current
                 return
             }
             guard current.encoder.isIntact else {
@@ -274,12 +277,12 @@ final class SnapshotThread: @unchecked Sendable {
     /// entries, so nothing is lost. If the disk has failed, the next commit detects it. The node
     /// exits only if a directory entry may not be durable: a later snapshot could then wrongly
     /// appear durable.
-    private func abandonOrExit(_ job: CutJob, _ error: LogStoreError) {
+    private func abandonOrExit(_ job: WriteJob, _ error: LogStoreError) {
         if case .namesNotDurable = error { fatal(FatalReason(error)) }
         abandon(job, "\(error)")
     }
 
-    private func abandon(_ job: CutJob, _ reason: String) {
+    private func abandon(_ job: WriteJob, _ reason: String) {
         mayNeedResealing = true
         logger.error(
             "cannot store a snapshot; the log grows until the next one is stored",
@@ -294,8 +297,8 @@ final class SnapshotThread: @unchecked Sendable {
     /// Called regularly.
     func sweep() {
         perform {
-            self.giveUpStreams(at: MonotonicClock.now())
-            self.giveUpReceiving(at: MonotonicClock.now())
+            self.closeStalledStreams(at: MonotonicClock.now())
+            self.abandonStalledReceives(at: MonotonicClock.now())
             // Files that failed may succeed by now.
             self.failedSeals = []
             if self.mayNeedResealing, self.resealing == nil { self.resealNext() }
@@ -303,7 +306,7 @@ final class SnapshotThread: @unchecked Sendable {
     }
 
     /// Notes that a group has reached a cluster level that older releases do not understand.
-    func noteLevel(_ level: ClusterLevel) {
+    func recordLevel(_ level: ClusterLevel) {
         perform {
             do throws(LogStoreError) {
                 try self.files.raiseFormat(to: level)
@@ -376,25 +379,25 @@ final class SnapshotThread: @unchecked Sendable {
     private func publishKeysInUse() {
         do {
             var inUse = try files.keysInUse()
-            if let cutting { inUse.insert(cutting.writer.key) }
+            if let activeWrite { inUse.insert(activeWrite.writer.key) }
             if let resealing { inUse.insert(resealing.key) }
             inUse.formUnion(intake.keys)
-            keys.note(snapshots: inUse)
+            keys.record(snapshots: inUse)
         } catch {
-            keys.note(snapshots: nil)
+            keys.record(snapshots: nil)
             logger.error("the snapshots cannot be read", metadata: ["reason": "\(error)"])
         }
     }
 
-    private func giveUpStreams(at now: Instant) {
-        for stream in gate.takeAbandoned(at: now) {
+    private func closeStalledStreams(at now: Instant) {
+        for stream in gate.takeStalled(at: now) {
             streams[stream.group]?.close(stream.follower)
         }
     }
 
-    private func doRead(_ fetch: SnapshotFetch, _ group: GroupID, _ reactor: Reactor) {
+    private func readForFollower(_ fetch: SnapshotFetch, _ group: GroupID, _ reactor: Reactor) {
         let now = MonotonicClock.now()
-        giveUpStreams(at: now)
+        closeStalledStreams(at: now)
         let stream = StreamGate.Stream(group: group, follower: fetch.follower)
         let snapshot = fetch.mark.position
         guard gate.admits(stream, snapshot, offset: fetch.offset, at: now) else {
@@ -423,21 +426,21 @@ final class SnapshotThread: @unchecked Sendable {
 
     // MARK: Receiving
 
-    private func doStore(_ chunk: ReceivedChunk, _ group: GroupID, _ reactor: Reactor) {
-        let known = intake.keys
-        let isWhole = intake.store(chunk, of: group, for: reactor)
+    private func storeReceived(_ chunk: ReceivedChunk, _ group: GroupID, _ reactor: Reactor) {
+        let previousKeys = intake.keys
+        let isComplete = intake.store(chunk, of: group, for: reactor)
         // The snapshot's key must remain available until the whole file has been read.
-        if intake.keys != known { publishKeysInUse() }
-        guard isWhole else { return }
+        if intake.keys != previousKeys { publishKeysInUse() }
+        guard isComplete else { return }
         intake.finish(chunk, of: group, for: reactor)
         // The sender may use other keys, or none.
         mayNeedResealing = true
         publishKeysInUse()
     }
 
-    private func giveUpReceiving(at now: Instant) {
-        let known = intake.keys
-        intake.giveUp(at: now)
-        if intake.keys != known { publishKeysInUse() }
+    private func abandonStalledReceives(at now: Instant) {
+        let previousKeys = intake.keys
+        intake.abandonStalled(at: now)
+        if intake.keys != previousKeys { publishKeysInUse() }
     }
 }

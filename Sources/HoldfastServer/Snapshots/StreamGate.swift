@@ -15,21 +15,21 @@ struct StreamGate: Sendable {
         var follower: NodeID
     }
 
-    private struct Open {
+    private struct OpenStream {
         let stream: Stream
         let snapshot: LogPosition
         /// The highest offset that was requested, and when it was first requested.
         let offset: UInt64
-        let movedAt: Instant
+        let advancedAt: Instant
     }
 
     private let limit: Int
     /// Nanoseconds after which a stalled stream is closed, and a queued stream that has stopped
     /// retrying is removed.
     private let timeout: UInt64
-    private var open: [Open] = []
+    private var open: [OpenStream] = []
     /// In the order of their arrival.
-    private var waiting: [(stream: Stream, askedAt: Instant)] = []
+    private var waiting: [(stream: Stream, requestedAt: Instant)] = []
 
     init(limit: Int, timeout: UInt64) {
         self.limit = limit
@@ -45,7 +45,7 @@ struct StreamGate: Sendable {
         offset: UInt64,
         at now: Instant
     ) -> Bool {
-        let next = Open(stream: stream, snapshot: snapshot, offset: offset, movedAt: now)
+        let next = OpenStream(stream: stream, snapshot: snapshot, offset: offset, advancedAt: now)
         if let index = open.firstIndex(where: { $0.stream == stream }) {
             let last = open[index]
             // A stream that switches snapshots while still at offset 0 stays open, and its timeout
@@ -56,7 +56,7 @@ struct StreamGate: Sendable {
             }
             open.remove(at: index)
         }
-        wait(stream, at: now)
+        enqueue(stream, at: now)
         let free = max(limit - open.count, 0)
         guard let index = waiting.prefix(free).firstIndex(where: { $0.stream == stream }) else {
             return false
@@ -66,11 +66,11 @@ struct StreamGate: Sendable {
         return true
     }
 
-    private mutating func wait(_ stream: Stream, at now: Instant) {
+    private mutating func enqueue(_ stream: Stream, at now: Instant) {
         let timeout = timeout
-        waiting.removeAll { $0.stream != stream && $0.askedAt.advanced(by: timeout) < now }
+        waiting.removeAll { $0.stream != stream && $0.requestedAt.advanced(by: timeout) < now }
         if let index = waiting.firstIndex(where: { $0.stream == stream }) {
-            waiting[index].askedAt = now
+            waiting[index].requestedAt = now
         } else {
             waiting.append((stream, now))
         }
@@ -81,10 +81,10 @@ struct StreamGate: Sendable {
 
     /// Closes and returns the streams that have stalled for too long, even if they still request
     /// chunks.
-    mutating func takeAbandoned(at now: Instant) -> [Stream] {
-        let over = open.filter { $0.movedAt.advanced(by: timeout) < now }.map(\.stream)
-        open.removeAll { over.contains($0.stream) }
-        return over
+    mutating func takeStalled(at now: Instant) -> [Stream] {
+        let stalled = open.filter { $0.advancedAt.advanced(by: timeout) < now }.map(\.stream)
+        open.removeAll { stalled.contains($0.stream) }
+        return stalled
     }
 
     /// Closes the streams of a group that this node no longer leads.

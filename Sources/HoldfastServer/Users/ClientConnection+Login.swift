@@ -58,9 +58,9 @@ extension ClientConnection {
         case .neededUnlessLocal:
             guard !isLocal else { return nil }
             refusedAddress = address
-            return Self.noUsers
+            return Self.noUsersError
         case .unknown:
-            return request.needsUsers ? Self.usersUnknown : nil
+            return request.needsUsers ? Self.usersUnknownError : nil
         case .removed: return refusalByRemovedNode(request)
         case .needed: break
         }
@@ -71,7 +71,7 @@ extension ClientConnection {
             return "NOAUTH Authentication required."
         case .user(let user):
             guard !user.role.allows(request.access) else { return nil }
-            reactor.node.noteDenial(.commandRefused, by: user.name, from: address)
+            reactor.node.recordDenial(.commandRefused, by: user.name, from: address)
             let name = String(decoding: user.name, as: UTF8.self)
             let command = request.frame.string(0).prefix(128).lowercased()
             return "NOPERM User \(name) has no permissions to run the '\(command)' command"
@@ -88,15 +88,15 @@ extension ClientConnection {
         case .keyed, .local, .multiGroup: break
         }
         if case .anonymous = identity, isForOperators { return "NOAUTH Authentication required." }
-        return Reactor.removed
+        return Reactor.removedError
     }
 
     private var hasClusterKeys: Bool { if case .cluster = identity { true } else { false } }
 
-    private static let usersUnknown =
+    private static let usersUnknownError =
         "UNAVAILABLE this node does not know the cluster's users yet; nothing was done"
 
-    private static let noUsers = """
+    private static let noUsersError = """
         NOAUTH the cluster has no users yet, so each node serves only clients on its own machine; \
         add users with 'holdfast users add'
         """
@@ -113,15 +113,15 @@ extension ClientConnection {
     /// many clients, nodes among them, log in only after a reply with NOAUTH.
     func reportMissingLogin() {
         guard let refusedAddress, case .anonymous = identity else { return }
-        reactor.node.reports.note(.commandRefused, from: refusedAddress.utf8)
+        reactor.node.reports.record(.commandRefused, from: refusedAddress.utf8)
     }
 
     /// Closes the connection if its user has changed, or if the first user was added and the
     /// connection is anonymous: the client reconnects and logs in.
-    func usersChanged(wereNone: Bool) {
+    func usersChanged(isFirstUser: Bool) {
         switch identity {
         case .cluster: return
-        case .anonymous: guard wereNone else { return serveLater() }
+        case .anonymous: guard isFirstUser else { return serveLater() }
         case .user(let user):
             guard reactor.node.users.user(named: Array(user.name)) != user else { return }
             identity = .anonymous
@@ -142,14 +142,14 @@ extension ClientConnection {
     }
 
     /// Answers `HELLO`, with or without `AUTH`.
-    func greet(_ hello: HelloRequest) {
+    func handleHello(_ hello: HelloRequest) {
         // The connection was reserved because of its client name, which proves nothing.
-        if reactor.loginRule == .needed, standing == .node, !hasClusterKeys {
+        if reactor.loginRule == .needed, category == .node, !hasClusterKeys {
             withdrawReservation()
         }
         guard let credentials = hello.credentials, !hello.isVersionUnknown else {
             if reactor.loginRule == .needed, case .anonymous = identity, !hello.isVersionUnknown {
-                writer.error(Self.helloRefused)
+                writer.error(Self.helloRefusedError)
             } else {
                 answer(hello)
             }
@@ -163,48 +163,51 @@ extension ClientConnection {
         }
     }
 
-    private static let helloRefused = """
+    private static let helloRefusedError = """
         NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO \
         <proto> AUTH <user> <pass> option can be used to authenticate the client and select the \
         RESP protocol version at the same time
         """
 
-    private static let wrong = "WRONGPASS invalid username-password pair or user is disabled."
+    private static let wrongPasswordError =
+        "WRONGPASS invalid username-password pair or user is disabled."
 
-    /// Calls `done` with the error, or with `nil` if the client is logged in: at once, or after a
-    /// slow password check. No other request of the connection starts before that.
-    private func check(_ credentials: Credentials, _ done: @escaping (String?) -> Void) {
+    /// Calls `completion` with the error, or with `nil` if the client is logged in: at once, or
+    /// after a slow password check. No other request of the connection starts before that.
+    private func check(_ credentials: Credentials, _ completion: @escaping (String?) -> Void) {
         let name = credentials.user ?? Array("default".utf8)
         let users = reactor.node.users
         if credentials.isClusterLogin {
             let isProven = reactor.node.encryption.login.isProven(nonce, credentials.password)
             // Each nonce is valid for one attempt.
             nonce = []
-            return finishLogin(isProven ? .cluster : nil, done)
+            return finishLogin(isProven ? .cluster : nil, completion)
         }
-        if reactor.loginRule == .unknown { return done(Self.usersUnknown) }
-        guard users.isLoginRequired else { return done(Self.refusalWithoutUsers(credentials)) }
+        if reactor.loginRule == .unknown { return completion(Self.usersUnknownError) }
+        guard users.isLoginRequired else {
+            return completion(Self.refusalWithoutUsers(credentials))
+        }
         switch users.check(name, credentials.password, on: reactor.loop) {
-        case .checked(let user): finishLogin(user.map { .user($0) }, done)
-        case .tooMany: done("OVERLOADED too many logins wait; nothing was done, try later")
+        case .checked(let user): finishLogin(user.map { .user($0) }, completion)
+        case .tooMany: completion("OVERLOADED too many logins wait; nothing was done, try later")
         case .later(let answer):
             isLoggingIn = true
             answer.assumeIsolated().whenSuccess { user in
                 self.isLoggingIn = false
-                self.finishLogin(user.map { .user($0) }, done)
+                self.finishLogin(user.map { .user($0) }, completion)
                 self.serveLater()
             }
         }
     }
 
     /// Sets the identity that the client has proven, or reports the refused login if it is `nil`.
-    private func finishLogin(_ identity: Identity?, _ done: (String?) -> Void) {
+    private func finishLogin(_ identity: Identity?, _ completion: (String?) -> Void) {
         guard let identity else {
-            reactor.node.noteDenial(.loginRefused, from: address)
-            return done(Self.wrong)
+            reactor.node.recordDenial(.loginRefused, from: address)
+            return completion(Self.wrongPasswordError)
         }
         self.identity = identity
-        done(nil)
+        completion(nil)
     }
 
     /// Without users, any name and password are accepted: clients can be configured with
@@ -257,13 +260,13 @@ extension Reactor {
         node.users.rule = rule
         guard isNew || rule != loginRule else { return }
         report(rule)
-        let wereNone =
+        let isFirstUser =
             (loginRule == .notNeeded || loginRule == .neededUnlessLocal) && rule == .needed
         for other in reactors {
             other.loop.execute {
                 other.loginRule = rule
                 for connection in other.connections.values {
-                    connection.usersChanged(wereNone: wereNone)
+                    connection.usersChanged(isFirstUser: isFirstUser)
                 }
             }
         }
@@ -286,7 +289,8 @@ extension Reactor {
                 """
             )
         }
-        guard rule == .notNeeded, rule != loginRule, !HostName.isLoopback(node.own.host) else {
+        guard rule == .notNeeded, rule != loginRule, !HostName.isLoopback(node.localNode.host)
+        else {
             return
         }
         node.logger.warning(

@@ -1,6 +1,6 @@
 // Collects events that are not changes to a group: refused attempts, and new keys. The node sends
-// them to the first group, which records them, at most once a minute, so that unauthenticated
-// clients cannot cause a flood of writes or events (decisions/0021).
+// them to the first Raft group (group 0), which records them, at most once a minute, so that
+// unauthenticated clients cannot cause a flood of writes or events (decisions/0021).
 
 import Bytes
 import ClusterConfig
@@ -17,20 +17,20 @@ import SessionMachine
 final class EventReports: Sendable {
     private let state = NIOLockedValueBox((refusals: RefusalTally(), events: [SessionEvent]()))
 
-    func note(
+    func record(
         _ kind: SessionEvent.Kind,
         by user: some Collection<UInt8> = [],
         from address: some Collection<UInt8>,
         count: UInt64 = 1
     ) {
         let (user, address) = (Array(user), Array(address))
-        state.withLockedValue { $0.refusals.note(kind, by: user, from: address, count: count) }
+        state.withLockedValue { $0.refusals.record(kind, by: user, from: address, count: count) }
     }
 
     func add(_ event: SessionEvent) {
         state.withLockedValue { state in
             // Only the newest are kept: they say which keys are in use.
-            state.events = state.events.suffix(Limits.ownEventsMax - 1) + [event]
+            state.events = state.events.suffix(Limits.queuedEventsMax - 1) + [event]
         }
     }
 
@@ -50,7 +50,7 @@ extension NodeContext {
         reports.add(
             SessionEvent(
                 .keyChanged,
-                of: Array(own.name.utf8)[...],
+                of: Array(localNode.name.utf8)[...],
                 reason: Array("active \(ring.active), of \(ring.ids.count)".utf8)[...],
                 by: Requester(user: [], address: [])
             )
@@ -58,7 +58,7 @@ extension NodeContext {
     }
 }
 
-struct ReportWatch {
+struct EventReporter {
     let context: NodeContext
     let reactors: [Reactor]
 
@@ -69,7 +69,7 @@ struct ReportWatch {
     /// is reported within a second.
     func run() async {
         while (try? await Task.sleep(for: Self.retryInterval)) != nil {
-            let events = context.reports.take(of: context.own.name)
+            let events = context.reports.take(of: context.localNode.name)
             // The first cluster level has no such events.
             guard !events.isEmpty, firstGroup.level > .first else { continue }
             // If the leader fails after writing the events, the retry records them twice.
@@ -81,8 +81,8 @@ struct ReportWatch {
     }
 
     /// Sends the events since the last report, with one attempt, before the node stops.
-    func sendRest() async {
-        let events = context.reports.take(of: context.own.name)
+    func sendRemaining() async {
+        let events = context.reports.take(of: context.localNode.name)
         guard !events.isEmpty, firstGroup.level > .first else { return }
         _ = await send(events)
     }
@@ -94,7 +94,7 @@ struct ReportWatch {
         if firstGroup.role == .leader {
             let first = reactors[0]
             let report = first.loop.submit {
-                let group = first.own(GroupID(0))
+                let group = first.localGroup(GroupID(0))
                 defer { first.markDirty(group) }
                 return !first.isStopped && group.replica.report(events)
             }
@@ -103,8 +103,8 @@ struct ReportWatch {
         guard let leader = firstGroup.leader, let node = context.members.node(leader) else {
             return false
         }
-        let words = ["HOLDFAST", "LOG", Command.report(events).text]
-        let reply = try? await NodeProbe.ask(node, words, using: context.encryption)
+        let arguments = ["HOLDFAST", "LOG", Command.report(events).text]
+        let reply = try? await NodeProbe.ask(node, arguments, using: context.encryption)
         return reply == .status("OK")
     }
 }

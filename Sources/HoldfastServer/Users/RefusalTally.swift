@@ -14,7 +14,7 @@ struct RefusalTally {
 
     private var counts: [Source: UInt64] = [:]
 
-    mutating func note(
+    mutating func record(
         _ kind: SessionEvent.Kind,
         by user: [UInt8] = [],
         from address: [UInt8],

@@ -1,5 +1,6 @@
-// Keeps a copy of the cluster's users for all event loops of this node, and checks passwords. The
-// first group's state has the users; its reactor updates the copy.
+// Keeps a copy of the cluster's users for all event loops of this node, and checks passwords. Raft
+// group 0 stores the users, and its reactor updates the copy. A verifier is a stored password hash;
+// a "slow" verifier is deliberately expensive to check (`PasswordVerifier`).
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -13,7 +14,7 @@ final class UserDirectory: Sendable {
         var users: [User] = []
         /// The password that matched each slow verifier, so that the next connection does not have
         /// to wait a tenth of a second again.
-        var proven: [PasswordVerifier: PasswordFingerprinter.Fingerprint] = [:]
+        var verified: [PasswordVerifier: PasswordFingerprinter.Fingerprint] = [:]
         var areKnown = false
         var rule = LoginRule.unknown
         /// The groups from which this node was removed.
@@ -51,7 +52,7 @@ final class UserDirectory: Sendable {
     /// Whether this node was removed from all groups.
     var isNodeRemoved: Bool { state.withLockedValue { $0.removals.count == groupCount } }
 
-    func noteMembership(in group: GroupID, isRemoved: Bool) {
+    func recordMembership(in group: GroupID, isRemoved: Bool) {
         state.withLockedValue { state in
             if isRemoved { state.removals.insert(group) } else { state.removals.remove(group) }
         }
@@ -69,7 +70,7 @@ final class UserDirectory: Sendable {
         state.withLockedValue { state in
             guard users != state.users else { return false }
             state.users = users
-            state.proven = [:]
+            state.verified = [:]
             return true
         }
     }
@@ -93,7 +94,7 @@ final class UserDirectory: Sendable {
         guard let verifier = user.map({ PasswordVerifier($0.verifier) }) ?? slowVerifier else {
             return .checked(nil)
         }
-        if !verifier.isSlow || isProven(password, verifier) {
+        if !verifier.isSlow || isVerified(password, verifier) {
             // A slow verifier gets here only if the password is already known to match.
             let found = verifier.isSlow || verifier.matches(password) ? user : nil
             return found == nil && slowVerifier != nil ? refuseLater(on: loop) : .checked(found)
@@ -105,9 +106,9 @@ final class UserDirectory: Sendable {
             return refuseLater(on: loop)
         }
         return .later(
-            match.map { isRight in
+            match.map { isMatch in
                 // The user may have changed meanwhile.
-                isRight && self.user(named: name) == user ? user : nil
+                isMatch && self.user(named: name) == user ? user : nil
             }
         )
     }
@@ -123,9 +124,9 @@ final class UserDirectory: Sendable {
     }
 
     /// Whether a password is known to match a slow verifier.
-    private func isProven(_ password: [UInt8], _ verifier: PasswordVerifier) -> Bool {
+    private func isVerified(_ password: [UInt8], _ verifier: PasswordVerifier) -> Bool {
         let fingerprint = fingerprinter.fingerprint(of: password)
-        return state.withLockedValue { $0.proven[verifier] == fingerprint }
+        return state.withLockedValue { $0.verified[verifier] == fingerprint }
     }
 
     /// Checks a password against a slow verifier on another thread, once for all connections that
@@ -158,11 +159,11 @@ final class UserDirectory: Sendable {
         return joined?.answer
     }
 
-    private func finish(_ check: SlowCheck, _ isRight: Bool) {
+    private func finish(_ check: SlowCheck, _ isMatch: Bool) {
         let waiting = state.withLockedValue { state in
-            if isRight { state.proven[check.verifier] = check.password }
+            if isMatch { state.verified[check.verifier] = check.password }
             return state.checks.removeValue(forKey: check) ?? []
         }
-        for promise in waiting { promise.succeed(isRight) }
+        for promise in waiting { promise.succeed(isMatch) }
     }
 }

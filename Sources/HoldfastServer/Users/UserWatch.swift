@@ -15,48 +15,50 @@ struct UserWatch {
 
     /// Returns when the users are known, or when its task is cancelled.
     func run() async {
-        var sighting: (term: UInt64, last: UInt64)?
+        var target: (term: UInt64, last: UInt64)?
         while !Task.isCancelled {
-            if let group = await leadersLog() {
+            if let group = await fetchLeaderLogState() {
                 // The leader may not have committed its last entries yet. Once it has, in the same
                 // term, they include all that were committed before.
-                if let seen = sighting, seen.term == group.term, group.commit >= seen.last {
-                    guard await hasApplied(seen.last) else { return }
+                if let awaited = target, awaited.term == group.term, group.commit >= awaited.last {
+                    guard await waitUntilApplied(awaited.last) else { return }
                     return finish()
                 }
-                if sighting?.term != group.term { sighting = (group.term, group.last) }
+                if target?.term != group.term { target = (group.term, group.last) }
             }
             // There may be no leader yet, so ask again.
             try? await Task.sleep(for: Self.interval)
         }
     }
 
-    private struct LeadersLog {
+    private struct LeaderLogState {
         var term: UInt64
         var commit: UInt64
         var last: UInt64
     }
 
-    private func leadersLog() async -> LeadersLog? {
-        guard let own = context.board.snapshot().first, let leader = own.leader else { return nil }
+    private func fetchLeaderLogState() async -> LeaderLogState? {
+        guard let status = context.board.snapshot().first, let leader = status.leader else {
+            return nil
+        }
         // A leader may not reach itself by the address that others use.
-        if own.role == .leader {
-            return LeadersLog(
-                term: own.term.rawValue,
-                commit: own.commit.rawValue,
-                last: own.last.index.rawValue
+        if status.role == .leader {
+            return LeaderLogState(
+                term: status.term.rawValue,
+                commit: status.commit.rawValue,
+                last: status.last.index.rawValue
             )
         }
-        let words = ["HOLDFAST", "MEMBERS", "LIST"]
+        let arguments = ["HOLDFAST", "MEMBERS", "LIST"]
         guard let node = context.members.node(leader),
-            let reply = try? await NodeProbe.ask(node, words, using: context.encryption),
+            let reply = try? await NodeProbe.ask(node, arguments, using: context.encryption),
             let group = GroupMembers.all(reply)?.first, group.isLedHere
         else { return nil }
-        return LeadersLog(term: group.term, commit: group.commit, last: group.last)
+        return LeaderLogState(term: group.term, commit: group.commit, last: group.last)
     }
 
     /// Waits until the entry is applied here. Returns `false` if the task is cancelled.
-    private func hasApplied(_ index: UInt64) async -> Bool {
+    private func waitUntilApplied(_ index: UInt64) async -> Bool {
         while !Task.isCancelled {
             let applied = context.board.snapshot().first?.applied.rawValue ?? 0
             if applied >= index { return true }
@@ -70,7 +72,7 @@ struct UserWatch {
         first.loop.execute {
             guard !first.isStopped else { return }
             context.users.areKnown = true
-            first.publishUsers(of: first.own(GroupID(0)))
+            first.publishUsers(of: first.localGroup(GroupID(0)))
         }
     }
 }

@@ -15,15 +15,15 @@ const address = (path) => `${location.origin}/${path}`;
 const byId = (id) => document.getElementById(id);
 
 function element(tag, text, attributes = {}) {
-  const made = document.createElement(tag);
-  if (text !== undefined) made.textContent = text;
-  for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
-  return made;
+  const created = document.createElement(tag);
+  if (text !== undefined) created.textContent = text;
+  for (const [name, value] of Object.entries(attributes)) created.setAttribute(name, value);
+  return created;
 }
 
 // --- Numbers ---
 
-function short(number) {
+function compact(number) {
   if (number === null || Number.isNaN(number)) return "–";
   if (number >= 1e6) return `${(number / 1e6).toFixed(1)} M`;
   if (number >= 1e4) return `${(number / 1e3).toFixed(1)} k`;
@@ -50,7 +50,7 @@ function duration(seconds) {
 }
 
 const thousandth = (value) => (value === null ? null : value / 1000);
-const milliseconds = (micros) => (micros === null ? "–" : `${short(micros / 1000)} ms`);
+const milliseconds = (micros) => (micros === null ? "–" : `${compact(micros / 1000)} ms`);
 
 /** Returns how much each bucket has grown since `earlier`. */
 function since(now, earlier) {
@@ -62,11 +62,11 @@ const total = (buckets) => buckets.reduce((sum, [, count]) => sum + count, 0);
 
 /** Returns the microseconds that 99 of 100 requests did not exceed. */
 function percentile99(buckets) {
-  const wanted = total(buckets) * 0.99;
+  const rank = total(buckets) * 0.99;
   let below = 0;
   for (const [end, count] of buckets) {
     below += count;
-    if (count > 0 && below >= wanted) return end;
+    if (count > 0 && below >= rank) return end;
   }
   return null;
 }
@@ -74,7 +74,7 @@ function percentile99(buckets) {
 // --- The cluster ---
 
 /** Returns a node's rates per second since the previous report. */
-function figures(node, before, seconds) {
+function nodeRates(node, before, seconds) {
   const isSame = before && before.up && node.up && node.uptimeSeconds >= before.uptimeSeconds;
   if (!isSame) return null;
   const reads = since(node.reads, before.reads);
@@ -96,7 +96,7 @@ function figures(node, before, seconds) {
 const known = (all, key) =>
   all.map((each) => each?.[key] ?? null).filter((value) => value !== null);
 
-function most(all, key) {
+function max(all, key) {
   const values = known(all, key);
   return values.length > 0 ? Math.max(...values) : null;
 }
@@ -116,13 +116,13 @@ function show(cluster) {
   const now = performance.now();
   const seconds = previous ? (now - previous.at) / 1000 : 1;
   const all = cluster.nodes.map((node) =>
-    figures(node, previous?.nodes.get(node.name), seconds));
+    nodeRates(node, previous?.nodes.get(node.name), seconds));
   showHealth(cluster);
   showTiles(cluster, all);
   if (previous) {
     addPoints("requests", cluster.nodes.map((node, i) => [node.name, all[i]?.requests ?? null]));
     addPoints("latency", [
-      ["reads", thousandth(most(all, "read"))], ["writes", thousandth(most(all, "write"))],
+      ["reads", thousandth(max(all, "read"))], ["writes", thousandth(max(all, "write"))],
     ]);
     addPoints("logins", [["logins", median(all, "logins")], ["logouts", median(all, "logouts")]]);
   }
@@ -145,12 +145,12 @@ function showHealth(cluster) {
 
 function showTiles(cluster, all) {
   const tiles = [
-    [short(sum(cluster.nodes, "sessions")), "sessions"],
-    [short(median(all, "logins")), "logins a second"],
-    [short(median(all, "logouts")), "logouts a second"],
-    [short(median(all, "expired")), "expired a second"],
-    [short(sum(all, "requests")), "requests a second"],
-    [short(sum(all, "refused")), "refused attempts a second"],
+    [compact(sum(cluster.nodes, "sessions")), "sessions"],
+    [compact(median(all, "logins")), "logins a second"],
+    [compact(median(all, "logouts")), "logouts a second"],
+    [compact(median(all, "expired")), "expired a second"],
+    [compact(sum(all, "requests")), "requests a second"],
+    [compact(sum(all, "refused")), "refused attempts a second"],
   ];
   byId("tiles").replaceChildren(...tiles.map(([value, name]) => {
     const tile = element("div", undefined, { class: "tile" });
@@ -166,9 +166,9 @@ function table(id, heads, rows) {
     const row = element("tr");
     row.append(...cells.map((cell) => {
       if (!(cell instanceof Node)) return element("td", cell);
-      const made = element("td");
-      made.append(cell);
-      return made;
+      const created = element("td");
+      created.append(cell);
+      return created;
     }));
     row.lastChild.colSpan = heads.length - cells.length + 1;
     return row;
@@ -187,7 +187,7 @@ function showNodes(cluster, all) {
     const state = element("span", node.state, { class: node.state === "up" ? "good" : "bad" });
     if (!node.up) return [node.name, state];
     return [
-      node.name, state, node.leads, node.behind, short(all[i]?.requests ?? null),
+      node.name, state, node.leads, node.behind, compact(all[i]?.requests ?? null),
       milliseconds(all[i]?.read ?? null), milliseconds(all[i]?.write ?? null),
       milliseconds(all[i]?.sync ?? null), size(node.memoryBytes), size(node.diskFreeBytes),
       node.clients, duration(node.certificateSeconds), node.version,
@@ -196,11 +196,11 @@ function showNodes(cluster, all) {
 }
 
 function showGroups(cluster) {
-  const places = new Map(cluster.nodes.map((node, i) => [node.name, i]));
+  const indexes = new Map(cluster.nodes.map((node, i) => [node.name, i]));
   byId("groups").replaceChildren(...cluster.groups.map((group) => {
     const item = element("li", `${group.group} ${group.leader ?? "no leader"}`);
     if (group.leader === null) item.className = "bad";
-    else item.style.borderLeftColor = series(places.get(group.leader) ?? 6);
+    else item.style.borderLeftColor = series(indexes.get(group.leader) ?? 6);
     return item;
   }));
 }
@@ -238,25 +238,25 @@ function addPoints(chart, values) {
 }
 
 function draw(chart, lines) {
-  const space = "http://www.w3.org/2000/svg";
+  const namespace = "http://www.w3.org/2000/svg";
   const make = (tag, attributes) => {
-    const made = document.createElementNS(space, tag);
-    for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
-    return made;
+    const created = document.createElementNS(namespace, tag);
+    for (const [name, value] of Object.entries(attributes)) created.setAttribute(name, value);
+    return created;
   };
   const top = Math.max(1, ...[...lines.values()].flat().map((value) => value ?? 0)) * 1.1;
   // The first minute fills the whole width.
   const begin = Math.min(...[...lines.values()].map((points) => points.findIndex((value) =>
-    value !== null)).filter((place) => place >= 0), pointsKept - 30);
-  const picture = make("svg", { viewBox: "0 0 300 100", preserveAspectRatio: "none" });
-  picture.setAttribute("aria-hidden", "true");
+    value !== null)).filter((index) => index >= 0), pointsKept - 30);
+  const svg = make("svg", { viewBox: "0 0 300 100", preserveAspectRatio: "none" });
+  svg.setAttribute("aria-hidden", "true");
   for (const share of [0, 0.5, 1]) {
     const y = 99 - share * 98;
-    picture.append(make("line", { x1: 0, x2: 300, y1: y, y2: y }));
+    svg.append(make("line", { x1: 0, x2: 300, y1: y, y2: y }));
   }
   const legend = element("div", undefined, { class: "legend" });
-  legend.append(element("span", `up to ${short(top)}`));
-  [...lines].forEach(([name, points], place) => {
+  legend.append(element("span", `up to ${compact(top)}`));
+  [...lines].forEach(([name, points], index) => {
     // A gap in the figures is a gap in the line.
     let part = [];
     const parts = [part];
@@ -267,17 +267,17 @@ function draw(chart, lines) {
     });
     for (const each of parts.filter((each) => each.length > 0)) {
       const line = make("polyline", { points: each.join(" ") });
-      line.style.stroke = series(place);
-      picture.append(line);
+      line.style.stroke = series(index);
+      svg.append(line);
     }
     const latest = points[points.length - 1];
     const entry = element("span");
     const mark = element("i");
-    mark.style.background = series(place);
-    entry.append(mark, `${name} ${short(latest)}`);
+    mark.style.background = series(index);
+    entry.append(mark, `${name} ${compact(latest)}`);
     legend.append(entry);
   });
-  byId(`chart-${chart}`).replaceChildren(picture, legend);
+  byId(`chart-${chart}`).replaceChildren(svg, legend);
 }
 
 // --- Sessions ---

@@ -2,27 +2,27 @@
 
 import Glibc
 
-struct ProcessFigures {
+struct ProcessStatistics {
     var residentBytes = 0
     var cpuMicroseconds: UInt64 = 0
     var openFiles = 0
     var openFilesMax = 0
 
-    static func read() -> ProcessFigures {
-        var figures = ProcessFigures()
+    static func read() -> ProcessStatistics {
+        var statistics = ProcessStatistics()
         var usage = rusage()
         if getrusage(RUSAGE_SELF.rawValue, &usage) == 0 {
-            figures.cpuMicroseconds = [usage.ru_utime, usage.ru_stime].reduce(0) {
+            statistics.cpuMicroseconds = [usage.ru_utime, usage.ru_stime].reduce(0) {
                 $0 + UInt64($1.tv_sec) * 1_000_000 + UInt64($1.tv_usec)
             }
         }
         var limit = rlimit()
         if getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 {
-            figures.openFilesMax = Int(clamping: limit.rlim_cur)
+            statistics.openFilesMax = Int(clamping: limit.rlim_cur)
         }
-        figures.openFiles = count("/proc/self/fd")
-        figures.residentBytes = residentPages() * Int(sysconf(Int32(_SC_PAGESIZE)))
-        return figures
+        statistics.openFiles = count("/proc/self/fd")
+        statistics.residentBytes = residentPages() * Int(sysconf(Int32(_SC_PAGESIZE)))
+        return statistics
     }
 
     private static func count(_ path: String) -> Int {
@@ -42,7 +42,7 @@ struct ProcessFigures {
         var bytes = [UInt8](repeating: 0, count: 128)
         let count = Glibc.read(file, &bytes, bytes.count)
         let text = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
-        let words = text.split(separator: " ")
-        return words.count > 1 ? Int(words[1]) ?? 0 : 0
+        let fields = text.split(separator: " ")
+        return fields.count > 1 ? Int(fields[1]) ?? 0 : 0
     }
 }
