@@ -1,7 +1,7 @@
-// The hash that links the rows: SipHash-2-4 with 128 bits of output (Aumasson and Bernstein 2012;
-// the 128-bit variant of the reference implementation), with a fixed key. It detects lost, swapped
-// and changed rows, but gives no protection from attackers who can write to the disk, because they
-// know the key.
+// The hash that links the rows of the journal: SipHash-2-4 with 128 bits of output (Aumasson and
+// Bernstein 2012; the 128-bit variant of the reference implementation), with a fixed key. It
+// detects lost, swapped and changed rows, but gives no protection from attackers who can write to
+// the disk, because they know the key.
 //
 // A row contains the chain value of the previous row, and its own value is the hash of all its
 // bytes. So the last value covers the whole log. The first row continues a value computed from the
@@ -30,6 +30,7 @@ struct ChainHash {
 
     /// Returns the chain value of `bytes`.
     static func value(of bytes: [UInt8]) -> ChainValue {
+        // The key is "Holdfast" and "log chai" in ASCII.
         hash(bytes, key: (0x486f_6c64_6661_7374, 0x6c6f_6720_6368_6169))
     }
 
@@ -94,16 +95,16 @@ struct ChainHash {
 extension ChainMark {
     /// The mark that the first row of a directory continues.
     init(startOf identity: Identity) {
-        self.init(sequence: 0, chain: ChainHash.value(of: identity.first))
+        self.init(sequence: 0, chain: ChainHash.value(of: identity.encodedAtCreation))
     }
 }
 
 extension ChainValue {
     /// Returns the value after `block`; `self` is the value before it.
     func continued(by block: ArraySlice<UInt8>) -> ChainValue {
-        let own = ChainHash.value(of: Array(block))
+        let blockHash = ChainHash.value(of: Array(block))
         var writer = ByteWriter(capacity: 32)
-        for word in [high, low, own.high, own.low] { writer.write(word) }
+        for word in [high, low, blockHash.high, blockHash.low] { writer.write(word) }
         return ChainHash.value(of: writer.bytes)
     }
 }

@@ -3,7 +3,7 @@
 //
 //     .           locked while the store is open
 //     identity    the node that the directory belongs to
-//     durable     the sidecar
+//     durable     the last durable row of the journal (`Sidecar`)
 //     votes       the node's votes
 //     log.db      the journal, with log.db-wal beside it
 //     snapshots   a directory with all snapshots
@@ -39,14 +39,14 @@ struct DataDirectory {
     static let snapshotsName = "/snapshots"
     private static let identityName = "/identity"
 
-    /// Opens the directory of the node `wanted`. If there is none, creates it with that identity.
-    init(path: String, identity wanted: Identity) throws(LogStoreError) {
+    /// Opens the directory of the node `expected`. If there is none, creates it with that identity.
+    init(path: String, identity expected: Identity) throws(LogStoreError) {
         self.path = path
-        try Self.make(path)
+        try Self.createDirectories(path)
         lock = try Self.lock(path)
         do {
-            identity = try Self.claim(path, wanted)
-            try Self.make(path + Self.snapshotsName)
+            identity = try Self.verifyOrCreateIdentity(path, expected)
+            try Self.createDirectories(path + Self.snapshotsName)
         } catch {
             Self.unlock(lock)
             throw error
@@ -113,35 +113,38 @@ struct DataDirectory {
         try DurableFile.replace(path + identityName, with: identity.encoded)
     }
 
-    private static func make(_ path: String) throws(LogStoreError) {
-        var made = path.hasPrefix("/") ? "" : "."
+    /// Creates the directory and any missing parents, durably.
+    private static func createDirectories(_ path: String) throws(LogStoreError) {
+        var current = path.hasPrefix("/") ? "" : "."
         for part in path.split(separator: "/") {
-            let parent = made.isEmpty ? "/" : made
-            made += "/" + part
-            if mkdir(made, 0o700) == 0 {
+            let parent = current.isEmpty ? "/" : current
+            current += "/" + part
+            if mkdir(current, 0o700) == 0 {
                 // Make the directory durable before its contents. If the directory were missing
                 // after a power cut, the node would start as a new one and could vote again.
                 try sync(parent)
             } else if errno != EEXIST {
-                throw .systemError("making the directory \(made)")
+                throw .systemError("making the directory \(current)")
             }
         }
     }
 
-    private static func claim(
+    /// Returns the stored identity if it matches `expected`. Stores `expected` if the directory is
+    /// new.
+    private static func verifyOrCreateIdentity(
         _ path: String,
-        _ wanted: Identity
+        _ expected: Identity
     ) throws(LogStoreError) -> Identity {
         if let found = try identityIfPresent(in: path) {
-            try found.check(against: wanted, directory: path)
+            try found.check(against: expected, directory: path)
             return found
         }
         for name in [databaseName, sidecarName, votesName, snapshotsName]
         where access(path + name, F_OK) == 0 {
             throw .damage(.missingFile(path + identityName))
         }
-        try DurableFile.replace(path + identityName, with: wanted.encoded)
-        return wanted
+        try DurableFile.replace(path + identityName, with: expected.encoded)
+        return expected
     }
 
     /// Creates the empty file for the database. SQLite would make it readable for others; the files

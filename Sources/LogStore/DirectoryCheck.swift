@@ -102,10 +102,11 @@ package struct DirectoryCheck {
         try checkVotes(identity, isJournalValid: groups != nil)
     }
 
-    /// Records a finding. `checkVotes` may later change `.repaired` to `.refused`.
+    /// Records a finding. Damage that no disk fault explains, or a missing `Sidecar`, cannot be
+    /// repaired. `checkVotes` may later change `.repaired` to `.refused`.
     private mutating func addFinding(_ damage: Damage, _ consequence: DirectoryReport.Consequence) {
-        let isMark = damage == .missingFile(path + DataDirectory.sidecarName)
-        let isRefused = consequence == .repaired && (!damage.isDiskFault || isMark)
+        let isSidecarMissing = damage == .missingFile(path + DataDirectory.sidecarName)
+        let isRefused = consequence == .repaired && (!damage.isDiskFault || isSidecarMissing)
         report.findings.append(
             .init(damage: damage, consequence: isRefused ? .refused : consequence)
         )
@@ -129,10 +130,10 @@ package struct DirectoryCheck {
         isJournalValid: Bool
     ) throws(LogStoreError) {
         guard report.rows > 0 || !report.isReadable else { return }
-        let isRepair = report.findings.contains { $0.consequence == .repaired }
-        if let votes, isRepair, !isJournalValid {
+        let needsRepair = report.findings.contains { $0.consequence == .repaired }
+        if let votes, needsRepair, !isJournalValid {
             do throws(LogStoreError) {
-                try LogStore.requireLatest(votes, in: path, identity, keys)
+                try LogStore.requireCurrentVotes(votes, in: path, identity, keys)
             } catch .damage(let damage) {
                 voteFileDamage = damage
             }
@@ -154,7 +155,7 @@ package struct DirectoryCheck {
             return try body(&self)
         } catch {
             let reason = LogStore.failure("reading \(path)", error)
-            guard case .damage(let damage) = DataDirectory.explain(reason, in: path) else {
+            guard case .damage(let damage) = DataDirectory.diagnose(reason, in: path) else {
                 throw reason
             }
             addFinding(damage, consequence)
@@ -166,12 +167,13 @@ package struct DirectoryCheck {
         let path = path
         let identity = try recordingDamage(.refused) { _ in try DataDirectory.identity(in: path) }
         guard let identity else { return nil }
-        try identity.requireKnown(path)
+        try identity.requireSupportedFormat(path)
         return identity
     }
 
     // MARK: The journal
 
+    /// Returns the groups in the journal; `nil` if it is missing or damaged.
     private mutating func readJournal(
         _ identity: Identity
     ) throws(LogStoreError) -> [RecoveredGroup]? {
@@ -205,19 +207,19 @@ package struct DirectoryCheck {
         _ durable: ChainMark,
         _ identity: Identity
     ) throws -> [RecoveredGroup] {
-        var reading = try JournalReading(
+        var journalReader = try JournalReader(
             journal,
             durable: durable,
             identity: identity,
             keys: keys
         )
         let progress = progress
-        try reading.readRows(progress: { progress("rows of the log", $0, $1) }) { row in
+        try journalReader.readRows(progress: { progress("rows of the log", $0, $1) }) { row in
             report.rows += 1
             report.rowBytes += row.bytes
             report.keys.insert(row.key)
         }
-        let groups = try reading.groups()
+        let groups = try journalReader.groups()
         report.entries = groups.reduce(0) { $0 + $1.entries.count }
         return groups
     }
@@ -244,21 +246,22 @@ package struct DirectoryCheck {
         var done = 0
         for (number, names) in names.enumerated() {
             let base = groups?[number].base.index ?? .zero
-            var hasValid = false
-            var newest: Damage?
+            var hasUsableSnapshot = false
+            var newestDamage: Damage?
             for name in names {
                 let damage = try read(name, of: files)
-                hasValid = hasValid || (damage == nil && name.position.index >= base)
-                newest = newest ?? damage
+                hasUsableSnapshot =
+                    hasUsableSnapshot || (damage == nil && name.position.index >= base)
+                newestDamage = newestDamage ?? damage
                 done += 1
                 progress("snapshots", done, total)
             }
-            if !hasValid { report.groupsWithoutSnapshot += 1 }
+            if !hasUsableSnapshot { report.groupsWithoutSnapshot += 1 }
             // A group may lack a snapshot if the journal has no rows yet, or if the group is
             // repairing and will fetch one from another node.
             let isRepairing = groups?[number].hardState.isRepairing == true && base == .zero
-            if !hasValid, groups != nil, report.rows > 0, !isRepairing {
-                let isDiskFault = newest?.isDiskFault != false
+            if !hasUsableSnapshot, groups != nil, report.rows > 0, !isRepairing {
+                let isDiskFault = newestDamage?.isDiskFault != false
                 addFinding(
                     .noSnapshot(GroupID(UInt16(number)), base: base),
                     isDiskFault ? .repaired : .refused

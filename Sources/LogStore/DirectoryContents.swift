@@ -23,7 +23,7 @@ package struct DirectoryContents {
         defer { DataDirectory.unlock(lock) }
         do {
             let identity = try DataDirectory.identity(in: path)
-            try identity.requireKnown(path)
+            try identity.requireSupportedFormat(path)
             var groups = try readJournal(path, identity, keys, progress)
             for (index, record) in try votes(in: path, identity).enumerated() {
                 // After a reset, the vote file has the repairing flag before the journal does.
@@ -46,7 +46,7 @@ package struct DirectoryContents {
             }
             return DirectoryContents(node: identity.node, groups: groups)
         } catch {
-            throw DataDirectory.explain(LogStore.failure("reading \(path)", error), in: path)
+            throw DataDirectory.diagnose(LogStore.failure("reading \(path)", error), in: path)
         }
     }
 
@@ -77,14 +77,14 @@ package struct DirectoryContents {
             throw LogStoreError.damage(.missingFile(database))
         }
         return try Journal.inspect(database) { journal in
-            var reading = try JournalReading(
+            var journalReader = try JournalReader(
                 journal,
                 durable: durable,
                 identity: identity,
                 keys: keys
             )
-            try reading.readRows(progress: progress) { _ in }
-            return try reading.groups()
+            try journalReader.readRows(progress: progress) { _ in }
+            return try journalReader.groups()
         }
     }
 }

@@ -1,7 +1,7 @@
 // Tracks the format in a directory's identity file while the directory is in use. The format is
-// raised before the first snapshot of a higher cluster level gets its final name. The log needs no
-// such step: the entry that raises the level precedes all entries that need it, and an older
-// release stops there.
+// raised before the first snapshot of a higher `ClusterLevel` (the feature version of the cluster)
+// gets its final name. The log needs no such step: the entry that raises the level precedes all
+// entries that need it, and an older release stops there.
 
 import Bytes
 import Synchronization
@@ -13,12 +13,12 @@ final class DirectoryFormat: Sendable {
 
     init(_ path: String) { self.path = path }
 
-    /// Raises the format for `wanted`. The change is durable when this returns.
-    func raise(to wanted: ClusterLevel) throws(LogStoreError) {
+    /// Raises the format for `newLevel`. The change is durable when this returns.
+    func raise(to newLevel: ClusterLevel) throws(LogStoreError) {
         try level.withLock { (level) throws(LogStoreError) in
-            guard wanted > level else { return }
-            try DataDirectory.raiseFormat(of: path, to: wanted)
-            level = wanted
+            guard newLevel > level else { return }
+            try DataDirectory.raiseFormat(of: path, to: newLevel)
+            level = newLevel
         }
     }
 }

@@ -1,9 +1,10 @@
-// The status of a file, from the kernel.
+// Wraps the fields of `stat` that identify a file and show whether it has changed.
 
 import Glibc
 
 package struct FileStatus: Hashable, Sendable {
     package let device: UInt64
+    /// The inode number.
     package let number: UInt64
     package let size: UInt64
     package let isPipe: Bool

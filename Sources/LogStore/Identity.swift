@@ -57,7 +57,7 @@ struct Identity: Hashable {
     var encoded: [UInt8] { encoded(format) }
 
     /// The file's bytes when the directory was created.
-    var first: [UInt8] { encoded(Self.firstFormat) }
+    var encodedAtCreation: [UInt8] { encoded(Self.firstFormat) }
 
     private func encoded(_ format: UInt32) -> [UInt8] {
         let lines = """
@@ -107,7 +107,7 @@ struct Identity: Hashable {
     }
 
     /// Throws if this release does not support the directory's format.
-    func requireKnown(_ directory: String) throws(LogStoreError) {
+    func requireSupportedFormat(_ directory: String) throws(LogStoreError) {
         guard (Self.firstFormat...Self.format(at: .latest)).contains(format) else {
             throw .unknownFormat(directory: directory, found: format)
         }
@@ -118,7 +118,7 @@ struct Identity: Hashable {
         against expected: Identity,
         directory: String
     ) throws(LogStoreError) {
-        try requireKnown(directory)
+        try requireSupportedFormat(directory)
         guard node.cluster == expected.node.cluster else {
             throw .otherCluster(directory: directory, found: node, expected: expected.node)
         }

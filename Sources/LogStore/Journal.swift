@@ -1,4 +1,6 @@
-// The tables of the database: the rows of the journal, whose content is opaque here, and its start.
+// Stores the journal in SQLite. The journal is the sequence of rows that holds the Raft logs of all
+// groups. Rows are opaque here (see `RowCodec`), and may be sealed (encrypted). There are two
+// tables:
 //
 //     journal   sequence -> row
 //     start     one record: the sequence of the row before the first valid one, and its chain
@@ -16,7 +18,7 @@ import Glibc
 struct Journal {
     /// Holds the number of pages in the write-ahead log. SQLite's commit hook writes through the
     /// pointer, which is safe because the journal outlives its commits.
-    private final class LoggedPages {
+    private final class WALPageCounter {
         let count = UnsafeMutablePointer<CInt>.allocate(capacity: 1)
 
         init() { count.initialize(to: 0) }
@@ -25,14 +27,14 @@ struct Journal {
     }
 
     private let database: DatabaseQueue
-    private let loggedPages = LoggedPages()
+    private let walPages = WALPageCounter()
 
     /// The pages written to the write-ahead log since the last checkpoint; valid after the first
     /// commit.
-    var pagesSinceCheckpoint: Int { Int(loggedPages.count.pointee) }
+    var pagesSinceCheckpoint: Int { Int(walPages.count.pointee) }
 
     /// Opens the database, whose file must exist, and creates the tables if it is empty. A new
-    /// journal starts after `origin`. `isSealed` marks a new one as sealed throughout.
+    /// journal starts after `origin`. `isSealed` marks a new journal as holding only sealed rows.
     init(path: String, origin: ChainMark, isSealed: Bool) throws {
         var configuration = Configuration()
         configuration.label = "log"
@@ -40,7 +42,7 @@ struct Journal {
             try Pragmas.apply(to: database)
         }
         database = try DatabaseQueue(path: path, configuration: configuration)
-        let pages = loggedPages.count
+        let pages = walPages.count
         try database.writeWithoutTransaction { database in
             // Install the callback after the pragmas, because one of them would replace it.
             log_store_count_wal_pages(try Self.handle(of: database), pages)
@@ -59,7 +61,7 @@ struct Journal {
                     """
             )
             try Self.write(origin, to: database)
-            if isSealed { try Self.setUserVersion(Self.sealedThroughout, of: database) }
+            if isSealed { try Self.setUserVersion(Self.fullySealedVersion, of: database) }
         }
     }
 
@@ -80,10 +82,10 @@ struct Journal {
     ) throws -> Value {
         try requireDatabase(at: path)
         let wal = path + "-wal"
-        let hadLog = access(wal, F_OK) == 0
+        let hadWAL = access(wal, F_OK) == 0
         // SQLite creates an empty write-ahead log if there is none.
-        defer { if !hadLog, isEmpty(wal) { unlink(wal) } }
-        let journal = try Journal(inspecting: location(of: path, hasLog: hadLog))
+        defer { if !hadWAL, isEmpty(wal) { unlink(wal) } }
+        let journal = try Journal(inspecting: location(of: path, hasWAL: hadWAL))
         let result = Result { try body(journal) }
         try journal.close()
         return try result.get()
@@ -92,13 +94,13 @@ struct Journal {
     /// Returns the path or URI to open. On a read-only file system, SQLite must not try to lock the
     /// database or to create a write-ahead log. The directory lock already excludes other
     /// processes.
-    private static func location(of path: String, hasLog: Bool) -> String {
+    private static func location(of path: String, hasWAL: Bool) -> String {
         guard access(path, W_OK) != 0, errno == EROFS else { return path }
         var url = URLComponents()
         url.scheme = "file"
         url.path = URL(fileURLWithPath: path).path
         url.queryItems = [
-            hasLog
+            hasWAL
                 ? URLQueryItem(name: "vfs", value: "unix-none")
                 : URLQueryItem(name: "immutable", value: "1")
         ]
@@ -117,7 +119,7 @@ struct Journal {
             // Otherwise SQLite would create a file for shared memory.
             try database.execute(sql: "PRAGMA locking_mode = EXCLUSIVE")
             try database.execute(sql: "PRAGMA query_only = 1")
-            try Self.keepLog(database)
+            try Self.disableCheckpointOnClose(database)
         }
         database = try DatabaseQueue(path: path, configuration: configuration)
     }
@@ -126,23 +128,23 @@ struct Journal {
 
     /// The `user_version` value meaning that no unencrypted row has been written since the database
     /// was created or rewritten.
-    private static let sealedThroughout = 1
+    private static let fullySealedVersion = 1
 
     private static func setUserVersion(_ version: Int, of database: Database) throws {
         try database.execute(sql: "PRAGMA user_version = \(version)")
     }
 
-    func isSealedThroughout() throws -> Bool {
+    func isFullySealed() throws -> Bool {
         try database.read {
-            try Int.fetchOne($0, sql: "PRAGMA user_version") == Self.sealedThroughout
+            try Int.fetchOne($0, sql: "PRAGMA user_version") == Self.fullySealedVersion
         }
     }
 
     /// Records whether the database has only ever held sealed rows. Skips the write if unchanged.
-    func setSealedThroughout(_ isSealed: Bool) throws {
-        guard try isSealedThroughout() != isSealed else { return }
+    func setFullySealed(_ isSealed: Bool) throws {
+        guard try isFullySealed() != isSealed else { return }
         try database.write {
-            try Self.setUserVersion(isSealed ? Self.sealedThroughout : 0, of: $0)
+            try Self.setUserVersion(isSealed ? Self.fullySealedVersion : 0, of: $0)
         }
     }
 
@@ -150,7 +152,7 @@ struct Journal {
     /// VACUUM would use both a file in SQLite's temporary directory and the write-ahead log: twice
     /// the space, half of it on another file system.)
     func copy(to path: String) throws {
-        try checkpoint(emptiesLog: true)
+        try checkpoint(truncatingWAL: true)
         try database.writeWithoutTransaction { database in
             try database.execute(sql: "VACUUM INTO ?", arguments: [path])
         }
@@ -321,24 +323,24 @@ struct Journal {
         }
     }
 
-    /// Copies the write-ahead log into the database. `emptiesLog` also truncates its file.
-    func checkpoint(emptiesLog: Bool = false) throws {
+    /// Copies the write-ahead log into the database. `truncatingWAL` also truncates its file.
+    func checkpoint(truncatingWAL: Bool = false) throws {
         try database.writeWithoutTransaction { database in
-            _ = try database.checkpoint(emptiesLog ? .truncate : .passive)
+            _ = try database.checkpoint(truncatingWAL ? .truncate : .passive)
         }
-        loggedPages.count.pointee = 0
+        walPages.count.pointee = 0
     }
 
     /// Closes the database. Closing the last connection also copies the write-ahead log into it,
-    /// like a checkpoint, unless `keepingLog`.
-    func close(keepingLog: Bool = false) throws {
-        if keepingLog {
-            try database.writeWithoutTransaction { try Self.keepLog($0) }
+    /// like a checkpoint, unless `keepingWAL`.
+    func close(keepingWAL: Bool = false) throws {
+        if keepingWAL {
+            try database.writeWithoutTransaction { try Self.disableCheckpointOnClose($0) }
         }
         try database.close()
     }
 
-    private static func keepLog(_ database: Database) throws {
+    private static func disableCheckpointOnClose(_ database: Database) throws {
         guard log_store_keep_wal(try handle(of: database)) == 0 else {
             throw LogStoreError.io(call: "sqlite3_db_config", reason: "SQLite is too old")
         }

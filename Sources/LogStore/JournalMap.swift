@@ -169,7 +169,11 @@ struct JournalMap {
                 add(-span.bytes, to: groupIndex)
                 continue
             }
-            cut(groupIndex, at: groups[groupIndex].spans.count - 1, to: span.first...index.previous)
+            shrinkSpan(
+                groupIndex,
+                at: groups[groupIndex].spans.count - 1,
+                to: span.first...index.previous
+            )
         }
         while let run = groups[groupIndex].terms.last, run.first >= index {
             groups[groupIndex].terms.removeLast()
@@ -178,16 +182,16 @@ struct JournalMap {
 
     private mutating func drop(_ groupIndex: Int, through index: LogIndex) {
         let spans = groups[groupIndex].spans
-        let gone = spans.prefix { $0.last <= index }
-        add(-gone.reduce(0) { $0 + $1.bytes }, to: groupIndex)
-        groups[groupIndex].spans.removeFirst(gone.count)
+        let droppedSpans = spans.prefix { $0.last <= index }
+        add(-droppedSpans.reduce(0) { $0 + $1.bytes }, to: groupIndex)
+        groups[groupIndex].spans.removeFirst(droppedSpans.count)
         if let span = groups[groupIndex].spans.first, span.first <= index {
-            cut(groupIndex, at: 0, to: index.next...span.last)
+            shrinkSpan(groupIndex, at: 0, to: index.next...span.last)
         }
         // Keep the term run that contains the new first entry, and start it at that entry.
         let runs = groups[groupIndex].terms
-        let over = runs.dropFirst().prefix { $0.first <= index.next }.count
-        groups[groupIndex].terms.removeFirst(over)
+        let droppedRunCount = runs.dropFirst().prefix { $0.first <= index.next }.count
+        groups[groupIndex].terms.removeFirst(droppedRunCount)
         if groups[groupIndex].spans.isEmpty {
             groups[groupIndex].terms = []
         } else if groups[groupIndex].terms[0].first <= index {
@@ -196,8 +200,11 @@ struct JournalMap {
     }
 
     /// Shortens a span to `range`, and its size in proportion.
-    private mutating func cut(_ groupIndex: Int, at position: Int, to range: ClosedRange<LogIndex>)
-    {
+    private mutating func shrinkSpan(
+        _ groupIndex: Int,
+        at position: Int,
+        to range: ClosedRange<LogIndex>
+    ) {
         let old = groups[groupIndex].spans[position]
         var new = old
         new.first = range.lowerBound
@@ -214,6 +221,6 @@ struct JournalMap {
 }
 
 extension RowPart {
-    /// The weight of the part within its row.
+    /// The estimated size of the part: its payloads, plus 16 bytes for the part and for each entry.
     var weight: Int { entries.reduce(16) { $0 + $1.payloadBytes + 16 } }
 }

@@ -1,9 +1,9 @@
 // The cleaner of the journal, similar to that of a log-structured file system (Rosenblum and
 // Ousterhout 1992). Rows contain parts of all groups, so only a prefix that no group needs can be
-// removed. When enough of the journal is obsolete, the cleaner chooses a cut: the first row to
+// removed. When enough of the journal is obsolete, the cleaner chooses a cutoff: the first row to
 // keep. The rest is done in steps between calls to `store`:
 //
-//     relocate  a group that needs a row before the cut is written again, as a whole, at the end:
+//     relocate  a group that needs a row before the cutoff is rewritten, as a whole, at the end:
 //               its hard state, base and live entries, in one transaction. So an idle group cannot
 //               block the cleaning
 //     move      the start of the journal moves to the first needed row: its sequence and the chain
@@ -34,32 +34,32 @@ struct CleaningRule {
 /// The remaining work before the start of the journal can move.
 struct CleaningPlan {
     /// Rows before this one will be removed.
-    let cut: UInt64
+    let cutoff: UInt64
     /// Groups to relocate, in reverse order.
     var groups: [GroupID]
     /// The entries read so far for the next group, consecutive from its base.
-    var read: [Entry] = []
+    var entriesRead: [Entry] = []
 
-    /// Discards entries from `read` that a newly stored part removes or replaces.
-    mutating func follow(_ part: RowPart) {
+    /// Discards entries from `entriesRead` that a newly stored part removes or replaces.
+    mutating func discardSuperseded(by part: RowPart) {
         guard part.group == groups.last else { return }
         switch part.rebase {
-        case .trimmed(let base): read.removeAll { $0.index <= base.index }
-        case .reset: read = []
+        case .trimmed(let base): entriesRead.removeAll { $0.index <= base.index }
+        case .reset: entriesRead = []
         case nil: break
         }
-        if let first = part.entries.first?.index { read.removeAll { $0.index >= first } }
+        if let first = part.entries.first?.index { entriesRead.removeAll { $0.index >= first } }
     }
 }
 
 extension JournalMap {
-    /// Returns a plan, or `nil` if too little is obsolete. The cut is the earliest row that frees
-    /// half of the obsolete bytes, so that no more groups than necessary are relocated. Only live
-    /// data is relocated, so the cleaner never writes more than it frees.
+    /// Returns a plan, or `nil` if too little is obsolete. The cutoff is the earliest row that
+    /// frees half of the obsolete bytes, so that no more groups than necessary are relocated. Only
+    /// live data is relocated, so the cleaner never writes more than it frees.
     ///
     /// Cleaning waits for twice as many obsolete as live bytes because a group needs its oldest row
-    /// until its next snapshot. Under even load, every group has taken that snapshot before a cut
-    /// is chosen, so nothing is relocated.
+    /// until its next snapshot. Under even load, every group has taken that snapshot before a
+    /// cutoff is chosen, so nothing is relocated.
     func plan(_ rule: CleaningRule) -> CleaningPlan? {
         guard obsoleteBytes >= max(rule.obsoleteBytesMin, 2 * liveBytes) else { return nil }
         var relocated: [GroupID] = []
@@ -71,11 +71,11 @@ extension JournalMap {
                 counted += 1
             }
             if free >= obsoleteBytes / 2 {
-                return CleaningPlan(cut: row, groups: relocated.reversed())
+                return CleaningPlan(cutoff: row, groups: relocated.reversed())
             }
             relocated.append(group)
         }
-        return CleaningPlan(cut: nextRow, groups: relocated.reversed())
+        return CleaningPlan(cutoff: nextRow, groups: relocated.reversed())
     }
 }
 
@@ -106,7 +106,7 @@ extension LogStore {
     /// that can be written before any are removed: if the groups to relocate need more, cleaning
     /// waits.
     package func clean(freeBytes: Int = .max) throws(LogStoreError) -> Cleaning {
-        try check()
+        try checkUsable()
         precondition(isRecovered, "call recover first")
         defer { statisticsAtCleaning = statistics }
         if hasObsoleteRows {
@@ -114,7 +114,7 @@ extension LogStore {
             return .unfinished
         }
         if plan == nil { plan = map.plan(cleaning) ?? sealingPlan }
-        skipMoved()
+        prunePlan()
         guard let plan else { return freeBytes < cleaning.readBytesMax ? .done : try reseal() }
         if plan.groups.isEmpty {
             try moveStart(plan)
@@ -125,13 +125,13 @@ extension LogStore {
         return .unfinished
     }
 
-    /// Removes groups from the plan that no longer need rows before the cut.
-    private func skipMoved() {
+    /// Removes groups from the plan that no longer need rows before the cutoff.
+    private func prunePlan() {
         guard let plan else { return }
         let groups = plan.groups.filter { group in
-            map.oldestRow(of: group).map { $0 < plan.cut } ?? false
+            map.oldestRow(of: group).map { $0 < plan.cutoff } ?? false
         }
-        if groups.last != plan.groups.last { self.plan?.read = [] }
+        if groups.last != plan.groups.last { self.plan?.entriesRead = [] }
         self.plan?.groups = groups
     }
 
@@ -150,7 +150,7 @@ extension LogStore {
     }
 
     private func databaseBytes() throws(LogStoreError) -> (total: Int, free: Int) {
-        try check()
+        try checkUsable()
         do {
             return try journal.byteCounts()
         } catch {
@@ -164,11 +164,11 @@ extension LogStore {
     private var sealingPlan: CleaningPlan? {
         guard keys.current != nil, keysInUse.contains(nil) else { return nil }
         let groups = map.groupsByOldestRow().map(\.group)
-        return CleaningPlan(cut: map.nextRow, groups: groups.reversed())
+        return CleaningPlan(cutoff: map.nextRow, groups: groups.reversed())
     }
 
     /// The keys with which valid rows are sealed. `nil`: unencrypted.
-    package var keysInUse: Set<KeyID?> { keyUse.keys }
+    package var keysInUse: Set<KeyID?> { keyUsage.keys }
 
     // MARK: Relocate
 
@@ -184,10 +184,10 @@ extension LogStore {
                 group: group,
                 hardState: hardStates[Int(group.rawValue)],
                 rebase: .reset(map.base(of: group)),
-                entries: plan?.read ?? []
+                entries: plan?.entriesRead ?? []
             )
             plan?.groups.removeLast()
-            plan?.read = []
+            plan?.entriesRead = []
             parts.append(part)
         }
         guard !parts.isEmpty else { return }
@@ -202,14 +202,14 @@ extension LogStore {
         -> Bool
     {
         while true {
-            let next = (plan?.read.last?.index ?? map.base(of: group).index).next
+            let next = (plan?.entriesRead.last?.index ?? map.base(of: group).index).next
             guard let span = map.span(of: next, in: group) else { return true }
             guard !budget.isSpent else { return false }
             let entries = try entries(of: group, in: span, from: next)
             // A row full of other groups costs its whole size; a compressed one costs its payload.
             let payload = entries.reduce(0) { $0 + $1.payloadBytes }
             budget.spend(max(map.bytes(ofRow: span.row), payload))
-            plan?.read += entries
+            plan?.entriesRead += entries
         }
     }
 
@@ -236,7 +236,7 @@ extension LogStore {
     private func row(
         _ sequence: UInt64
     ) throws(LogStoreError) -> (chain: ChainValue, parts: [RowPart]) {
-        let row = try plainRow(sequence).row
+        let row = try decryptedRow(sequence).row
         do {
             return try RowCodec.decode(row)
         } catch {
@@ -245,7 +245,7 @@ extension LogStore {
     }
 
     /// Returns the decrypted row and the id of its key.
-    func plainRow(
+    func decryptedRow(
         _ sequence: UInt64
     ) throws(LogStoreError) -> (row: [UInt8], key: RowSeal.Key) {
         let blob: [UInt8]?
@@ -268,9 +268,9 @@ extension LogStore {
 
     private func moveStart(_ plan: CleaningPlan) throws(LogStoreError) {
         self.plan = nil
-        // No group needs a row before the cut now. `oldestRow` exists, because a journal with
+        // No group needs a row before the cutoff now. `oldestRow` exists, because a journal with
         // obsolete data is not empty.
-        guard let first = map.oldestRow, first >= plan.cut else { return }
+        guard let first = map.oldestRow, first >= plan.cutoff else { return }
         let start = ChainMark(sequence: first - 1, chain: try row(first).chain)
         do {
             // Sync the sidecar first: recovery treats a sidecar behind the start as data loss.
@@ -280,7 +280,7 @@ extension LogStore {
             throw fail("moving the start of the journal", error)
         }
         map.dropRows(before: first)
-        keyUse.forget(before: first)
+        keyUsage.forget(before: first)
         hasObsoleteRows = true
         statistics.cleanings += 1
     }

@@ -1,5 +1,7 @@
 // Creates the journal of a directory that has none. This is only allowed if there never was one, or
-// if the previous startup has set it aside; otherwise the journal is lost, which is damage.
+// if the previous startup has set a damaged one aside (`LogStore+Damage`). Otherwise the journal is
+// lost, which is reported as `Damage`. The other files decide which case applies (`durable` is the
+// `Sidecar`):
 //
 //     log.db-wal   votes          snapshots   durable
 //     no           none           none        none, or no row   a new directory, or an interrupted
@@ -17,29 +19,29 @@ extension LogStore {
     /// Creates the sidecar, and then the empty database. A crash in between leaves a sidecar that
     /// says "nothing is durable", which is true. The reverse order is unsafe, because a database
     /// without a sidecar is damage.
-    static func beginJournal(
+    static func createJournal(
         in directory: DataDirectory,
         after origin: ChainMark,
         _ votes: VoteFile?,
         _ snapshots: SnapshotFiles,
         isUsed: Bool
     ) throws(LogStoreError) -> Sidecar {
-        let isLost = LogStoreError.damage(.missingFile(directory.databasePath))
-        let hasLog = access(directory.walPath, F_OK) == 0
+        let lostJournalError = LogStoreError.damage(.missingFile(directory.databasePath))
+        let hasWAL = access(directory.walPath, F_OK) == 0
         let wasSetAside = votes?.records.allSatisfy(\.isRepairing) == true
         let hasSnapshots = try !snapshots.isEmpty()
         let isNew = votes == nil && !hasSnapshots && !isUsed
-        guard !hasLog, isNew || wasSetAside else { throw isLost }
+        guard !hasWAL, isNew || wasSetAside else { throw lostJournalError }
         var status = stat()
         let hasSidecar = stat(directory.sidecarPath, &status) == 0 && status.st_size > 0
-        let nothing = Sidecar.Contents(row: origin, votes: 0)
+        let emptyContents = Sidecar.Contents(row: origin, votes: 0)
         let sidecar = try Sidecar(
             path: directory.sidecarPath,
-            initially: hasSidecar ? nil : nothing
+            initially: hasSidecar ? nil : emptyContents
         )
         do throws(LogStoreError) {
-            guard try sidecar.read().row == origin else { throw isLost }
-            try sidecar.persist(nothing)
+            guard try sidecar.read().row == origin else { throw lostJournalError }
+            try sidecar.persist(emptyContents)
             try directory.makeDatabaseFile()
             return sidecar
         } catch {

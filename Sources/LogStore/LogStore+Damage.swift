@@ -1,7 +1,8 @@
-// Handles a damaged journal if the group has other nodes: the journal is set aside, and the node
-// continues from its snapshots and repairs its log from the other nodes. For that, it must know its
-// votes, so the vote file must be up to date. A disk that lost rows may have lost votes, too; in
-// that case the sidecar, which is newer than the journal, or the remaining rows reveal it.
+// Handles a damaged journal if the group has other nodes: the journal is set aside (moved to a
+// directory `damaged-N`), and the node continues from its snapshots and repairs its log from the
+// other nodes. For that, it must know its votes, so the vote file must be up to date. A disk that
+// lost rows may have lost votes, too; in that case the `Sidecar` or the remaining rows record later
+// votes than the vote file.
 
 import Glibc
 import RaftCore
@@ -26,11 +27,11 @@ extension LogStore {
         var votes = try VoteFile(path: directory.votesPath, groupCount: groupCount)
         defer { votes.close() }
         // If an earlier call was interrupted, the sidecar may already have been moved.
-        let isContinued =
+        let isResuming =
             votes.records.allSatisfy(\.isRepairing) && access(directory.sidecarPath, F_OK) != 0
-        if !isContinued {
+        if !isResuming {
             let contents = (votes.writes, votes.records)
-            try requireLatest(contents, in: path, directory.identity, keys)
+            try requireCurrentVotes(contents, in: path, directory.identity, keys)
         }
         try votes.markAllRepairing()
         let target = try makeDirectory(in: path)
@@ -45,7 +46,7 @@ extension LogStore {
     }
 
     /// Throws `Damage.oldVotes` if the sidecar or the journal contains later votes.
-    static func requireLatest(
+    static func requireCurrentVotes(
         _ votes: VoteFile.Contents,
         in path: String,
         _ identity: Identity,
@@ -55,14 +56,14 @@ extension LogStore {
         guard votes.writes >= contents.votes else { throw .damage(.oldVotes) }
         let database = path + DataDirectory.databaseName
         guard access(database, F_OK) == 0 else { return }
-        let states = try lastStates(database, contents, identity, keys)
+        let states = try lastHardStates(database, contents, identity, keys)
         guard states.allSatisfy({ votes.records[Int($0.rawValue)].covers($1) }) else {
             throw .damage(.oldVotes)
         }
     }
 
     /// Returns the hard states in the readable rows, up to the first unreadable one.
-    private static func lastStates(
+    private static func lastHardStates(
         _ database: String,
         _ durable: Sidecar.Contents,
         _ identity: Identity,
@@ -71,13 +72,13 @@ extension LogStore {
         var states: [GroupID: HardState] = [:]
         do {
             try Journal.inspect(database) { journal in
-                var reading = try JournalReading(
+                var journalReader = try JournalReader(
                     journal,
                     durable: durable.row,
                     identity: identity,
                     keys: keys
                 )
-                try reading.readRows(progress: nil) { row in
+                try journalReader.readRows(progress: nil) { row in
                     for part in row.parts { states[part.group] = part.hardState }
                 }
             }
@@ -90,7 +91,9 @@ extension LogStore {
     }
 
     /// Whether a journal was ever set aside here.
-    static func hasSetAside(in path: String) -> Bool { access("\(path)/damaged-1", F_OK) == 0 }
+    static func hasSetAsideJournal(in path: String) -> Bool {
+        access("\(path)/damaged-1", F_OK) == 0
+    }
 
     /// Creates a directory for the files that are set aside.
     private static func makeDirectory(in path: String) throws(LogStoreError) -> String {

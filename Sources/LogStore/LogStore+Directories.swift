@@ -20,19 +20,19 @@ extension LogStore {
     /// exist.
     package static func resolved(directory path: String) -> String {
         let url = URL(fileURLWithPath: path).standardizedFileURL
-        let whole = url.resolvingSymlinksInPath()
-        if access(whole.path, F_OK) == 0 { return whole.path }
+        let resolvedURL = url.resolvingSymlinksInPath()
+        if access(resolvedURL.path, F_OK) == 0 { return resolvedURL.path }
         let parent = url.deletingLastPathComponent().resolvingSymlinksInPath()
         return parent.appendingPathComponent(url.lastPathComponent).path
     }
 
     /// Whether a file system is mounted at `path`. A rename cannot replace a mount point.
     package static func isMountPoint(directory path: String) -> Bool {
-        var own = stat()
+        var directory = stat()
         var parent = stat()
-        guard stat(path, &own) == 0, stat(path + "/..", &parent) == 0 else { return false }
+        guard stat(path, &directory) == 0, stat(path + "/..", &parent) == 0 else { return false }
         // Only `/` is its own parent.
-        return own.st_dev != parent.st_dev || own.st_ino == parent.st_ino
+        return directory.st_dev != parent.st_dev || directory.st_ino == parent.st_ino
     }
 
     /// The size of the unfinished files that `open` removes at startup. 0 if the directory cannot

@@ -1,5 +1,5 @@
-// Reads the data at startup: the journal from its start, checked against the sidecar, and for each
-// group the newest snapshot that can be loaded and that the log continues.
+// Reads the data at startup: the journal from its start, checked against the `Sidecar`, and for
+// each group the newest snapshot that can be loaded and that the log continues.
 //
 // The older snapshot of a group can only replace the newest one if the log reaches back to it,
 // which is rare. A group without a usable snapshot is reset if it has replicas on other nodes: the
@@ -27,51 +27,58 @@ extension LogStore {
         progress: ((_ rows: Int, _ of: Int) -> Void)? = nil,
         load: SnapshotLoader
     ) throws(LogStoreError) -> [RecoveredGroup] {
-        try check()
+        try checkUsable()
         precondition(!isRecovered)
         do {
             let durable = try sidecar.read()
-            var reading = try JournalReading(
+            var journalReader = try JournalReader(
                 journal,
                 durable: durable.row,
                 identity: directory.identity,
                 keys: keys
             )
-            map = JournalMap(groupCount: groupCount, firstRow: reading.start.sequence + 1)
-            try reading.readRows(progress: progress) { row in
+            map = JournalMap(groupCount: groupCount, firstRow: journalReader.start.sequence + 1)
+            try journalReader.readRows(progress: progress) { row in
                 map.record(row.parts, bytes: row.bytes)
-                keyUse.record(row.key, row: row.sequence)
+                keyUsage.record(row.key, row: row.sequence)
             }
-            last = reading.last
-            var groups = try reading.groups()
+            last = journalReader.last
+            var groups = try journalReader.groups()
             // Recovery did not need the unreadable pages. Truncate the write-ahead log before new
             // writes reach them.
-            if hasUnreadablePages { try journal.checkpoint(emptiesLog: true) }
+            if hasUnreadablePages { try journal.checkpoint(truncatingWAL: true) }
             let names = try snapshots.names(groupCount: groupCount)
-            let hadVotes = votes != nil
+            let hadVoteFile = votes != nil
             let changed = try reconcileVotes(of: &groups, durable)
             for index in groups.indices {
                 let names = names[index]
-                try chooseSnapshot(for: &groups[index], names, hadVotes: hadVotes, lostGroups, load)
+                try chooseSnapshot(
+                    for: &groups[index],
+                    names,
+                    hadVoteFile: hadVoteFile,
+                    lostGroups,
+                    load
+                )
             }
             hardStates = groups.map(\.hardState)
-            hasObsoleteRows = reading.start.sequence > 0
+            hasObsoleteRows = journalReader.start.sequence > 0
             isRecovered = true
-            if keys.current == nil { try journal.setSealedThroughout(false) }
-            let isReset = last.sequence == 0 && groups.contains(where: \.hardState.isRepairing)
+            if keys.current == nil { try journal.setFullySealed(false) }
+            let isJournalReset =
+                last.sequence == 0 && groups.contains(where: \.hardState.isRepairing)
             let indexes = groups.indices.filter { index in
-                isReset || changed.contains(index) || groups[index].loss != nil
+                isJournalReset || changed.contains(index) || groups[index].loss != nil
             }
             try appendRecovered(indexes.map { groups[$0] })
-            // A power cut may have lost the last 30 seconds of sidecar updates. Sync it now,
-            // because from here on the recovered data may be acknowledged without any further
-            // write.
+            // A power cut may have lost the sidecar updates that Linux had not written back (about
+            // 30 seconds). Sync the sidecar now, because from here on the recovered data may be
+            // acknowledged without any further write.
             try syncSidecar()
             return groups
         } catch {
             let call = "reading the journal"
             let reason = Self.failure(call, error)
-            throw fail(call, DataDirectory.explain(reason, in: directory.path))
+            throw fail(call, DataDirectory.diagnose(reason, in: directory.path))
         }
     }
 
@@ -83,13 +90,13 @@ extension LogStore {
         of groups: inout [RecoveredGroup],
         _ durable: Sidecar.Contents
     ) throws(LogStoreError) -> [Int] {
-        var isCurrent = votes != nil
+        var isVoteFileCurrent = votes != nil
         var changed: [Int] = []
         for (index, record) in (votes?.records ?? []).enumerated() {
             let state = groups[index].hardState
             guard record != VoteRecord(state) else { continue }
             guard record.covers(state) else {
-                isCurrent = false
+                isVoteFileCurrent = false
                 continue
             }
             groups[index].hardState.term = record.term
@@ -98,7 +105,7 @@ extension LogStore {
             groups[index].hardState.isRepairing = state.isRepairing || record.isRepairing
             changed.append(index)
         }
-        guard !isCurrent else { return changed }
+        guard !isVoteFileCurrent else { return changed }
         votes?.close()
         votes = nil
         let records = groups.map { VoteRecord($0.hardState) }
@@ -123,10 +130,13 @@ extension LogStore {
         try append(parts, "storing the recovered state")
     }
 
+    /// Loads the group's newest usable snapshot, and renames unusable ones. If there is none,
+    /// resets the group or throws, according to `lostGroups`. `hadVoteFile` is whether the vote
+    /// file was readable at startup.
     private func chooseSnapshot(
         for group: inout RecoveredGroup,
         _ names: [SnapshotName],
-        hadVotes: Bool,
+        hadVoteFile: Bool,
         _ lostGroups: LostGroups,
         _ load: SnapshotLoader
     ) throws(LogStoreError) {
@@ -146,12 +156,19 @@ extension LogStore {
             else { throw error }
             group.reset(because: damage)
             // After the reset, any older snapshot is usable.
-            return try chooseSnapshot(for: &group, names, hadVotes: hadVotes, lostGroups, load)
+            return try chooseSnapshot(
+                for: &group,
+                names,
+                hadVoteFile: hadVoteFile,
+                lostGroups,
+                load
+            )
         }
         // A node that received a snapshot has a vote file. If that file and all rows are lost, the
         // node does not know its votes.
-        let isNew = mark.position == .origin && !Self.hasSetAside(in: directory.path)
-        guard hadVotes || last.sequence > 0 || isNew else {
+        let isNewDirectory =
+            mark.position == .origin && !Self.hasSetAsideJournal(in: directory.path)
+        guard hadVoteFile || last.sequence > 0 || isNewDirectory else {
             throw .damage(.missingRow(sequence: 1))
         }
         group.snapshot = mark

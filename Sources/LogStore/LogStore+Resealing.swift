@@ -19,7 +19,7 @@ extension LogStore {
     /// Seals the next rows that do not have the current key, as many as one step allows.
     func reseal() throws(LogStoreError) -> Cleaning {
         let key = keys.current
-        guard let last = keyUse.latestRow(without: key) else {
+        guard let last = keyUsage.latestRow(without: key) else {
             resealing = nil
             return .done
         }
@@ -28,11 +28,11 @@ extension LogStore {
         var budget = WorkBudget(cleaning)
         var rows: [(sequence: UInt64, row: [UInt8])] = []
         while next <= last, !budget.isSpent {
-            let (row, found) = try plainRow(next)
-            if found != key {
-                let (blob, new) = RowSeal.seal(row, sequence: next, keys)
+            let (row, oldKey) = try decryptedRow(next)
+            if oldKey != key {
+                let (blob, newKey) = RowSeal.seal(row, sequence: next, keys)
                 // Another thread has just replaced the keys: the next step starts over.
-                guard new == key else { return .unfinished }
+                guard newKey == key else { return .unfinished }
                 rows.append((next, blob))
             }
             budget.spend(map.bytes(ofRow: next))
@@ -43,7 +43,7 @@ extension LogStore {
         // reports damage instead of a missing key.
         let state = RowPart(group: GroupID(0), hardState: hardStates[0], rebase: nil, entries: [])
         try append([state], replacing: rows, "sealing rows again")
-        keyUse.record(key, inAllBefore: next)
+        keyUsage.record(key, inAllBefore: next)
         statistics.resealedRows += rows.count
         resealing = Resealing(key: key, next: next)
         return .unfinished
@@ -54,20 +54,20 @@ extension LogStore {
 struct WorkBudget {
     private var bytes: Int
     private let clock: () -> ContinuousClock.Instant
-    private let end: ContinuousClock.Instant
-    private var isUsed = false
+    private let deadline: ContinuousClock.Instant
+    private var hasDoneWork = false
 
     init(_ rule: CleaningRule) {
         bytes = rule.readBytesMax
         clock = rule.clock
-        end = clock() + rule.stepTime
+        deadline = clock() + rule.stepTime
     }
 
     mutating func spend(_ count: Int) {
         bytes -= count
-        isUsed = true
+        hasDoneWork = true
     }
 
     /// Whether the step must end. The time limit applies only after some work, to ensure progress.
-    var isSpent: Bool { bytes <= 0 || isUsed && clock() >= end }
+    var isSpent: Bool { bytes <= 0 || hasDoneWork && clock() >= deadline }
 }

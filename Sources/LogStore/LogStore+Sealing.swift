@@ -1,5 +1,5 @@
-// Seals unencrypted files at startup. (Changing from one key to another needs no restart: the
-// cleaner seals the rows again, and the snapshot thread the snapshots.)
+// Seals (encrypts) the existing files at startup, after encryption was turned on. (Changing from
+// one key to another needs no restart: see `LogStore+Resealing` and `SnapshotFiles+Sealing`.)
 
 import Glibc
 import Sealing
@@ -24,7 +24,7 @@ extension LogStore {
         free: UInt64?,
         _ report: (SealingStep) -> Void
     ) throws(LogStoreError) {
-        try check()
+        try checkUsable()
         precondition(isRecovered, "call recover first")
         guard keys.current != nil else { return }
         guard try !isJournalSealed() else { return }
@@ -46,7 +46,7 @@ extension LogStore {
 
     private func isJournalSealed() throws(LogStoreError) -> Bool {
         do {
-            return try journal.isSealedThroughout()
+            return try journal.isFullySealed()
         } catch {
             throw fail("reading the journal", error)
         }
@@ -56,7 +56,7 @@ extension LogStore {
     /// compressed, and the largest briefly exists twice. The journal counts three times: in the
     /// write-ahead log, the database and the new database. Obsolete rows are included.
     private func spaceToSeal() throws(LogStoreError) -> UInt64 {
-        let growth = try snapshots.growthBySealing()
+        let growth = try snapshots.bytesNeededToSeal()
         var rows = Limits.emptyDatabaseBytes
         do {
             let start = ChainMark(sequence: map.firstRow - 1, chain: origin.chain)
@@ -108,7 +108,7 @@ extension LogStore {
         }
         try directory.sync()
         journal = try Journal(path: directory.databasePath, origin: origin, isSealed: true)
-        try journal.setSealedThroughout(true)
+        try journal.setFullySealed(true)
         try directory.sync()
     }
 }

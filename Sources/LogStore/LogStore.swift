@@ -1,8 +1,9 @@
 // Stores the logs and hard states of all shard groups of one node in one SQLite database, and their
-// snapshots in files beside it. Each `store` adds a row, or several for large batches (see
-// `RowCodec`), in one transaction with one sync. The content of a row never changes, only the key
-// with which it is sealed (see `LogStore+Resealing`). Recovery reads the rows in order; the cleaner
-// (see `LogStore+Cleaning`) removes them from the front.
+// snapshots in files beside it. Each `store` adds a row to the journal (the table that all groups
+// share), or several for large batches (see `RowCodec`), in one transaction with one sync. The
+// content of a row never changes, only the key with which it is sealed (encrypted; see
+// `LogStore+Resealing`). Recovery reads the rows in order; the cleaner (see `LogStore+Cleaning`)
+// removes them from the front.
 //
 // Terms and votes are also stored in a separate file (see `VoteFile`), so that a damaged journal
 // does not lose them.
@@ -23,6 +24,7 @@ package final class LogStore {
     let directory: DataDirectory
     let keys: SealingKeys
     var journal: Journal
+    /// Records the last durable row outside the database, to detect lost writes.
     let sidecar: Sidecar
     /// `nil` until the journal is read, if the directory has no readable vote file.
     var votes: VoteFile?
@@ -32,7 +34,7 @@ package final class LogStore {
     /// The latest row.
     var last: ChainMark
     var map: JournalMap
-    var keyUse = KeyUse()
+    var keyUsage = KeyUsage()
     /// The latest stored hard state of each group.
     var hardStates: [HardState]
     var isRecovered = false
@@ -125,14 +127,14 @@ package final class LogStore {
         try directory.removeDatabaseCopy()
         let hasJournal = access(directory.databasePath, F_OK) == 0
         if hasJournal { try Journal.requireDatabase(at: directory.databasePath) }
-        hasUnreadablePages = hasJournal ? try !directory.rewriteLog() : false
+        hasUnreadablePages = hasJournal ? try !directory.rewriteWAL() : false
         let votes = try Self.votes(of: directory, groupCount)
         self.votes = votes
         do throws(LogStoreError) {
             sidecar =
                 hasJournal
                 ? try Sidecar(path: directory.sidecarPath, initially: nil)
-                : try Self.beginJournal(
+                : try Self.createJournal(
                     in: directory,
                     after: origin,
                     votes,
@@ -156,7 +158,7 @@ package final class LogStore {
             sidecar.close()
             votes?.close()
             let reason = Self.failure("opening \(directory.databasePath)", error)
-            throw DataDirectory.explain(reason, in: directory.path)
+            throw DataDirectory.diagnose(reason, in: directory.path)
         }
     }
 
@@ -166,7 +168,7 @@ package final class LogStore {
     package func store(
         _ batches: [(group: GroupID, batch: PersistBatch)]
     ) throws(LogStoreError) {
-        try check()
+        try checkUsable()
         for (group, batch) in batches {
             for entry in batch.entries where entry.payloadBytes > Limits.entryBytesMax {
                 throw .entryTooLarge(group, entry.index, bytes: entry.payloadBytes)
@@ -176,7 +178,7 @@ package final class LogStore {
         try requireSnapshots(for: batches)
         let parts = batches.map { part($0.group, $0.batch) }
         try append(parts, "storing a batch")
-        for part in parts { plan?.follow(part) }
+        for part in parts { plan?.discardSuperseded(by: part) }
         statistics.commits += 1
     }
 
@@ -198,6 +200,8 @@ package final class LogStore {
         }
     }
 
+    /// Converts a batch into its group's part of a row, and checks that it continues the stored
+    /// log.
     private func part(_ group: GroupID, _ batch: PersistBatch) -> RowPart {
         let old = map.base(of: group)
         var next = map.last(of: group).next
@@ -234,7 +238,7 @@ package final class LogStore {
             let row = RowCodec.encode(pieces, after: last.chain, compressing: compression)
             last = ChainMark(sequence: last.sequence + 1, chain: ChainHash.value(of: row))
             let (blob, key) = RowSeal.seal(row, sequence: last.sequence, keys)
-            keyUse.record(key, row: last.sequence)
+            keyUsage.record(key, row: last.sequence)
             map.record(pieces, bytes: blob.count)
             rows.append(blob)
             statistics.bytes += blob.count
@@ -307,7 +311,7 @@ package final class LogStore {
 
     /// Copies the write-ahead log into the database, so that it does not grow forever.
     package func checkpoint() throws(LogStoreError) {
-        try check()
+        try checkUsable()
         do {
             try journal.checkpoint()
         } catch {
@@ -326,11 +330,11 @@ package final class LogStore {
         }
         // After an error, SQLite must not checkpoint on close either: the sync could succeed even
         // though data was lost.
-        let checkpoints = checkpointing && failure == nil
-        if checkpoints { try checkpoint() }
+        let shouldCheckpoint = checkpointing && failure == nil
+        if shouldCheckpoint { try checkpoint() }
         failure = failure ?? .closed
         do {
-            try journal.close(keepingLog: !checkpoints)
+            try journal.close(keepingWAL: !shouldCheckpoint)
         } catch {
             throw Self.failure("closing the database", error)
         }
@@ -347,7 +351,8 @@ package final class LogStore {
 
     // MARK: Failure
 
-    func check() throws(LogStoreError) {
+    /// Throws if the store has failed or is closed.
+    func checkUsable() throws(LogStoreError) {
         if let failure { throw failure }
     }
 
@@ -360,7 +365,7 @@ package final class LogStore {
 
     /// Converts an error of SQLite or of the store.
     static func failure(_ call: String, _ error: any Error) -> LogStoreError {
-        if let own = error as? LogStoreError { return own }
+        if let storeError = error as? LogStoreError { return storeError }
         guard let error = error as? DatabaseError else {
             return .io(call: call, reason: "\(error)")
         }

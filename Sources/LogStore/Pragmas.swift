@@ -4,7 +4,8 @@
 import GRDB
 
 enum Pragmas {
-    private static let wanted: [(name: String, set: String, found: String)] = [
+    /// Each pragma with the value to set, and the value that SQLite must then report.
+    private static let settings: [(name: String, value: String, expected: String)] = [
         // Set before the journal mode, so that the WAL needs no shared memory, and no other process
         // can open the database.
         ("locking_mode", "EXCLUSIVE", "exclusive"),
@@ -15,21 +16,21 @@ enum Pragmas {
         ("wal_autocheckpoint", "0", "0"),
         ("journal_size_limit", "\(Limits.walBytesMax)", "\(Limits.walBytesMax)"),
         // Debian's default overwrites all removed data with zeros, through the write-ahead log.
-        // Sealed data does not need that, and unencrypted data would remain in the file system's
+        // Encrypted data does not need that, and unencrypted data would remain in the file system's
         // free blocks anyway.
         ("secure_delete", "OFF", "0"),
     ]
 
     static func apply(to database: Database) throws {
-        for pragma in wanted {
-            try database.execute(sql: "PRAGMA \(pragma.name) = \(pragma.set)")
+        for pragma in settings {
+            try database.execute(sql: "PRAGMA \(pragma.name) = \(pragma.value)")
         }
-        for pragma in wanted {
+        for pragma in settings {
             let found = try String.fetchOne(database, sql: "PRAGMA \(pragma.name)") ?? "nothing"
-            guard found == pragma.found else {
+            guard found == pragma.expected else {
                 throw LogStoreError.setting(
                     pragma: pragma.name,
-                    wanted: pragma.found,
+                    wanted: pragma.expected,
                     found: found
                 )
             }

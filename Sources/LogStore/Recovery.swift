@@ -1,10 +1,11 @@
-// Builds each group's hard state and log from the rows of the journal, in order. The code is pure:
-// rows in, groups or damage out.
+// Builds each group's hard state and log from the rows of the journal, in order. Does no I/O.
+// Inconsistent rows are reported as `Damage`.
 //
-// If the cleaner has removed rows, the first remaining rows may refer to removed entries that later
-// rows replace. Until those later rows are read, a group may have a gap between its base and its
-// first entry; the gap must be closed by the last row. A journal that still starts with the
-// directory's first row cannot have any gap.
+// If the cleaner (`LogStore+Cleaning`) has removed rows, the first remaining rows may refer to
+// removed entries that later rows replace. Until those later rows are read, a group may have a gap
+// between its base (the position after which its log starts) and its first entry; the gap must be
+// closed by the last row. A journal that still starts with the directory's first row cannot have
+// any gap.
 
 package import RaftCore
 
@@ -38,6 +39,7 @@ package struct RecoveredGroup: Sendable {
     }
 }
 
+/// Replays the rows of the journal, and verifies their hash chain (`ChainHash`).
 struct Recovery {
     private var logs: [RecoveringLog]
     /// The latest row.
@@ -46,7 +48,7 @@ struct Recovery {
     /// Creates the state before the first row after `start`.
     init(groupCount: Int, start: ChainMark) {
         logs = (0..<groupCount).map {
-            RecoveringLog(group: GroupID(UInt16($0)), isSettled: start.sequence == 0)
+            RecoveringLog(group: GroupID(UInt16($0)), isContiguous: start.sequence == 0)
         }
         last = start
     }
@@ -89,14 +91,14 @@ struct Recovery {
 private struct RecoveringLog {
     let group: GroupID
     /// Whether a gap between the base and the first entry is impossible.
-    var isSettled: Bool
+    var isContiguous: Bool
     private var hardState = HardState()
     private var base = LogPosition.origin
     private var entries: [Entry] = []
 
-    init(group: GroupID, isSettled: Bool) {
+    init(group: GroupID, isContiguous: Bool) {
         self.group = group
-        self.isSettled = isSettled
+        self.isContiguous = isContiguous
     }
 
     mutating func replay(_ part: RowPart, sequence: UInt64) throws(LogStoreError) {
@@ -104,15 +106,15 @@ private struct RecoveringLog {
         if let rebase = part.rebase {
             // The base only moves backward when a group without a usable snapshot is reset to an
             // empty log and starts repairing.
-            let isLost = rebase == .reset(.origin) && part.hardState.isRepairing
-            guard isLost || rebase.base.index >= base.index, move(rebase) else {
+            let isResetForRepair = rebase == .reset(.origin) && part.hardState.isRepairing
+            guard isResetForRepair || rebase.base.index >= base.index, moveBase(rebase) else {
                 throw .damage(.base(sequence: sequence, group, rebase.base.index))
             }
         }
         guard let first = part.entries.first?.index else { return }
         let next = (entries.last?.index ?? base.index).next
-        let mayLeaveHole = entries.isEmpty && !isSettled
-        guard first > base.index, first <= next || mayLeaveHole else {
+        let mayLeaveGap = entries.isEmpty && !isContiguous
+        guard first > base.index, first <= next || mayLeaveGap else {
             throw .damage(.gap(sequence: sequence, group, first))
         }
         let replaced = min(next.distance(from: first), entries.count)
@@ -121,23 +123,23 @@ private struct RecoveringLog {
     }
 
     /// Moves the base. Returns `false` if the new base does not match the log recovered so far.
-    private mutating func move(_ rebase: Rebase) -> Bool {
+    private mutating func moveBase(_ rebase: Rebase) -> Bool {
         guard case .trimmed(let new) = rebase else {
             base = rebase.base
             entries = []
-            isSettled = true
+            isContiguous = true
             return true
         }
         defer { base = new }
         let dropped = new.index.next.distance(from: entries.first?.index ?? new.index.next)
         guard dropped > 0 else {
             // The new base is just before the first entry, or in the gap.
-            defer { if new.index.next == entries.first?.index { isSettled = true } }
-            return new == base || !isSettled
+            defer { if new.index.next == entries.first?.index { isContiguous = true } }
+            return new == base || !isContiguous
         }
         guard dropped <= entries.count, entries[dropped - 1].position == new else { return false }
         entries.removeFirst(dropped)
-        isSettled = true
+        isContiguous = true
         return true
     }
 
@@ -146,8 +148,10 @@ private struct RecoveringLog {
             throw .damage(.gap(sequence: lastRow, group, first))
         }
         let terms = [base.term] + entries.map(\.term)
-        let ascends = zip(terms, terms.dropFirst()).allSatisfy { $0 <= $1 }
-        guard ascends, terms.last ?? .zero <= hardState.term else { throw .damage(.terms(group)) }
+        let areTermsAscending = zip(terms, terms.dropFirst()).allSatisfy { $0 <= $1 }
+        guard areTermsAscending, terms.last ?? .zero <= hardState.term else {
+            throw .damage(.terms(group))
+        }
         var recovered = RecoveredGroup(group: group)
         recovered.hardState = hardState
         recovered.base = base

@@ -21,7 +21,7 @@ extension DataDirectory {
     /// Makes the write-ahead log durable, if there is one. Returns whether all of it was readable.
     /// Unreadable parts stay as they are: no process can read them, and SQLite detects whether they
     /// are needed.
-    func rewriteLog() throws(LogStoreError) -> Bool {
+    func rewriteWAL() throws(LogStoreError) -> Bool {
         let path = walPath
         let file = open(path, O_RDWR | O_CLOEXEC)
         guard file >= 0 else {
@@ -32,21 +32,21 @@ extension DataDirectory {
         var status = stat()
         guard fstat(file, &status) == 0 else { throw .systemError("fstat of \(path)") }
         var chunk = [UInt8](repeating: 0, count: Limits.journalChunkBytes)
-        var wanted = chunk.count
+        var readSize = chunk.count
         var offset: off_t = 0
-        var isWhole = true
+        var isFullyReadable = true
         while offset < status.st_size {
             let count = chunk.withUnsafeMutableBytes {
-                pread(file, $0.baseAddress, wanted, offset)
+                pread(file, $0.baseAddress, readSize, offset)
             }
             guard count > 0 else {
                 // Continue page by page, so that the readable pages around the bad one are still
                 // rewritten.
-                if wanted == Limits.pageBytes {
-                    offset += off_t(wanted)
-                    isWhole = false
+                if readSize == Limits.pageBytes {
+                    offset += off_t(readSize)
+                    isFullyReadable = false
                 }
-                wanted = Limits.pageBytes
+                readSize = Limits.pageBytes
                 continue
             }
             let written = chunk.withUnsafeBytes { pwrite(file, $0.baseAddress, count, offset) }
@@ -54,6 +54,6 @@ extension DataDirectory {
             offset += off_t(count)
         }
         guard fdatasync(file) == 0 else { throw .systemError("fdatasync of \(path)") }
-        return isWhole
+        return isFullyReadable
     }
 }

@@ -1,4 +1,5 @@
-// One row of the journal: the data that one `store` made durable, for all groups.
+// Encodes and decodes one row of the journal: the data that one `LogStore.store` made durable, for
+// all groups.
 //
 //     1 byte    format version
 //     1 byte    flags: bit 0, the body is an LZ4 block
@@ -17,8 +18,8 @@
 //     varints   index of the first entry (0: none), number of entries
 //     ...       entries: term, kind, payload
 //
-// A row that will be sealed is not compressed: its length would reveal what the entries of two
-// sessions have in common.
+// A row that will be sealed (encrypted, see `RowSeal`) is not compressed: its length would reveal
+// what the entries of two sessions have in common.
 //
 // The checksum of a row is checked first, then its chain value, and only then is its content
 // decoded.
@@ -54,10 +55,14 @@ enum Rebase: Hashable {
 
 enum RowCodec {
     static let version: UInt8 = 2
-    private static let compressed: UInt8 = 1
-    private static let repairing: UInt8 = 128
+    private static let compressedFlag: UInt8 = 1
+    private static let repairingFlag: UInt8 = 128
+    /// The bytes of the header that hold the length of the body.
+    private static let bodyLengthRange = 18..<22
+    /// The size of the header and the checksum.
+    private static let overheadBytes = 26
     /// The minimum size for compression: below it, LZ4 would save less than a page.
-    private static let compressFromBytes = 4_096
+    private static let compressionBytesMin = 4_096
 
     enum Compression {
         case none
@@ -88,11 +93,11 @@ enum RowCodec {
         for part in parts { write(part, into: &body) }
         var payload = body.bytes[...]
         var flags: UInt8 = 0
-        if compression == .wholeRow, payload.count >= compressFromBytes,
-            let smaller = LZ4Block.compress(payload), smaller.count < payload.count
+        if compression == .wholeRow, payload.count >= compressionBytesMin,
+            let compressed = LZ4Block.compress(payload), compressed.count < payload.count
         {
-            payload = smaller[...]
-            flags = compressed
+            payload = compressed[...]
+            flags = compressedFlag
         }
         var row = ByteWriter(capacity: payload.count + 32)
         row.write(version)
@@ -139,7 +144,7 @@ enum RowCodec {
             case .trimmed: .trimmed
             case .reset: .reset
             }
-        body.write(tag.rawValue | (isRepairing ? repairing : 0))
+        body.write(tag.rawValue | (isRepairing ? repairingFlag : 0))
         guard let base = rebase?.base else { return }
         body.writeVarint(base.term.rawValue)
         body.writeVarint(base.index.rawValue)
@@ -149,25 +154,27 @@ enum RowCodec {
 
     /// Returns the size that a stored row has, or would have, without compression.
     static func expandedBytes(_ blob: [UInt8]) -> Int {
-        guard blob.count >= 22, blob[0] == version else { return blob.count }
-        let length = blob[18..<22].reversed().reduce(0) { $0 << 8 | Int($1) }
-        return max(blob.count, min(length, Limits.rowBytesMax) + 26)
+        guard blob.count >= bodyLengthRange.upperBound, blob[0] == version else {
+            return blob.count
+        }
+        let length = blob[bodyLengthRange].reversed().reduce(0) { $0 << 8 | Int($1) }
+        return max(blob.count, min(length, Limits.rowBytesMax) + overheadBytes)
     }
 
     /// Decodes a row. Returns its parts and the chain value that it continues.
     static func decode(_ row: [UInt8]) throws(DecodeError) -> (chain: ChainValue, parts: [RowPart])
     {
-        guard row.count >= 26 else { throw .truncated }
+        guard row.count >= overheadBytes else { throw .truncated }
         var reader = try ByteReader(checked: row[...])
         let version = try reader.readUInt8()
         guard version == Self.version else { throw .unknownTag(version) }
         let flags = try reader.readUInt8()
-        guard flags & ~compressed == 0 else { throw .unknownTag(flags) }
+        guard flags & ~compressedFlag == 0 else { throw .unknownTag(flags) }
         let chain = ChainValue(high: try reader.readUInt64(), low: try reader.readUInt64())
         let bodyBytes = Int(try reader.readUInt32())
         guard bodyBytes <= Limits.rowBytesMax else { throw .tooLarge(bodyBytes) }
         var payload = reader.readRest()
-        if flags & compressed != 0 {
+        if flags & compressedFlag != 0 {
             payload = try LZ4Block.decompress(
                 payload,
                 originalCount: bodyBytes,
@@ -196,8 +203,8 @@ enum RowCodec {
         hardState.vote = vote == 0 ? nil : NodeID(vote)
         hardState.commit = LogIndex(try reader.readVarint())
         let byte = try reader.readUInt8()
-        hardState.isRepairing = byte & repairing != 0
-        let rebase = try rebase(byte & ~repairing, &reader)
+        hardState.isRepairing = byte & repairingFlag != 0
+        let rebase = try rebase(byte & ~repairingFlag, &reader)
         let first = try index(&reader)
         let count = try reader.readCount(limit: Limits.rowEntriesMax)
         guard count == 0 || first >= 1 else { throw .invalid("index of a row's first entry") }

@@ -1,4 +1,5 @@
-// The stored form of a row: the row itself, or the row sealed with a key of its own.
+// Seals (encrypts and authenticates) and opens the rows of the journal, each with its own derived
+// key. If encryption is off, a row is stored unchanged. A sealed row has this format:
 //
 //     1 byte     3 (an unencrypted row starts with its version, which differs from 3)
 //     40 bytes   master key and salt (`SealedHead`)
@@ -11,25 +12,30 @@ import Bytes
 import Sealing
 
 enum RowSeal {
-    static let mark: UInt8 = 3
+    static let sealedMarker: UInt8 = 3
     private static let headBytes = 1 + SealedHead.byteCount + 4
     private static let purpose = "holdfast journal row 1"
 
     /// The key of a row; `nil` if it is unencrypted.
     typealias Key = KeyID?
 
+    /// Returns the bytes to store for `row`, and the id of the master key that sealed them.
     static func seal(
         _ row: [UInt8],
         sequence: UInt64,
         _ keys: SealingKeys
     ) -> (blob: [UInt8], key: Key) {
         guard let (head, context) = keys.begin(purpose: purpose) else { return (row, nil) }
-        let box = context.seal(row[...], number: 0, associated: associatedData(sequence)[...])
-        var blob = ByteWriter(capacity: headBytes + box.count)
-        blob.write(mark)
+        let ciphertext = context.seal(
+            row[...],
+            number: 0,
+            associated: associatedData(sequence)[...]
+        )
+        var blob = ByteWriter(capacity: headBytes + ciphertext.count)
+        blob.write(sealedMarker)
         head.write(to: &blob)
         blob.write(CRC32C.checksum(blob.bytes))
-        blob.write(box)
+        blob.write(ciphertext)
         return (blob.bytes, head.key)
     }
 
@@ -40,7 +46,7 @@ enum RowSeal {
         sequence: UInt64,
         _ keys: SealingKeys
     ) throws(LogStoreError) -> (row: [UInt8], key: Key) {
-        guard blob.first == mark else { return (blob, nil) }
+        guard blob.first == sealedMarker else { return (blob, nil) }
         let head: SealedHead
         do {
             var reader = try ByteReader(checked: blob.prefix(headBytes))
@@ -76,7 +82,7 @@ enum RowSeal {
 }
 
 /// Tracks the keys with which the rows of the journal are sealed.
-struct KeyUse {
+struct KeyUsage {
     /// The latest row of each key. `nil`: unencrypted.
     private var latest: [RowSeal.Key: UInt64] = [:]
 

@@ -16,11 +16,11 @@ extension DataDirectory {
     /// Replaces SQLite's "malformed" error with one that names the unreadable file, if there is
     /// one. SQLite also reports read errors as corruption, so this reads the journal's files in
     /// full.
-    static func explain(_ reason: LogStoreError, in directory: String) -> LogStoreError {
+    static func diagnose(_ reason: LogStoreError, in directory: String) -> LogStoreError {
         guard case .damage(.database) = reason else { return reason }
         for name in [databaseName, walName] {
             do throws(LogStoreError) {
-                try readThrough(directory + name)
+                try readToEnd(directory + name)
             } catch {
                 return error
             }
@@ -28,7 +28,7 @@ extension DataDirectory {
         return reason
     }
 
-    private static func readThrough(_ path: String) throws(LogStoreError) {
+    private static func readToEnd(_ path: String) throws(LogStoreError) {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         // A missing file is reported elsewhere.
         guard file >= 0 else { return }

@@ -4,7 +4,7 @@
 //
 //     twice      8 bytes   number of writes
 //                4 bytes   number of groups
-//                each      term 8, vote 8 (0: none), 1 if repairing 1
+//                each      group: term u64, vote u64 (0: none), repairing flag u8
 //                4 bytes   CRC-32C of all of this
 //                zeros up to a whole page
 //
@@ -112,10 +112,10 @@ struct VoteFile {
 
     /// Makes the votes in the parts durable, if any have changed.
     mutating func persist(_ parts: [RowPart]) throws(LogStoreError) {
-        let isNew = parts.contains {
+        let hasChanges = parts.contains {
             records[Int($0.group.rawValue)] != VoteRecord($0.hardState)
         }
-        guard isNew else { return }
+        guard hasChanges else { return }
         for part in parts { records[Int(part.group.rawValue)] = VoteRecord(part.hardState) }
         try write()
     }
@@ -153,10 +153,12 @@ struct VoteFile {
             writer.write(record.isRepairing)
         }
         writer.write(CRC32C.checksum(writer.bytes))
-        let rest = Self.offset(ofCopy: 1, records.count) - writer.bytes.count
-        return writer.bytes + [UInt8](repeating: 0, count: rest)
+        let padding = Self.offset(ofCopy: 1, records.count) - writer.bytes.count
+        return writer.bytes + [UInt8](repeating: 0, count: padding)
     }
 
+    /// The size of one copy without padding: 16 bytes of counts and checksum, and 17 for each
+    /// group.
     private static func byteCount(_ groupCount: Int) -> Int { 16 + 17 * groupCount }
 
     /// Returns the offset of a copy. The copies are on separate pages, so one bad sector cannot

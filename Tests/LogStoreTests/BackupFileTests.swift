@@ -238,14 +238,16 @@ struct BackupFileTests {
         func text(_ path: String) throws -> String {
             try String(contentsOfFile: path, encoding: .utf8)
         }
-        for way in NewName.allCases {
+        for method in ExclusiveRename.allCases {
             try put("backup", old)
             try put("other", new)
-            #expect(throws: LogStoreError.self) { try NewName.give(new, to: old, ways: [way]) }
+            #expect(throws: LogStoreError.self) {
+                try ExclusiveRename.move(old, to: new, methods: [method])
+            }
             #expect(try text(new) == "other")
             #expect(try text(old) == "backup")
             try FileManager.default.removeItem(atPath: new)
-            try NewName.give(new, to: old, ways: [way])
+            try ExclusiveRename.move(old, to: new, methods: [method])
             #expect(try text(new) == "backup")
             try FileManager.default.removeItem(atPath: new)
         }

@@ -153,14 +153,14 @@ struct CleaningTests {
         var replaced = 0
         var added = 0
         for round in 0..<200 where store.plan?.groups == [slow] {
-            let read = store.plan?.read.count ?? 0
+            let read = store.plan?.entriesRead.count ?? 0
             if round == 3 {
                 // A new leader replaces the end of the log, and some of what was read.
                 #expect(read > 5)
                 model = model.prefix(5) + [command(2, 6, bytes: 100), noop(2, 7)]
                 try store.store([(slow, batch(term: 2, [model[5], model[6]]))])
                 replaced += 1
-                #expect(store.plan?.read.count == 5)
+                #expect(store.plan?.entriesRead.count == 5)
             } else if round < 6 {
                 let term = model[model.count - 1].term.rawValue
                 model.append(command(term, UInt64(model.count + 1), bytes: 100))

@@ -150,7 +150,7 @@ struct JournalMapTests {
         // Relocating only group 3 would free less than half.
         let plan = map.plan(rule)
         #expect(plan?.groups == [GroupID(2), GroupID(3)])
-        #expect(plan?.cut == map.oldestRow(of: GroupID(1)))
+        #expect(plan?.cutoff == map.oldestRow(of: GroupID(1)))
         // At least twice the live bytes must be obsolete, too.
         add(2, 2, bytes: 40_000)
         #expect(map.plan(rule) == nil)

@@ -495,17 +495,17 @@ struct SealedStoreTests {
         }
         let (head, context) = try #require(keys.begin(purpose: SnapshotSeal.purpose))
         let seal = SnapshotSeal(context, header: [1, 2, 3])
-        let box = seal.box(of: row[...], number: 4)
-        #expect(try seal.section(of: box[...], number: 4) == row)
+        let box = seal.encrypt(row[...], number: 4)
+        #expect(try seal.decrypt(box[...], number: 4) == row)
         #expect(throws: DecodeError.checksumMismatch) {
-            _ = try seal.section(of: box[...], number: 5)
+            _ = try seal.decrypt(box[...], number: 5)
         }
         let other = SnapshotSeal(
             try keys.resume(head, purpose: SnapshotSeal.purpose),
             header: [1, 2, 4]
         )
         #expect(throws: DecodeError.checksumMismatch) {
-            _ = try other.section(of: box[...], number: 4)
+            _ = try other.decrypt(box[...], number: 4)
         }
     }
 
@@ -520,7 +520,7 @@ struct SealedStoreTests {
                 _ = try RowSeal.open(Array(blob.prefix(length)), sequence: 1, keys)
             }
             var noise = (0..<length).map { _ in UInt8(truncatingIfNeeded: random.next()) }
-            noise[0] = RowSeal.mark
+            noise[0] = RowSeal.sealedMarker
             #expect(throws: LogStoreError.self) { _ = try RowSeal.open(noise, sequence: 1, keys) }
             count += 2
         }

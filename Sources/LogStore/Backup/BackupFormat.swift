@@ -12,8 +12,8 @@
 //                4 bytes   CRC-32C of this so far
 //                ...       the unchanged snapshot file (`SnapshotFormat`)
 //
-// The file ends there. Each snapshot has its own checksums, and is sealed if the cluster seals its
-// data, so the backup itself needs no seal.
+// The file ends there. Each snapshot has its own checksums, and is encrypted if the cluster
+// encrypts its data, so the backup adds no encryption of its own.
 
 import Bytes
 package import RaftCore

@@ -13,8 +13,8 @@ package final class BackupReader {
     private let parts: [(part: BackupPart, start: UInt64)]
 
     /// Throws `LogStoreError.damage` if the file's headers do not describe exactly one snapshot of
-    /// every group. Without `keys`, sealed sections are not decrypted: their checksums are checked,
-    /// and they are returned empty.
+    /// every group. Without `keys`, encrypted sections are not decrypted: their checksums are
+    /// checked, and they are returned empty.
     package init(path: String, keys: SealingKeys?) throws(LogStoreError) {
         self.path = path
         self.keys = keys

@@ -1,8 +1,9 @@
-// Writes a backup: chunks of each group's snapshot in, one durable file out. An unfinished backup
-// is removed, unless the process is killed: then a file `PATH.unfinished-` with the process id
-// remains.
+// Writes the snapshots of all groups into one backup file (see `BackupFormat`). An unfinished
+// backup is removed, unless the process is killed: then a file `PATH.unfinished-` with the process
+// id remains.
 //
-//     (begin -> append ... append, or add), for each group in order -> finish
+// For each group in order, call `begin` and then `append` for each chunk, or call `add` once. Then
+// call `finish`.
 
 import Foundation
 import Glibc
@@ -17,9 +18,9 @@ package final class BackupWriter {
     private let cluster: ClusterID
     private let groupCount: Int
     private var isFinished = false
-    private var next: UInt16 = 0
+    private var nextGroup: UInt16 = 0
     /// The number of bytes still to be written for the current group.
-    private var missing: UInt64 = 0
+    private var remainingBytes: UInt64 = 0
     /// The number of bytes written so far.
     package private(set) var end: UInt64 = 0
     /// The offset of the current group.
@@ -61,9 +62,9 @@ package final class BackupWriter {
     private static func scratch(for path: String) -> String { temporary(for: path) + ".group" }
 
     /// Returns the cluster of a snapshot file, given its first bytes; `nil` if they are invalid.
-    package static func cluster(ofSnapshot beginning: ArraySlice<UInt8>) -> ClusterID? {
+    package static func cluster(ofSnapshot firstBytes: ArraySlice<UInt8>) -> ClusterID? {
         do {
-            let start = Array(beginning.prefix(SnapshotFormat.headerBytesMax))
+            let start = Array(firstBytes.prefix(SnapshotFormat.headerBytesMax))
             return try SnapshotFormat.headerIfComplete(start)?.header.cluster
         } catch {
             return nil
@@ -72,19 +73,22 @@ package final class BackupWriter {
 
     /// Starts the next group, whose snapshot file has this size.
     package func begin(at position: LogPosition, byteCount: UInt64) throws(LogStoreError) {
-        precondition(missing == 0 && Int(next) < groupCount, "the previous group is complete")
+        precondition(
+            remainingBytes == 0 && Int(nextGroup) < groupCount,
+            "the previous group is complete"
+        )
         start = end
-        let part = BackupPart(group: GroupID(next), position: position, byteCount: byteCount)
+        let part = BackupPart(group: GroupID(nextGroup), position: position, byteCount: byteCount)
         try write(BackupFormat.encode(part)[...])
-        missing = byteCount
-        next += 1
+        remainingBytes = byteCount
+        nextGroup += 1
     }
 
     /// Removes the current group, because its snapshot no longer exists.
     package func rollBack() throws(LogStoreError) {
-        precondition(next > 0 && !isFinished)
-        next -= 1
-        missing = 0
+        precondition(nextGroup > 0 && !isFinished)
+        nextGroup -= 1
+        remainingBytes = 0
         end = start
         guard ftruncate(descriptor, off_t(start)) == 0,
             lseek(descriptor, off_t(start), SEEK_SET) == off_t(start)
@@ -93,9 +97,9 @@ package final class BackupWriter {
 
     /// Adds the next chunk of the group.
     package func append(_ bytes: ArraySlice<UInt8>) throws(LogStoreError) {
-        precondition(UInt64(bytes.count) <= missing, "a group has the announced size")
+        precondition(UInt64(bytes.count) <= remainingBytes, "a group has the announced size")
         try write(bytes)
-        missing -= UInt64(bytes.count)
+        remainingBytes -= UInt64(bytes.count)
     }
 
     /// Adds the next group as a whole: `store` writes its snapshot, which is sealed with `keys`.
@@ -109,14 +113,14 @@ package final class BackupWriter {
             throw .systemError("making the directory \(directory)")
         }
         let files = SnapshotFiles(directory: directory, cluster: cluster, keys: keys)
-        let group = GroupID(next)
+        let group = GroupID(nextGroup)
         try store(try files.writer(of: group, at: mark))
         guard let reader = try files.reader(of: group, at: mark.position) else {
             throw .damage(.missingFile(directory))
         }
         try begin(at: mark.position, byteCount: reader.byteCount)
         var offset: UInt64 = 0
-        while missing > 0 {
+        while remainingBytes > 0 {
             let chunk = try reader.read(at: offset, bytesMax: Limits.snapshotWriteBackBytes)
             guard case .bytes(let bytes, _) = chunk else { throw .damage(.missingFile(directory)) }
             try append(bytes[...])
@@ -133,11 +137,11 @@ package final class BackupWriter {
     /// name now exists, or if a snapshot fails the checks that are possible without the keys.
     @discardableResult
     package func finish() throws(LogStoreError) -> UInt64 {
-        precondition(missing == 0 && Int(next) == groupCount, "all groups are complete")
+        precondition(remainingBytes == 0 && Int(nextGroup) == groupCount, "all groups are complete")
         guard fsync(descriptor) == 0 else { throw .systemError("fsync of \(temporary)") }
         let written = try BackupReader(path: temporary, keys: nil)
         for group in 0..<groupCount { try written.sections(of: GroupID(UInt16(group))) { _ in } }
-        try NewName.give(path, to: temporary)
+        try ExclusiveRename.move(temporary, to: path)
         isFinished = true
         try DataDirectory.sync(parentOf: path)
         return end

@@ -31,11 +31,11 @@ package struct Founders {
     }
 
     /// Creates the error for a node that cannot start without the file.
-    package func unusable(_ what: String) -> StartError {
+    package func unusable(_ problem: String) -> StartError {
         .reason(
             .damage(
-                "\(path) is \(what), and a group needs it. Replace this node with one that has a "
-                    + "new id ('holdfast members replace')."
+                "\(path) is \(problem), and a group needs it. Replace this node with one that has "
+                    + "a new id ('holdfast members replace')."
             )
         )
     }

@@ -1,5 +1,6 @@
-// The file `peers`: the peers that this node has seen, with the incarnations of their disks. A peer
-// that returns with a different disk must still be recognized after a restart.
+// The file `peers`: the peers that this node has seen, with their incarnations (the random ids of
+// their data directories). A peer that returns with a different disk must still be recognized after
+// a restart.
 
 import Bytes
 package import PeerWire
@@ -9,7 +10,7 @@ package struct PeersFile: Sendable {
 
     package init(directory: String) { path = directory + "/peers" }
 
-    /// Reads the file; `nil` if there is none. `own` is this node's hello.
+    /// Reads the file; `nil` if there is none. `own` is this node's handshake.
     package func read(own: Hello) throws(StartError) -> KnownPeers? {
         let bytes: [UInt8]?
         do {
@@ -26,11 +27,11 @@ package struct PeersFile: Sendable {
     }
 
     /// Creates the error for a node that cannot start without the file.
-    package func unusable(_ what: String) -> StartError {
+    package func unusable(_ problem: String) -> StartError {
         .reason(
             .damage(
-                "\(path) \(what). It says which peers this node has met, so that a peer that lost "
-                    + "its disk cannot return under its old id. Restore it, or replace this "
+                "\(path) \(problem). It says which peers this node has met, so that a peer that "
+                    + "lost its disk cannot return under its old id. Restore it, or replace this "
                     + "node with one that has a new id ('holdfast members replace')."
             )
         )

@@ -59,9 +59,9 @@ package struct RestoreRecord: Hashable, Sendable {
 
     /// The names and values, for the log and for INFO.
     package var fields: [(name: String, value: String)] {
-        let own = [("state", stateText)]
-        guard let backup else { return own }
-        return own + [
+        let stateFields = [("state", stateText)]
+        guard let backup else { return stateFields }
+        return stateFields + [
             ("cluster", backup.cluster), ("taken", "\(backup.taken)"),
             ("sessions", "\(backup.sessions)"), ("ended", "\(backup.ended)"),
         ]

@@ -41,7 +41,7 @@ final class UnfinishedFile {
     /// Writes the buffered data to the disk, and then pauses for as long as the write took (clamped
     /// by `Limits`), so that commits can use the disk.
     private func writeBack() throws(LogStoreError) {
-        let began = ContinuousClock.now
+        let startTime = ContinuousClock.now
         let start = Int64(byteCount) - Int64(bufferedBytes)
         guard log_store_write_back(descriptor, start, Int64(bufferedBytes)) == 0 else {
             // The sync at the end would not report the error again.
@@ -50,7 +50,7 @@ final class UnfinishedFile {
         bufferedBytes = 0
         let pause = max(
             Limits.snapshotPauseMin,
-            min(ContinuousClock.now - began, Limits.snapshotPauseMax)
+            min(ContinuousClock.now - startTime, Limits.snapshotPauseMax)
         )
         // Without the pause commits would wait for these writes one after another.
         Thread.sleep(forTimeInterval: pause / .seconds(1))
@@ -144,8 +144,8 @@ final class ReadableFile: Sendable {
 
     /// Returns `count` bytes from `offset` on, or fewer if the file ends first.
     func read(at offset: UInt64, count: Int) throws(LogStoreError) -> [UInt8] {
-        let left = byteCount - min(offset, byteCount)
-        let wanted = Int(min(UInt64(clamping: count), left))
+        let remaining = byteCount - min(offset, byteCount)
+        let wanted = Int(min(UInt64(clamping: count), remaining))
         var failed = false
         let bytes = [UInt8](unsafeUninitializedCapacity: wanted) { buffer, initialized in
             let raw = UnsafeMutableRawBufferPointer(buffer)

@@ -1,4 +1,4 @@
-// Finds snapshots that are not sealed with the current key, and reseals them.
+// Finds snapshots that are not sealed (encrypted) with the current key, and rewrites them with it.
 
 import Bytes
 package import Sealing
@@ -25,17 +25,17 @@ extension SnapshotFiles {
     }
 
     /// Starts resealing the next snapshot whose key is not the current one and satisfies
-    /// `isWanted`. Ignores files in `skipped`. `resealing` is `nil` if no such snapshot remains;
-    /// `failures` lists the files that could not be opened.
+    /// `shouldReseal`. Ignores files in `skipped`. `resealing` is `nil` if no such snapshot
+    /// remains; `failures` lists the files that could not be opened.
     package func nextToReseal(
         skipping skipped: Set<String> = [],
-        where isWanted: (KeyID?) -> Bool = { _ in true }
+        where shouldReseal: (KeyID?) -> Bool = { _ in true }
     ) throws(LogStoreError) -> (resealing: SnapshotResealing?, failures: [Failure]) {
         var failures: [Failure] = []
         for name in try names() where !skipped.contains(path(name)) {
             do throws(LogStoreError) {
                 guard let reader = try reader(of: name.group, at: name.position),
-                    reader.key != keys.current, isWanted(reader.key)
+                    reader.key != keys.current, shouldReseal(reader.key)
                 else { continue }
                 return (try SnapshotResealing(of: reader, path(name), self), failures)
             } catch {
@@ -59,7 +59,7 @@ package final class SnapshotResealing {
         _ files: SnapshotFiles
     ) throws(LogStoreError) {
         self.file = file
-        sections = try reader.sectionsOneByOne()
+        sections = try reader.sectionIterator()
         writer = try files.writer(of: reader.group, at: reader.mark)
     }
 

@@ -64,7 +64,7 @@ package struct SnapshotFiles: Sendable {
 
     /// Returns the number of bytes by which the unencrypted snapshots grow when they are sealed one
     /// by one, plus the size of the largest, of which two copies exist for a while.
-    func growthBySealing() throws(LogStoreError) -> UInt64 {
+    func bytesNeededToSeal() throws(LogStoreError) -> UInt64 {
         var growth: UInt64 = 0
         var largest: UInt64 = 0
         for name in try names() {

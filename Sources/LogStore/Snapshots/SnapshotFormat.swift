@@ -1,4 +1,5 @@
 // The file format of snapshots. Followers receive the unchanged file, so it does not name a node.
+// "Sealed" means encrypted and authenticated (`SnapshotSeal`).
 //
 //     header     4 bytes   "hfsn"
 //                1 byte    1, or 2 if the sections are sealed
@@ -8,7 +9,7 @@
 //                2 bytes   length of the membership, and that many bytes (`Membership.encoded`)
 //                40 bytes  if sealed: master key and salt (`SealedHead`)
 //                4 bytes   CRC-32C of the header so far
-//     section    1 byte    kind: 1 plain, 2 an LZ4 block, 3 sealed
+//     section    1 byte    kind: 1 uncompressed, 2 an LZ4 block, 3 sealed
 //     (many)     4 bytes   length in the file
 //                4 bytes   length before compression
 //                4 bytes   CRC-32C of the 9 bytes before and of the section
@@ -47,7 +48,7 @@ enum SnapshotFormat {
 
     enum Kind: UInt8 {
         case trailer = 0
-        case plain = 1
+        case uncompressed = 1
         case compressed = 2
         case sealed = 3
     }
@@ -102,10 +103,10 @@ enum SnapshotFormat {
         number: UInt64 = 0
     ) -> [UInt8] {
         if let seal {
-            return frame(.sealed, seal.box(of: section, number: number)[...], of: section.count)
+            return frame(.sealed, seal.encrypt(section, number: number)[...], of: section.count)
         }
         guard let compressed = LZ4Block.compress(section) else {
-            return frame(.plain, section, of: section.count)
+            return frame(.uncompressed, section, of: section.count)
         }
         return frame(.compressed, compressed[...], of: section.count)
     }
@@ -217,7 +218,7 @@ enum SnapshotFormat {
         )
     }
 
-    static func checkSum(_ block: [UInt8], _ frame: Frame) throws(DecodeError) {
+    static func verifyChecksum(_ block: [UInt8], _ frame: Frame) throws(DecodeError) {
         let seed = CRC32C.checksum(block[..<(frameBytes - 4)])
         guard CRC32C.checksum(block[frameBytes...], seed: seed) == frame.checksum else {
             throw .checksumMismatch
@@ -232,13 +233,13 @@ enum SnapshotFormat {
         _ seal: SnapshotSeal? = nil,
         number: UInt64 = 0
     ) throws(DecodeError) -> ArraySlice<UInt8> {
-        try checkSum(block, frame)
+        try verifyChecksum(block, frame)
         let bytes = block[frameBytes...]
         guard (frame.kind == .sealed) == (seal != nil) else {
             throw .invalid("kind of a snapshot section")
         }
         if let seal {
-            let section = try seal.section(of: bytes, number: number)
+            let section = try seal.decrypt(bytes, number: number)
             guard section.count == frame.originalCount else { throw .invalid("snapshot section") }
             return section[...]
         }
@@ -256,14 +257,14 @@ enum SnapshotFormat {
     /// Returns the maximum size of a sealed file with these sections.
     static func sealedByteCount(_ totals: Totals) throws(DecodeError) -> UInt64 {
         let frame = UInt64(frameBytes + SealingContext.tagByteCount)
-        let (frames, overflow) = frame.multipliedReportingOverflow(by: totals.sections)
-        let ends = UInt64(headerBytesMax + trailerBytes + SealingContext.tagByteCount)
-        let (bytes, more) = frames.addingReportingOverflow(ends)
-        let (all, most) = bytes.addingReportingOverflow(totals.bytes)
-        guard !overflow, !more, !most, all <= UInt64(Int64.max) else {
+        let (frames, framesOverflow) = frame.multipliedReportingOverflow(by: totals.sections)
+        let headerAndTrailer = UInt64(headerBytesMax + trailerBytes + SealingContext.tagByteCount)
+        let (bytes, overheadOverflow) = frames.addingReportingOverflow(headerAndTrailer)
+        let (total, totalOverflow) = bytes.addingReportingOverflow(totals.bytes)
+        guard !framesOverflow, !overheadOverflow, !totalOverflow, total <= UInt64(Int64.max) else {
             throw .invalid("totals of a snapshot")
         }
-        return all
+        return total
     }
 
     static func totals(_ bytes: [UInt8]) throws(DecodeError) -> Totals {

@@ -12,7 +12,7 @@ package final class SnapshotReader: Sendable {
     private let file: ReadableFile
     private let header: SnapshotHeader
     private let keys: SealingKeys
-    /// The key with which the sections are sealed. `nil`: unencrypted.
+    /// The key with which the sections are sealed (encrypted). `nil`: unencrypted.
     package let key: KeyID?
     /// Distinguishes this file from a resealed copy with the same name.
     package let tag: UInt32
@@ -61,8 +61,8 @@ package final class SnapshotReader: Sendable {
         return .bytes(bytes[...], isLast: offset + UInt64(wanted) == byteCount)
     }
 
-    /// Checks the seal at the end of the file. No checksum covers it, so a node that forwards the
-    /// file without the key cannot detect damage there.
+    /// Checks the authentication tag at the end of the file. No checksum covers it, so a node that
+    /// forwards the file without the key cannot detect damage there.
     package func checkEnd() throws(LogStoreError) {
         do {
             var scanner = try SnapshotScanner(file, keys)
@@ -72,7 +72,8 @@ package final class SnapshotReader: Sendable {
         }
     }
 
-    /// The size of the file when it is sealed, which means uncompressed, according to its trailer.
+    /// Returns the maximum size that the file would have if it were sealed, computed from its
+    /// trailer. Sealed sections are not compressed.
     func sealedByteCount() throws(LogStoreError) -> UInt64 {
         let trailerBytes = UInt64(SnapshotFormat.trailerBytes)
         let start = byteCount - min(byteCount, trailerBytes)
@@ -91,7 +92,7 @@ package final class SnapshotReader: Sendable {
 
     /// Returns the sections one by one, for callers with other work in between. Throws the same
     /// errors as `sections`, as does each step.
-    func sectionsOneByOne() throws(LogStoreError) -> SnapshotSections {
+    func sectionIterator() throws(LogStoreError) -> SnapshotSections {
         do {
             return SnapshotSections(of: file, try SnapshotScanner(file, keys))
         } catch {

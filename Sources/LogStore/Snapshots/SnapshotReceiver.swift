@@ -15,15 +15,15 @@ package final class SnapshotReceiver {
     private let file: UnfinishedFile
     private var state = State.receiving
     /// The start of the file, until the header is complete.
-    private var beginning: [UInt8]? = []
-    /// The key with which the sections are sealed. `nil`: unencrypted, or the header is not
-    /// complete yet.
+    private var partialHeader: [UInt8]? = []
+    /// The key with which the sections are sealed (encrypted). `nil`: unencrypted, or the header is
+    /// not complete yet.
     package private(set) var key: KeyID?
 
     private enum State {
         case receiving
         case verified
-        case kept
+        case committed
     }
 
     init(_ files: SnapshotFiles, _ header: SnapshotHeader) throws(LogStoreError) {
@@ -51,15 +51,15 @@ package final class SnapshotReceiver {
 
     /// Checks the header early: if the key is missing, the rest need not be sent.
     private func readHeader(_ bytes: ArraySlice<UInt8>) throws(LogStoreError) {
-        guard let start = beginning else { return }
-        let known = start + bytes.prefix(SnapshotFormat.headerBytesMax)
+        guard let start = partialHeader else { return }
+        let buffered = start + bytes.prefix(SnapshotFormat.headerBytesMax)
         let found: (header: SnapshotHeader, head: SealedHead?)?
         do {
-            found = try SnapshotFormat.headerIfComplete(known)
+            found = try SnapshotFormat.headerIfComplete(buffered)
         } catch {
             throw ScanFailure.invalid(error).refusal(of: header)
         }
-        beginning = found == nil ? known : nil
+        partialHeader = found == nil ? buffered : nil
         guard let found else { return }
         guard found.header == header else { throw ScanFailure.otherSnapshot.refusal(of: header) }
         guard let head = found.head else { return }
@@ -94,7 +94,7 @@ package final class SnapshotReceiver {
     /// level.
     package func keep(level: ClusterLevel = .first) throws(LogStoreError) {
         precondition(state == .verified)
-        state = .kept
+        state = .committed
         let name = SnapshotName(group: header.group, position: header.mark.position)
         try files.commit(file, as: name, level: level)
     }

@@ -1,4 +1,5 @@
-// Reads a snapshot file from start to end and checks everything: header, sections, trailer, end.
+// Reads a snapshot file from start to end and checks everything: header, sections, trailer and
+// length (see `SnapshotFormat`). Decrypts sections that are sealed (`SnapshotSeal`).
 
 import Bytes
 import RaftCore
@@ -139,7 +140,7 @@ struct SnapshotScanner {
             return try SnapshotFormat.section(block, frame, seal, number: totals.sections)
         }
         guard frame.kind == .sealed else { throw .invalid("kind of a snapshot section") }
-        try SnapshotFormat.checkSum(block, frame)
+        try SnapshotFormat.verifyChecksum(block, frame)
         return []
     }
 
@@ -159,7 +160,7 @@ struct SnapshotScanner {
         }
     }
 
-    /// Checks only the seal at the file's end, if it has one.
+    /// Checks only the authentication tag at the file's end, if it has one.
     mutating func checkEnd() throws(ScanFailure) {
         guard head != nil else { return }
         try openSeal()

@@ -1,6 +1,6 @@
-// The seal of one snapshot file: each section is sealed separately, with its number and the file's
-// header as authenticated data; the trailer has a tag. So sections cannot be moved within or
-// between files, and truncation is detected.
+// Seals (encrypts and authenticates) one snapshot file: each section is sealed separately, with its
+// number and the file's header as authenticated data; the trailer has a tag. So sections cannot be
+// moved within or between files, and truncation is detected.
 
 import Bytes
 import Sealing
@@ -19,21 +19,22 @@ struct SnapshotSeal {
         self.header = header
     }
 
-    func box(of section: ArraySlice<UInt8>, number: UInt64) -> [UInt8] {
+    func encrypt(_ section: ArraySlice<UInt8>, number: UInt64) -> [UInt8] {
         context.seal(section, number: number, associated: header[...])
     }
 
-    func section(
-        of box: ArraySlice<UInt8>,
+    func decrypt(
+        _ ciphertext: ArraySlice<UInt8>,
         number: UInt64
     ) throws(DecodeError) -> [UInt8] {
         do {
-            return try context.open(box, number: number, associated: header[...])
+            return try context.open(ciphertext, number: number, associated: header[...])
         } catch {
             throw .checksumMismatch
         }
     }
 
+    /// Returns the tag that authenticates the header and `trailer`.
     func tag(of trailer: [UInt8]) -> [UInt8] {
         context.seal([], number: Self.trailerNumber, associated: (header + trailer)[...])
     }

@@ -8,7 +8,7 @@ package struct SnapshotStreams {
     private let files: SnapshotFiles
     private let group: GroupID
     /// At most one for each follower, so their number is limited by the group's members.
-    private var open: [(follower: NodeID, reader: SnapshotReader)] = []
+    private var readers: [(follower: NodeID, reader: SnapshotReader)] = []
 
     package init(_ files: SnapshotFiles, of group: GroupID) {
         self.files = files
@@ -16,27 +16,27 @@ package struct SnapshotStreams {
     }
 
     /// The number of open snapshots.
-    package var count: Int { open.count }
+    package var count: Int { readers.count }
 
     /// Reads the chunk that `fetch` requests.
     package mutating func read(_ fetch: SnapshotFetch) throws(LogStoreError) -> FetchedChunk {
-        let known = open.first { $0.follower == fetch.follower }?.reader
-        if let known, known.mark.position == fetch.mark.position {
-            return try known.read(at: fetch.offset, bytesMax: fetch.bytesMax)
+        let openReader = readers.first { $0.follower == fetch.follower }?.reader
+        if let openReader, openReader.mark.position == fetch.mark.position {
+            return try openReader.read(at: fetch.offset, bytesMax: fetch.bytesMax)
         }
         close(fetch.follower)
         guard let reader = try files.reader(of: group, at: fetch.mark.position) else {
             return .gone
         }
-        open.append((fetch.follower, reader))
+        readers.append((fetch.follower, reader))
         return try reader.read(at: fetch.offset, bytesMax: fetch.bytesMax)
     }
 
     /// Closes a follower's snapshot after its transfer.
     package mutating func close(_ follower: NodeID) {
-        open.removeAll { $0.follower == follower }
+        readers.removeAll { $0.follower == follower }
     }
 
     /// Closes all snapshots when this node stops leading.
-    package mutating func closeAll() { open = [] }
+    package mutating func closeAll() { readers = [] }
 }

@@ -1,5 +1,5 @@
-// Writes a snapshot of this node's own state: sections in, a durable file out. An unfinished file
-// is removed.
+// Writes a snapshot of this node's own state to a file, section by section (see `SnapshotFormat`).
+// An unfinished file is removed.
 
 package import Bytes
 package import RaftCore
@@ -11,7 +11,7 @@ package final class SnapshotWriter {
     private let header: SnapshotHeader
     private let file: UnfinishedFile
     private let seal: SnapshotSeal?
-    /// The key with which the snapshot will be sealed. `nil`: unencrypted.
+    /// The key with which the snapshot will be sealed (encrypted). `nil`: unencrypted.
     package let key: KeyID?
     private var totals: SnapshotFormat.Totals
     private var isFinished = false

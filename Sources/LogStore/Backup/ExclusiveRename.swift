@@ -4,7 +4,7 @@
 import CLogStore
 import Glibc
 
-enum NewName: CaseIterable {
+enum ExclusiveRename: CaseIterable {
     /// A rename that fails if the name is taken. Supported by local file systems.
     case rename
     /// A hard link; the old name is removed later. Supported by network file systems.
@@ -14,14 +14,14 @@ enum NewName: CaseIterable {
     case reserve
 
     /// Renames the file at `old` to `new`. Throws if that name is taken, or if the file system
-    /// supports none of the `ways`.
-    static func give(
-        _ new: String,
-        to old: String,
-        ways: [NewName] = NewName.allCases
+    /// supports none of the `methods`.
+    static func move(
+        _ old: String,
+        to new: String,
+        methods: [ExclusiveRename] = ExclusiveRename.allCases
     ) throws(LogStoreError) {
-        for way in ways {
-            if way.give(new, to: old) { return }
+        for method in methods {
+            if method.attempt(from: old, to: new) { return }
             // The errors for a call or a flag that the file system or a sandbox does not support.
             guard [EINVAL, ENOSYS, EOPNOTSUPP, EPERM].contains(errno) else { break }
         }
@@ -29,7 +29,7 @@ enum NewName: CaseIterable {
     }
 
     /// Returns `false` and sets `errno` if this method fails.
-    private func give(_ new: String, to old: String) -> Bool {
+    private func attempt(from old: String, to new: String) -> Bool {
         switch self {
         case .rename: return log_store_rename_new(old, new) == 0
         case .link: return Glibc.link(old, new) == 0

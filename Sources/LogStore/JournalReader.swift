@@ -1,5 +1,6 @@
 // Reads a journal, for startups and `holdfast verify`: finds its start, reads the valid rows in
-// order, and checks them against each other and against the sidecar.
+// order, and checks them against each other and against the `Sidecar`, which records the last
+// durable row.
 //
 // It must never accept a journal that ends before the durable row, or that has a different row with
 // that sequence number.
@@ -7,7 +8,7 @@
 import RaftCore
 import Sealing
 
-struct JournalReading {
+struct JournalReader {
     private let journal: Journal
     private let keys: SealingKeys
     /// The last row that is known to be durable.
@@ -46,7 +47,7 @@ struct JournalReading {
     }
 
     /// A row that was read.
-    struct Found {
+    struct DecodedRow {
         var sequence: UInt64
         var parts: [RowPart]
         /// Its size in the database.
@@ -58,7 +59,7 @@ struct JournalReading {
     /// their total from time to time.
     mutating func readRows(
         progress: ((_ rows: Int, _ of: Int) -> Void)?,
-        _ body: (Found) -> Void
+        _ body: (DecodedRow) -> Void
     ) throws {
         do {
             try readAll(progress: progress, body)
@@ -80,19 +81,19 @@ struct JournalReading {
 
     private mutating func readAll(
         progress: ((_ rows: Int, _ of: Int) -> Void)?,
-        _ body: (Found) -> Void
+        _ body: (DecodedRow) -> Void
     ) throws {
         var count = 0
-        try journal.forEachRow(after: start) { found, blob, total in
-            guard let found else {
+        try journal.forEachRow(after: start) { sequence, blob, total in
+            guard let sequence else {
                 throw LogStoreError.damage(.missingRow(sequence: recovery.last.sequence + 1))
             }
-            let (row, key) = try RowSeal.open(blob, sequence: found, keys)
-            let parts = try recovery.replay(row, sequence: found)
-            guard found != durable.sequence || recovery.last.chain == durable.chain else {
-                throw LogStoreError.damage(.otherHistory(sequence: found))
+            let (row, key) = try RowSeal.open(blob, sequence: sequence, keys)
+            let parts = try recovery.replay(row, sequence: sequence)
+            guard sequence != durable.sequence || recovery.last.chain == durable.chain else {
+                throw LogStoreError.damage(.otherHistory(sequence: sequence))
             }
-            body(Found(sequence: found, parts: parts, bytes: blob.count, key: key))
+            body(DecodedRow(sequence: sequence, parts: parts, bytes: blob.count, key: key))
             count += 1
             if count.isMultiple(of: Limits.progressRows) { progress?(count, total) }
         }
