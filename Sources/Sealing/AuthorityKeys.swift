@@ -1,7 +1,7 @@
-// Derives the cluster's certificate-signing keys from its master keys. A process that has the
-// master keys can read all data anyway, and a node that has them needs no certificates from
-// elsewhere. HKDF derives the keys for data at rest separately, so a key of one kind reveals
-// nothing about the other.
+// Derives the cluster's certificate-signing keys from its master keys. So a node needs no external
+// certificate authority. This grants no extra access, because the master keys already decrypt all
+// data. HKDF derives the keys for data at rest separately, so a key of one kind reveals nothing
+// about the other.
 
 package import Crypto
 

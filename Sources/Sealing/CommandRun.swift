@@ -12,7 +12,7 @@ import Glibc
 /// The result of a command.
 struct CommandResult {
     enum Outcome {
-        case ended(CommandEnding)
+        case ended(CommandExitStatus)
         case timedOut
         case tooMuchOutput
     }
@@ -25,25 +25,25 @@ struct CommandResult {
 enum CommandRun {
     /// Runs a command. The first argument is a path, or a program in PATH.
     static func run(
-        _ words: [String],
+        _ arguments: [String],
         limit: Duration
     ) throws(KeySourceError) -> CommandResult {
-        var output = try PipeEnds(for: words[0])
+        var output = try PipeEnds(for: arguments[0])
         defer { output.close() }
-        var errorOutput = try PipeEnds(for: words[0])
+        var errorOutput = try PipeEnds(for: arguments[0])
         defer { errorOutput.close() }
-        let pid = try spawn(words, output: output.writing, errorOutput: errorOutput.writing)
+        let pid = try spawn(arguments, output: output.writeEnd, errorOutput: errorOutput.writeEnd)
         // Close the parent's write ends; otherwise the pipes would never reach end of file.
-        output.closeWriting()
-        errorOutput.closeWriting()
-        var child = Child(pid: pid, output: output.reading, errorOutput: errorOutput.reading)
+        output.closeWriteEnd()
+        errorOutput.closeWriteEnd()
+        var child = Child(pid: pid, output: output.readEnd, errorOutput: errorOutput.readEnd)
         return child.watch(until: .now + limit)
     }
 
     /// Starts the child with no input, its own process group, default signal handling, and this
     /// process's environment.
     private static func spawn(
-        _ words: [String],
+        _ arguments: [String],
         output: CInt,
         errorOutput: CInt
     ) throws(KeySourceError) -> pid_t {
@@ -55,24 +55,24 @@ enum CommandRun {
             posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO),
             posix_spawn_file_actions_adddup2(&actions, errorOutput, STDERR_FILENO),
         ]
-        for code in codes where code != 0 { throw notStarted(words, code) }
+        for code in codes where code != 0 { throw notStarted(arguments, code) }
 
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
         configure(&attributes)
 
-        var argv = words.map { strdup($0) }
+        var argv = arguments.map { strdup($0) }
         argv.append(nil)
-        defer { for word in argv { free(word) } }
+        defer { for argument in argv { free(argument) } }
         // Uses Foundation, because Swift 6 does not allow access to C's `environ`.
         var variables = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") }
         variables.append(nil)
         defer { for variable in variables { free(variable) } }
 
         var pid: pid_t = 0
-        let code = posix_spawnp(&pid, words[0], &actions, &attributes, argv, variables)
-        guard code == 0 else { throw notStarted(words, code) }
+        let code = posix_spawnp(&pid, arguments[0], &actions, &attributes, argv, variables)
+        guard code == 0 else { throw notStarted(arguments, code) }
         return pid
     }
 
@@ -88,15 +88,15 @@ enum CommandRun {
         posix_spawnattr_setflags(&attributes, Int16(flags))
     }
 
-    private static func notStarted(_ words: [String], _ code: CInt) -> KeySourceError {
-        .notStarted(command: words[0], reason: String(cString: strerror(code)))
+    private static func notStarted(_ arguments: [String], _ code: CInt) -> KeySourceError {
+        .notStarted(command: arguments[0], reason: String(cString: strerror(code)))
     }
 }
 
 /// The two ends of a pipe, closed in child processes unless passed on. -1 when closed.
 private struct PipeEnds {
-    private(set) var reading: CInt
-    private(set) var writing: CInt
+    private(set) var readEnd: CInt
+    private(set) var writeEnd: CInt
 
     init(for command: String) throws(KeySourceError) {
         var ends: [CInt] = [-1, -1]
@@ -107,26 +107,26 @@ private struct PipeEnds {
         // another thread starts in between holds these ends too. So `Child` does not rely on the
         // end of file.
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        reading = ends[0]
-        writing = ends[1]
+        readEnd = ends[0]
+        writeEnd = ends[1]
     }
 
-    mutating func closeWriting() {
-        if writing >= 0 { Glibc.close(writing) }
-        writing = -1
+    mutating func closeWriteEnd() {
+        if writeEnd >= 0 { Glibc.close(writeEnd) }
+        writeEnd = -1
     }
 
     mutating func close() {
-        closeWriting()
-        if reading >= 0 { Glibc.close(reading) }
-        reading = -1
+        closeWriteEnd()
+        if readEnd >= 0 { Glibc.close(readEnd) }
+        readEnd = -1
     }
 }
 
 /// A running command, and its output so far.
 private struct Child {
     /// The polling interval.
-    private static let pauseMilliseconds: CInt = 5
+    private static let pollMilliseconds: CInt = 5
     /// How long to wait for a killed child. It ends at once, unless it runs as another user or
     /// hangs in a disk access; then it is abandoned, so that this thread does not hang with it.
     private static let killTimeout = Duration.seconds(1)
@@ -135,7 +135,7 @@ private struct Child {
     /// Standard output and standard error; -1, which `poll` skips, after the end of a stream.
     private var streams: [pollfd]
     /// Set after `waitpid`: from then on the PID may be reused.
-    private var ending: CommandEnding?
+    private var exitStatus: CommandExitStatus?
     private var output: [UInt8] = []
     private var errorOutput = ErrorOutput()
     private var chunk = [UInt8](repeating: 0, count: 16 * 1024)
@@ -158,11 +158,11 @@ private struct Child {
         while true {
             // Reap before reading: once the child has exited, all its output is in the pipes.
             reap()
-            let hasMore = receive(waiting: ending == nil ? Self.pauseMilliseconds : 0)
+            let hasMore = receive(waiting: exitStatus == nil ? Self.pollMilliseconds : 0)
             if output.count > Limits.commandOutputBytesMax { return .tooMuchOutput }
             // Does not wait for the end of the streams: a process that the command left running may
             // hold them.
-            if let ending, !hasMore { return .ended(ending) }
+            if let exitStatus, !hasMore { return .ended(exitStatus) }
             if ContinuousClock.now >= deadline { return .timedOut }
         }
     }
@@ -194,26 +194,26 @@ private struct Child {
 
     /// Checks whether the child has ended, and reaps it.
     private mutating func reap() {
-        guard ending == nil else { return }
+        guard exitStatus == nil else { return }
         var status: CInt = 0
         let found = waitpid(pid, &status, WNOHANG)
         if found == pid {
-            ending = CommandEnding(status: status)
+            exitStatus = CommandExitStatus(status: status)
         } else if found < 0, errno != EINTR {
-            ending = .unknown
+            exitStatus = .unknown
         }
     }
 
     /// Kills the child if it is running. Until it is reaped, its PID and process group id cannot be
     /// reused.
     private mutating func kill() {
-        guard ending == nil else { return }
+        guard exitStatus == nil else { return }
         Glibc.kill(-pid, SIGKILL)
         let deadline = ContinuousClock.now + Self.killTimeout
         while true {
             reap()
-            guard ending == nil, ContinuousClock.now < deadline else { return }
-            poll(nil, 0, Self.pauseMilliseconds)
+            guard exitStatus == nil, ContinuousClock.now < deadline else { return }
+            poll(nil, 0, Self.pollMilliseconds)
         }
     }
 }

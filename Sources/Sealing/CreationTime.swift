@@ -5,6 +5,7 @@ import Glibc
 
 /// A time in whole seconds, from the beginning of 1970 to the end of 9999.
 package struct CreationTime: Hashable, Sendable {
+    /// 9999-12-31T23:59:59Z.
     private static let unixSecondsMax: Int64 = 253_402_300_799
 
     package let unixSeconds: Int64

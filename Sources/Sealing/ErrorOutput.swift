@@ -4,31 +4,32 @@
 
 struct ErrorOutput {
     /// The last bytes, at most `Limits.errorOutputBytesMax`.
-    private var end: [UInt8] = []
-    private var isCut = false
+    private var tail: [UInt8] = []
+    private var isTruncated = false
 
     mutating func append(_ bytes: ArraySlice<UInt8>) {
-        end += bytes.suffix(Limits.errorOutputBytesMax)
-        isCut = isCut || bytes.count > Limits.errorOutputBytesMax
-        guard end.count > Limits.errorOutputBytesMax else { return }
-        end.removeFirst(end.count - Limits.errorOutputBytesMax)
-        isCut = true
+        tail += bytes.suffix(Limits.errorOutputBytesMax)
+        isTruncated = isTruncated || bytes.count > Limits.errorOutputBytesMax
+        guard tail.count > Limits.errorOutputBytesMax else { return }
+        tail.removeFirst(tail.count - Limits.errorOutputBytesMax)
+        isTruncated = true
     }
 
+    /// The sanitized tail, as a single line.
     var text: String {
-        var shown: [UInt8] = []
-        var rest = end[...]
+        var sanitized: [UInt8] = []
+        var rest = tail[...]
         // Truncation may have left a key fragment that is too short to be recognized.
-        if isCut { rest = rest.drop { Self.isKeyCharacter($0) } }
+        if isTruncated { rest = rest.drop { Self.isKeyCharacter($0) } }
         while !rest.isEmpty {
             let run = rest.prefix { Self.isKeyCharacter($0) }
-            shown += Self.redacted(run)
+            sanitized += Self.redacted(run)
             let others = rest.dropFirst(run.count).prefix { !Self.isKeyCharacter($0) }
             // Control characters could manipulate the terminal.
-            shown += others.map { $0 < 0x20 || $0 == 0x7f ? UInt8(ascii: " ") : $0 }
+            sanitized += others.map { $0 < 0x20 || $0 == 0x7f ? UInt8(ascii: " ") : $0 }
             rest = rest.dropFirst(run.count + others.count)
         }
-        let words = shown.split(separator: UInt8(ascii: " "))
+        let words = sanitized.split(separator: UInt8(ascii: " "))
         return words.map { String(decoding: $0, as: UTF8.self) }.joined(separator: " ")
     }
 
@@ -39,10 +40,10 @@ struct ErrorOutput {
         let parts =
             run.first == slash
             ? run.split(separator: slash, omittingEmptySubsequences: false) : [run]
-        let shown = parts.map { part in
-            part.count > Limits.repeatedRunMax ? Array("...".utf8)[...] : part
+        let sanitized = parts.map { part in
+            part.count > Limits.unredactedRunMax ? Array("...".utf8)[...] : part
         }
-        return Array(shown.joined(separator: [slash]))
+        return Array(sanitized.joined(separator: [slash]))
     }
 
     /// Whether the byte can be part of hexadecimal digits, base64 of either alphabet, or a UUID.

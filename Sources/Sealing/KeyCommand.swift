@@ -10,23 +10,23 @@ package enum KeyCommand {
     /// The time limit: enough for a remote vault and one retry.
     package static let limit = Duration.seconds(30)
 
-    /// Returns the ring that the command prints. `words` are the program and its arguments, without
-    /// a shell. Blocks the thread for at most `limit`, plus a second if the command cannot be
-    /// killed.
+    /// Returns the ring that the command prints. `arguments` starts with the program, which runs
+    /// without a shell. Blocks the thread for at most `limit`, plus a second if the command cannot
+    /// be killed.
     package static func run(
-        _ words: [String],
+        _ arguments: [String],
         limit: Duration = KeyCommand.limit
     ) throws(KeySourceError) -> KeyRing {
         // C strings end at a zero byte, so such an argument would be truncated there.
-        guard let command = words.first, !command.isEmpty,
-            !words.contains(where: { $0.utf8.contains(0) })
+        guard let command = arguments.first, !command.isEmpty,
+            !arguments.contains(where: { $0.utf8.contains(0) })
         else { throw .noCommand }
-        let result = try CommandRun.run(words, limit: limit)
+        let result = try CommandRun.run(arguments, limit: limit)
         switch result.outcome {
         case .ended(.exitCode(0)):
             break
-        case .ended(let ending):
-            throw .failed(command: command, ending: ending, errorOutput: result.errorOutput)
+        case .ended(let exitStatus):
+            throw .failed(command: command, exitStatus: exitStatus, errorOutput: result.errorOutput)
         case .timedOut:
             throw .timedOut(command: command, limit: limit, errorOutput: result.errorOutput)
         case .tooMuchOutput:

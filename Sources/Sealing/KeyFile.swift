@@ -24,8 +24,8 @@ package enum KeyFile {
         // Checks the open file: the path may name a different file by now.
         var status = stat()
         guard fstat(file, &status) == 0 else { throw .systemError("fstat", path) }
-        try check(status, path)
-        guard KeyFileAccess.ofThisProcess.allows(status) else {
+        try checkTypeAndOwner(status, path)
+        guard KeyFileAccess.current.allows(status) else {
             throw .openToOthers(path, mode: status.st_mode & 0o7777)
         }
         let bytes = try readAll(file, path)
@@ -63,9 +63,9 @@ package enum KeyFile {
         var status = stat()
         var group: gid_t?
         if lstat(path, &status) == 0 {
-            try check(status, path)
-            let isForGroup = status.st_mode & 0o077 == KeyFileAccess.groupRead
-            if isForGroup, KeyFileAccess.ofThisProcess.canAssignFile(to: status.st_gid) {
+            try checkTypeAndOwner(status, path)
+            let isGroupReadable = status.st_mode & 0o077 == KeyFileAccess.groupRead
+            if isGroupReadable, KeyFileAccess.current.canAssignFile(to: status.st_gid) {
                 group = status.st_gid
             }
         } else if errno != ENOENT {
@@ -76,7 +76,7 @@ package enum KeyFile {
         // call reports it.
         unlink(temporary)
         do throws(KeySourceError) {
-            try make(temporary, ring.encoded, for: group)
+            try createFile(temporary, ring.encoded, for: group)
             guard rename(temporary, path) == 0 else { throw .systemError("rename", temporary) }
         } catch {
             unlink(temporary)
@@ -85,7 +85,7 @@ package enum KeyFile {
         try syncDirectory(of: path)
     }
 
-    private static func check(_ status: stat, _ path: String) throws(KeySourceError) {
+    private static func checkTypeAndOwner(_ status: stat, _ path: String) throws(KeySourceError) {
         guard status.st_mode & S_IFMT == S_IFREG else { throw .notAFile(path) }
         guard status.st_uid == geteuid() || status.st_uid == 0 else {
             throw .otherOwner(path, owner: status.st_uid)
@@ -106,7 +106,8 @@ package enum KeyFile {
         return bytes
     }
 
-    private static func make(
+    /// Creates and syncs a file that only its owner, and `group` if given, can read.
+    private static func createFile(
         _ path: String,
         _ bytes: [UInt8],
         for group: gid_t?

@@ -14,7 +14,7 @@ struct KeyFileAccess {
     var groups: Set<gid_t>
     var isRoot = false
 
-    static var ofThisProcess: KeyFileAccess {
+    static var current: KeyFileAccess {
         var groups = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
         let count = getgroups(CInt(groups.count), &groups)
         let all = Set(groups.prefix(Int(max(0, count))) + [getegid()])

@@ -5,13 +5,13 @@ import Bytes
 import Crypto
 
 extension KeyRing {
-    /// Returns the answer to `nonce`, computed with the active key.
+    /// Returns the proof for `nonce` in hexadecimal, computed with the active key.
     package func proof(of nonce: [UInt8], cluster: [UInt8]) -> String {
         activeSecret.proof(of: nonce, cluster)
     }
 
-    /// Whether `proof` answers `nonce` with any key of the ring: during a rotation, processes can
-    /// have different active keys.
+    /// Whether `proof` is valid for `nonce` under any key of the ring: during a rotation, processes
+    /// can have different active keys.
     package func isProven(_ nonce: [UInt8], _ proof: [UInt8], cluster: [UInt8]) -> Bool {
         entries.reduce(false) { found, entry in
             // Compares all keys, so that timing reveals nothing.

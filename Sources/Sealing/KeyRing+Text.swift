@@ -46,25 +46,27 @@ extension KeyRing {
             throw .notText(error)
         }
         let lines = Line.all(of: bytes)
-        try Self.checkTitle(lines.first)
-        guard let end = lines.last?.words.first, end.says("crc32c") else { throw .cut }
+        try Self.checkHeader(lines.first)
+        guard let end = lines.last?.words.first, end.equals("crc32c") else { throw .truncated }
         let body = lines.dropFirst().dropLast()
-        guard let first = body.first, first.words.count == 2, first.words[0].says("active"),
+        guard let first = body.first, first.words.count == 2, first.words[0].equals("active"),
             let active = KeyID(first.words[1].text)
-        else { throw .line(body.first?.number ?? 2) }
+        else { throw .invalidLine(body.first?.number ?? 2) }
         let entries = try Self.entries(of: body.dropFirst())
         guard entries.contains(where: { $0.id == active }) else { throw .activeMissing(active) }
         self.init(unchecked: entries, active: active)
         // This compares the checksum, too.
-        let written = Line.all(of: encoded)
-        let isSame = lines.elementsEqual(written) { $0.words.map(\.bytes) == $1.words.map(\.bytes) }
-        guard isSame else { throw .changed }
+        let reencoded = Line.all(of: encoded)
+        let isSame = lines.elementsEqual(reencoded) {
+            $0.words.map(\.bytes) == $1.words.map(\.bytes)
+        }
+        guard isSame else { throw .checksumMismatch }
     }
 
-    private static func checkTitle(_ line: Line?) throws(KeyRingError) {
-        guard let words = line?.words, words.count == 3, words[0].says("holdfast"),
-            words[1].says("keys"), let format = UInt32(words[2].text)
-        else { throw .notKeys }
+    private static func checkHeader(_ line: Line?) throws(KeyRingError) {
+        guard let words = line?.words, words.count == 3, words[0].equals("holdfast"),
+            words[1].equals("keys"), let format = UInt32(words[2].text)
+        else { throw .missingHeader }
         guard format == formatVersion else { throw .unknownFormat(format) }
     }
 
@@ -85,12 +87,12 @@ extension KeyRing {
 extension KeyRing.Entry {
     fileprivate init(_ line: Line) throws(KeyRingError) {
         let words = line.words
-        guard words.count == 4, words[0].says("key"), let id = KeyID(words[1].text),
+        guard words.count == 4, words[0].equals("key"), let id = KeyID(words[1].text),
             let created = CreationTime(words[2].text), let bytes = Hex.bytes(words[3].bytes),
             let secret = SecretKey(bytes: bytes)
-        else { throw .line(line.number) }
+        else { throw .invalidLine(line.number) }
         self.init(secret, created: created)
-        guard self.id == id else { throw .otherKey(line: line.number) }
+        guard self.id == id else { throw .keyIDMismatch(line: line.number) }
     }
 }
 
@@ -115,5 +117,5 @@ private struct Word {
 
     var text: String { String(decoding: bytes, as: UTF8.self) }
 
-    func says(_ expected: String) -> Bool { bytes.elementsEqual(expected.utf8) }
+    func equals(_ expected: String) -> Bool { bytes.elementsEqual(expected.utf8) }
 }

@@ -1,7 +1,7 @@
-// The master keys of a node: the active one, which seals new objects, and any number of others: old
-// keys that older objects still need, and new keys that are not used yet. Operators copy a new key
-// to all nodes before they activate it, because a node without the key cannot read what it
-// receives.
+// The master keys of a node: the active one, which seals (encrypts, see `Sealer`) new objects, and
+// any number of others: old keys that older objects still need, and new keys that are not used yet.
+// Operators copy a new key to all nodes before they activate it, because a node without the key
+// cannot read what it receives.
 //
 // In: commands of an operator, and a ring's text. Out: the changed ring, ids and times and, only
 // within this module, the keys. It must never reveal a key in a description or through reflection.
@@ -87,7 +87,7 @@ extension KeyRing {
     func adding(_ entry: Entry) throws(KeyRingError) -> KeyRing {
         guard entries.count < Limits.keysMax else { throw .full }
         // An id collides by chance in one of 2^58 rings; otherwise the same key was added twice.
-        guard !contains(entry.id) else { throw .alreadyThere(entry.id) }
+        guard !contains(entry.id) else { throw .keyExists(entry.id) }
         return KeyRing(unchecked: entries + [entry], active: active)
     }
 

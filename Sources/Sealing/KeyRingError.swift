@@ -11,15 +11,15 @@ package enum KeyRingError: Error, Hashable, Sendable {
     /// The bytes are not text.
     case notText(UserTextError)
     /// The first line is not the header of a keys file.
-    case notKeys
+    case missingHeader
     /// This build does not know the format.
     case unknownFormat(UInt32)
     /// The text exceeds the maximum size of a ring.
     case tooLong
     /// The line is invalid.
-    case line(Int)
+    case invalidLine(Int)
     /// The key does not match the id in its line.
-    case otherKey(line: Int)
+    case keyIDMismatch(line: Int)
     /// The key occurs in an earlier line, too.
     case repeatedKey(KeyID, line: Int)
     /// More keys than a ring can have.
@@ -27,9 +27,9 @@ package enum KeyRingError: Error, Hashable, Sendable {
     /// The active key is not among the keys.
     case activeMissing(KeyID)
     /// The last line, with the checksum, is missing.
-    case cut
+    case truncated
     /// The checksum does not match the lines.
-    case changed
+    case checksumMismatch
 
     // Modification errors.
 
@@ -38,7 +38,7 @@ package enum KeyRingError: Error, Hashable, Sendable {
     /// The active key cannot be removed.
     case isActive(KeyID)
     /// The ring already has this key.
-    case alreadyThere(KeyID)
+    case keyExists(KeyID)
     /// The ring cannot have more keys.
     case full
 }
@@ -47,36 +47,36 @@ extension KeyRingError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .notText(let error):
-            "\(error). If it is not the keys file: \(Self.restore)"
-        case .notKeys:
+            "\(error). If it is not the keys file: \(Self.restoreHint)"
+        case .missingHeader:
             "this is not the text of a keys file: the first line must be 'holdfast keys 1'. "
-                + Self.restore
+                + Self.restoreHint
         case .unknownFormat(let format):
             "the keys have format \(format), and this build supports only "
                 + "\(KeyRing.formatVersion). Use the version of Holdfast that wrote them."
         case .tooLong:
             "there are more than \(Limits.ringBytesMax) bytes, too many for a keys file. Remove "
                 + "everything else."
-        case .line(let number):
-            "line \(number) is invalid. \(Self.restore)"
-        case .otherKey(let line):
-            "the key in line \(line) does not match the id in that line. \(Self.restore)"
+        case .invalidLine(let number):
+            "line \(number) is invalid. \(Self.restoreHint)"
+        case .keyIDMismatch(let line):
+            "the key in line \(line) does not match the id in that line. \(Self.restoreHint)"
         case .repeatedKey(let id, let line):
-            "line \(line) repeats the key \(id). \(Self.restore)"
+            "line \(line) repeats the key \(id). \(Self.restoreHint)"
         case .tooManyKeys:
-            "there are more than \(Limits.keysMax) keys. \(Self.restore)"
+            "there are more than \(Limits.keysMax) keys. \(Self.restoreHint)"
         case .activeMissing(let id):
-            "the active key \(id) is not among the keys. \(Self.restore)"
-        case .cut:
-            "the last line, with the checksum, is missing. \(Self.restore)"
-        case .changed:
-            "the checksum does not match: a line was changed or lost. \(Self.restore)"
+            "the active key \(id) is not among the keys. \(Self.restoreHint)"
+        case .truncated:
+            "the last line, with the checksum, is missing. \(Self.restoreHint)"
+        case .checksumMismatch:
+            "the checksum does not match: a line was changed or lost. \(Self.restoreHint)"
         case .unknownKey(let id):
             "there is no key \(id). 'holdfast keys list FILE' shows all keys."
         case .isActive(let id):
             "the key \(id) is active and cannot be removed. Activate another one first: "
                 + "'holdfast keys rotate FILE KEY'."
-        case .alreadyThere(let id):
+        case .keyExists(let id):
             "the key \(id) has already been added; there is nothing to do."
         case .full:
             "there are already \(Limits.keysMax) keys, the maximum. Remove one that no data is "
@@ -84,7 +84,7 @@ extension KeyRingError: CustomStringConvertible {
         }
     }
 
-    private static let restore =
+    private static let restoreHint =
         "Copy the keys from another node or from a backup: no other keys can read the data that "
         + "was sealed with them."
 }

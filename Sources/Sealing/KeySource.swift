@@ -10,7 +10,7 @@ package enum KeySource: Hashable, Sendable {
     package func read() throws(KeySourceError) -> KeyRing {
         switch self {
         case .file(let path): try KeyFile.read(path)
-        case .command(let words): try KeyCommand.run(words)
+        case .command(let arguments): try KeyCommand.run(arguments)
         }
     }
 }

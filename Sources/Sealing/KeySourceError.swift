@@ -5,7 +5,7 @@
 import Glibc
 
 /// How a command ended.
-package enum CommandEnding: Hashable, Sendable {
+package enum CommandExitStatus: Hashable, Sendable {
     case exitCode(CInt)
     case signal(CInt)
     /// Other code in this process has reaped the child.
@@ -44,7 +44,7 @@ package enum KeySourceError: Error, Hashable, Sendable {
     /// The command could not be started.
     case notStarted(command: String, reason: String)
     /// The exit code was not 0.
-    case failed(command: String, ending: CommandEnding, errorOutput: String)
+    case failed(command: String, exitStatus: CommandExitStatus, errorOutput: String)
     /// The command exceeded the time limit and was killed.
     case timedOut(command: String, limit: Duration, errorOutput: String)
     /// The command printed too much and was killed.
@@ -56,7 +56,7 @@ package enum KeySourceError: Error, Hashable, Sendable {
     }
 }
 
-extension CommandEnding: CustomStringConvertible {
+extension CommandExitStatus: CustomStringConvertible {
     package var description: String {
         switch self {
         case .exitCode(let code): "exit code \(code)"
@@ -93,8 +93,8 @@ extension KeySourceError: CustomStringConvertible {
             Self.commandFailure("must be a list of arguments that starts with a program")
         case .notStarted(let command, let reason):
             Self.commandFailure("\(command) cannot be started: \(reason)")
-        case .failed(let command, let ending, let errorOutput):
-            Self.commandFailure("\(command) ended with \(ending)", errorOutput)
+        case .failed(let command, let exitStatus, let errorOutput):
+            Self.commandFailure("\(command) ended with \(exitStatus)", errorOutput)
         case .timedOut(let command, let limit, let errorOutput):
             Self.commandFailure("\(command) did not end within \(limit)", errorOutput)
         case .tooMuchOutput(let command, let errorOutput):

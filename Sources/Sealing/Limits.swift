@@ -1,4 +1,4 @@
-// The limits of this module, each with its reason.
+// The limits of key management (`KeyRing`) and encryption at rest (`Sealer`), each with its reason.
 
 /// Limits for rings, for commands that print them, and for sealed objects.
 enum Limits {
@@ -15,7 +15,7 @@ enum Limits {
     static let errorOutputBytesMax = 200
     /// Maximum run of letters and digits quoted in errors: the length of a key id. Longer runs are
     /// redacted.
-    static let repeatedRunMax = 16
+    static let unredactedRunMax = 16
     /// Maximum wait for the lock on a keys file. An update holds it for milliseconds.
     static let lockTimeout = Duration.seconds(10)
     /// Maximum plaintext that GCM can seal with one nonce: 2^39 - 256 bits (NIST SP 800-38D,

@@ -1,5 +1,6 @@
-// Errors from opening a sealed object. Callers must distinguish the two cases: a missing key is a
-// problem that the operator can solve; data that is not authentic is damaged, and no key helps.
+// Errors from opening (decrypting) a sealed object; see `Sealer`. Callers must distinguish the two
+// cases: a missing key is a problem that the operator can solve; data that is not authentic is
+// damaged, and no key helps.
 
 /// Why a sealed object cannot be opened. The description says what to do next.
 package enum SealError: Error, Hashable, Sendable {

@@ -1,5 +1,6 @@
-// Holds the current keys of a node. All code that seals or opens uses it, so a rotation, which
-// replaces the ring, applies to the next object in every thread.
+// Holds the current keys of a node. All code that seals (encrypts, see `Sealer`) or opens
+// (decrypts) data shares this holder, so a rotation, which replaces the ring, applies to the next
+// object in every thread.
 //
 // In: a ring, at startup and at each reload, and whether new objects are sealed. Out: the contexts
 // of objects. It must never return a key.

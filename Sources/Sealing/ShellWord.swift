@@ -3,7 +3,7 @@
 extension String {
     /// The text as one shell word: unchanged if possible, otherwise in quotes.
     package var shellWord: String {
-        let isPlain = utf8.allSatisfy { byte in
+        let isShellSafe = utf8.allSatisfy { byte in
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
                 UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "/"), UInt8(ascii: "."),
@@ -13,7 +13,7 @@ extension String {
             default: false
             }
         }
-        guard !isPlain || isEmpty else { return self }
+        guard !isShellSafe || isEmpty else { return self }
         let parts = split(separator: "'", omittingEmptySubsequences: false)
         return "'" + parts.joined(separator: "'\\''") + "'"
     }

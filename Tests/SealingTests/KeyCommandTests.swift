@@ -37,7 +37,7 @@ struct KeyCommandTests {
         let last = ". " + String(repeating: "x ", count: 95) + "x again"
         let chatter =
             "echo first >&2; printf 'y%.0s' $(seq 900) >&2; echo '\(last)' >&2; exit 1"
-        let cases: [(script: String, ending: CommandEnding, errorOutput: String)] = [
+        let cases: [(script: String, exitStatus: CommandExitStatus, errorOutput: String)] = [
             ("exit 3", .exitCode(3), ""),
             ("echo no luck >&2; exit 255", .exitCode(255), "no luck"),
             ("echo holdfast keys 1; false", .exitCode(1), ""),
@@ -59,14 +59,14 @@ struct KeyCommandTests {
             (chatter, .exitCode(1), last),
             ("printf 'a\\033[31m b\\n\\n\\tc\\000' >&2; exit 2", .exitCode(2), "a [31m b c"),
         ]
-        for (script, ending, errorOutput) in cases {
+        for (script, exitStatus, errorOutput) in cases {
             let error = KeySourceError.failed(
                 command: "/bin/sh",
-                ending: ending,
+                exitStatus: exitStatus,
                 errorOutput: errorOutput
             )
             #expect(throws: error) { _ = try shell(script) }
-            #expect("\(error)".contains("\(ending)"))
+            #expect("\(error)".contains("\(exitStatus)"))
         }
         #expect(cases.count >= 6)
     }
@@ -142,7 +142,7 @@ struct KeyCommandTests {
     func surroundings() {
         #expect(throws: failure(4)) { _ = try shell("cat; exit 4") }
         #expect(throws: failure(5)) { _ = try shell("test -n \"$PATH\" && exit 5") }
-        #expect(throws: KeySourceError.unreadable(source: "/bin/echo", .notKeys)) {
+        #expect(throws: KeySourceError.unreadable(source: "/bin/echo", .missingHeader)) {
             _ = try KeyCommand.run(["/bin/echo", "$(touch /never); exit 1"])
         }
         // Checks the set of ignored signals in /proc. A signal that this process ignores must not
@@ -222,7 +222,7 @@ struct KeyCommandTests {
     }
 
     private func failure(_ code: CInt) -> KeySourceError {
-        .failed(command: "/bin/sh", ending: .exitCode(code), errorOutput: "")
+        .failed(command: "/bin/sh", exitStatus: .exitCode(code), errorOutput: "")
     }
 
     private func descriptorCount() throws -> Int {

@@ -58,7 +58,7 @@ struct KeyFileTests {
             // Root manages the files of services.
             #expect(root.allows(file) == (isAllowed || mode == 0o440))
         }
-        #expect(KeyFileAccess.ofThisProcess.groups.contains(getegid()))
+        #expect(KeyFileAccess.current.groups.contains(getegid()))
     }
 
     @Test("keeps its group's read access when it is replaced")
@@ -123,7 +123,7 @@ struct KeyFileTests {
         let directory = try TemporaryDirectory()
         let path = directory.file("keys")
         let cases: [([UInt8], KeyRingError)] = [
-            ([], .notKeys), (Array(try testRing().encoded.dropLast(9)), .changed),
+            ([], .missingHeader), (Array(try testRing().encoded.dropLast(9)), .checksumMismatch),
             (text(["holdfast keys 2"]), .unknownFormat(2)),
             ([UInt8](repeating: 10, count: 16 * 1024 + 1), .tooLong),
             ([UInt8](repeating: 10, count: 1024 * 1024), .tooLong),

@@ -37,7 +37,7 @@ struct KeyRingTests {
         #expect(throws: KeyRingError.isActive(ring.active)) { _ = try ring.removing(ring.active) }
         #expect(throws: KeyRingError.unknownKey(stranger)) { _ = try ring.removing(stranger) }
         #expect(throws: KeyRingError.unknownKey(stranger)) { _ = try ring.activating(stranger) }
-        #expect(throws: KeyRingError.alreadyThere(entry(2).id)) { _ = try ring.adding(entry(2)) }
+        #expect(throws: KeyRingError.keyExists(entry(2).id)) { _ = try ring.adding(entry(2)) }
         #expect(ring.secret(stranger) == nil)
         #expect(ring.secret(entry(2).id) == entry(2).secret)
     }

@@ -100,9 +100,10 @@ struct KeyRingTextTests {
     )
     func noNewKeys() {
         let errors: [KeyRingError] = [
-            .notText(.zeroByte(line: 1)), .notKeys, .unknownFormat(2), .tooLong, .line(2),
-            .otherKey(line: 3), .repeatedKey(entry(1).id, line: 4), .tooManyKeys,
-            .activeMissing(entry(1).id), .cut, .changed,
+            .notText(.zeroByte(line: 1)), .missingHeader, .unknownFormat(2), .tooLong,
+            .invalidLine(2),
+            .keyIDMismatch(line: 3), .repeatedKey(entry(1).id, line: 4), .tooManyKeys,
+            .activeMissing(entry(1).id), .truncated, .checksumMismatch,
         ]
         for error in errors { #expect(!"\(error)".contains("keys new"), "\(error)") }
         let missing = "\(KeySourceError.missingFile("keys"))"
@@ -117,26 +118,26 @@ struct KeyRingTextTests {
         let swapped = first.replacing(firstID.description, with: entry(2).id.description)
         let spaced = first.replacing(" ", with: "  ")
         let cases: [([String], KeyRingError)] = [
-            ([], .notKeys),
-            (["holdfast log", active, first, second], .notKeys),
-            (["holdfast keys x", active, first, second], .notKeys),
+            ([], .missingHeader),
+            (["holdfast log", active, first, second], .missingHeader),
+            (["holdfast keys x", active, first, second], .missingHeader),
             (["holdfast keys 2", active, first, second], .unknownFormat(2)),
-            ([title], .line(2)),
-            ([title, first, second], .line(2)),
-            ([title, "active x", first, second], .line(2)),
+            ([title], .invalidLine(2)),
+            ([title, first, second], .invalidLine(2)),
+            ([title, "active x", first, second], .invalidLine(2)),
             ([title, active], .activeMissing(firstID)),
             ([title, "active \(strangerID)", first, second], .activeMissing(strangerID)),
             ([title, active, first, second, first], .repeatedKey(firstID, line: 5)),
-            ([title, active, swapped, second], .otherKey(line: 3)),
-            ([title, active + " ", first, second], .changed),
-            ([title, active, "", first, second], .changed),
-            ([title, active, spaced, second], .changed),
+            ([title, active, swapped, second], .keyIDMismatch(line: 3)),
+            ([title, active + " ", first, second], .checksumMismatch),
+            ([title, active, "", first, second], .checksumMismatch),
+            ([title, active, spaced, second], .checksumMismatch),
         ]
         for (lines, error) in cases {
             #expect(throws: error) { _ = try KeyRing(decoding: text(lines)) }
         }
         #expect(cases.count >= 14)
-        #expect(throws: KeyRingError.cut) {
+        #expect(throws: KeyRingError.truncated) {
             _ = try KeyRing(decoding: Array((good.joined(separator: "\n") + "\n").utf8))
         }
     }
@@ -152,7 +153,7 @@ struct KeyRingTextTests {
             key.replacing("key ", with: "key x"), String(decoding: [0xff, 0xfe], as: UTF8.self),
         ]
         for line in wrong {
-            #expect(throws: KeyRingError.line(5), "\(line)") {
+            #expect(throws: KeyRingError.invalidLine(5), "\(line)") {
                 _ = try KeyRing(decoding: text(good + [line]))
             }
         }
@@ -166,7 +167,9 @@ struct KeyRingTextTests {
         #expect(throws: KeyRingError.tooManyKeys) { _ = try KeyRing(decoding: text(more)) }
         let long = [UInt8](repeating: UInt8(ascii: "\n"), count: 16 * 1024 + 1)
         #expect(throws: KeyRingError.tooLong) { _ = try KeyRing(decoding: long) }
-        #expect(throws: KeyRingError.notKeys) { _ = try KeyRing(decoding: Array(long.dropFirst())) }
+        #expect(throws: KeyRingError.missingHeader) {
+            _ = try KeyRing(decoding: Array(long.dropFirst()))
+        }
     }
 
     @Test("never traps, whatever the bytes are")
