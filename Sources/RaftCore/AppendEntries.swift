@@ -16,7 +16,7 @@ extension RaftNode {
                 effects.violation = .committedEntryReplaced(request.previous)
                 return
             }
-            agree(through: commit)
+            recordLeaderMatch(through: commit)
             sendWhenDurable(envelope(to: sender, .appendResponse(.accepted(match: commit))))
             return
         }
@@ -34,7 +34,7 @@ extension RaftNode {
         let match = request.entries.last?.index ?? request.previous.index
         // Figure 2: "set commitIndex = min(leaderCommit, index of last new entry)".
         advanceCommit(to: min(request.commit, match))
-        agree(through: match)
+        recordLeaderMatch(through: match)
         sendWhenDurable(envelope(to: sender, .appendResponse(.accepted(match: match))))
     }
 
@@ -55,7 +55,7 @@ extension RaftNode {
     /// Figure 2: "If an existing entry conflicts with a new one (same index but different terms),
     /// delete the existing entry and all that follow it. Append any new entries not already in the
     /// log." Matching entries stay, and so do the entries after them: the request may be an old
-    /// one.
+    /// one. Returns `false` if a committed entry conflicts.
     private mutating func merge(_ entries: [Entry], _ effects: inout Effects) -> Bool {
         var rest = entries[...]
         while let entry = rest.first, log.contains(entry.position) {
@@ -88,7 +88,7 @@ extension RaftNode {
     ) {
         // The leader caps `heartbeat.commit` at this node's match index. But this node may have
         // lost its log tail since then, and must not commit missing or outdated entries.
-        advanceCommit(to: min(heartbeat.commit, agreedEnd))
+        advanceCommit(to: min(heartbeat.commit, heartbeatCommitLimit))
         let answer = HeartbeatResponse(round: heartbeat.round)
         effects.send.append(envelope(to: sender, .heartbeatResponse(answer)))
     }

@@ -1,6 +1,6 @@
 // Holds back messages until the disk has what they depend on. Votes and acknowledgements may only
 // be sent once their term, vote and entries are durable. So these messages wait here, and the
-// driver does not see them before `.persisted`.
+// driver (the caller of `RaftNode`) does not see them before `.persisted`.
 //
 // At most one batch is written at a time. Changes that arrive meanwhile form the next batch and
 // share one sync (group commit without timers). A held message is released when the next batch is
@@ -24,7 +24,7 @@ struct Durability: Sendable {
     var base: LogPosition?
     /// Whether the disk needs `base` before the next vote or acknowledgement: an installed snapshot
     /// has replaced entries.
-    var isBaseNeeded = false
+    var mustPersistBase = false
     /// Ticks since the write of the batch in flight started.
     var ticksInFlight = 0
 
@@ -64,7 +64,7 @@ struct Durability: Sendable {
     }
 
     /// The hard state on the disk after the batch in flight.
-    var handedOut: HardState { inFlight?.hardState ?? stored }
+    var submittedHardState: HardState { inFlight?.hardState ?? stored }
 }
 
 extension RaftNode {
@@ -75,7 +75,7 @@ extension RaftNode {
 
     /// Forms the next batch if the disk is free and there are changes. Releases messages that have
     /// nothing to wait for.
-    mutating func handOutBatch(_ effects: inout Effects) {
+    mutating func submitBatch(_ effects: inout Effects) {
         while true {
             guard durability.inFlight == nil else {
                 if !isDirty {
@@ -100,7 +100,7 @@ extension RaftNode {
             entries: entries
         )
         durability.base = nil
-        durability.isBaseNeeded = false
+        durability.mustPersistBase = false
         durability.ticksInFlight = 0
         durability.inFlight = Durability.InFlight(
             mark: mark,
@@ -108,15 +108,15 @@ extension RaftNode {
             held: durability.held
         )
         durability.held = []
-        log.markHandedOut()
+        log.markSubmitted()
     }
 
     /// Whether there are changes to write before the next vote or acknowledgement. A new commit
     /// index alone does not count: it is a hint, and is written with the next batch.
     private var isDirty: Bool {
-        let handedOut = durability.handedOut
-        return term != handedOut.term || vote != handedOut.vote || log.handedOut < log.last.index
-            || durability.isBaseNeeded || isRepairing != handedOut.isRepairing
+        let submitted = durability.submittedHardState
+        return term != submitted.term || vote != submitted.vote || log.submitted < log.last.index
+            || durability.mustPersistBase || isRepairing != submitted.isRepairing
     }
 
     /// Whether the disk has been writing one batch for too long. It may only be busy with the
@@ -128,6 +128,7 @@ extension RaftNode {
     /// Whether the disk can persist votes and entries without a long delay.
     var canStore: Bool { !isDiskStalled && !isDiskFull }
 
+    /// Completes the batch in flight, and releases the messages that waited for it.
     mutating func persisted(_ mark: PersistMark, _ effects: inout Effects) {
         guard let batch = durability.inFlight else {
             preconditionFailure("persisted without a batch in flight")

@@ -1,7 +1,7 @@
-// Describes the work that a Raft node asks its driver to do. The driver can execute effects
-// immediately and in any order, with two exceptions: `restore` comes before `applyThrough`, and
-// `chunks` are handled in order. A message that depends on a write is held back until `.persisted`
-// arrives.
+// Describes the work that a Raft node asks its driver (the code that owns the `RaftNode`) to do.
+// The driver can execute effects immediately and in any order, with two exceptions: `restore` comes
+// before `applyThrough`, and `chunks` are handled in order. A message that depends on a write is
+// held back until `.persisted` arrives.
 
 /// A write that must be durable, in one transaction, before the driver passes `.persisted(mark)`.
 package struct PersistBatch: Hashable, Sendable {
@@ -127,8 +127,8 @@ package struct Accepted: Hashable, Sendable {
     package var position: LogPosition
 }
 
-/// The effects of one or more steps. The driver reuses one value and calls `removeAll` between
-/// turns.
+/// The effects of one or more steps. The driver reuses one value and calls `removeAll` after it has
+/// executed the effects of each `RaftNode.flush`.
 package struct Effects: Sendable {
     /// Messages that can be sent at once.
     package var send: [Message] = []

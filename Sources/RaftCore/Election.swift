@@ -58,7 +58,7 @@ extension RaftNode {
         guard !isDiskStalled else { return becomeFollower(term: term, leader: nil) }
         if electionElapsed >= configuration.electionTicks {
             electionElapsed = 0
-            leading.endAtCheck = log.last.index
+            leading.lastIndexAtQuorumCheck = log.last.index
             leading.transfer = nil
             guard checkQuorum() else {
                 isCutOff = true
@@ -78,9 +78,9 @@ extension RaftNode {
     /// Dissertation section 6.2: "a leader in Raft steps down if an election timeout elapses
     /// without a successful round of heartbeats to a majority of its cluster".
     private mutating func checkQuorum() -> Bool {
-        let own = id
+        let ownID = id
         let isReached = quorum.isReached(
-            by: leading.progress.lazy.map { $0.id == own || $0.isActive }
+            by: leading.progress.lazy.map { $0.id == ownID || $0.isActive }
         )
         for index in leading.progress.indices {
             leading.progress[index].wasActive = leading.progress[index].isActive
@@ -90,7 +90,7 @@ extension RaftNode {
     }
 
     /// Whether a leader may be alive: its last message is more recent than the shortest election
-    /// timeout, or this node is still withholding its votes to protect a lease.
+    /// timeout, or this node is still withholding its votes to protect a lease (`Lease.swift`).
     var hasLiveLeader: Bool {
         role == .leader || isWithholdingVotes
             || (leader != nil && electionElapsed < configuration.electionTicks)
@@ -103,12 +103,12 @@ extension RaftNode {
 
     /// Chooses a new random timeout, which also undoes `suspectLeader`.
     package mutating func drawElectionTimeout() {
-        let spread =
+        let jitterTicks =
             switch configuration.priority {
             case .normal: configuration.electionTicks
             case .preferred: max(1, configuration.electionTicks / 2)
             }
-        electionTimeout = configuration.electionTicks + random.below(spread)
+        electionTimeout = configuration.electionTicks + random.below(jitterTicks)
     }
 
     /// Handles a broken connection to the leader, which suggests that its process died. The other
@@ -117,9 +117,9 @@ extension RaftNode {
     /// that different groups elect different nodes.
     package mutating func suspectLeader(rotation: Int) {
         guard role == .follower, let leader else { return }
-        let rivals = membership.voters.filter { $0 != leader }
-        guard let rank = rivals.firstIndex(of: id) else { return }
-        electionTimeout = configuration.electionTicks + 1 + (rank + rotation) % rivals.count
+        let otherVoters = membership.voters.filter { $0 != leader }
+        guard let rank = otherVoters.firstIndex(of: id) else { return }
+        electionTimeout = configuration.electionTicks + 1 + (rank + rotation) % otherVoters.count
     }
 
     // MARK: Roles
@@ -130,7 +130,7 @@ extension RaftNode {
         if newTerm > term {
             term = newTerm
             vote = nil
-            forgetAgreement()
+            resetLeaderMatch()
         }
         role = .follower
         leader = newLeader
@@ -163,7 +163,7 @@ extension RaftNode {
         ballot = Ballot()
         term = term.next
         vote = id
-        forgetAgreement()
+        resetLeaderMatch()
         leader = nil
         sawStaleCandidate = false
         incoming = nil
@@ -176,6 +176,7 @@ extension RaftNode {
         }
     }
 
+    /// Takes over as the leader, and appends the no-op entry that starts the term (section 8).
     private mutating func becomeLeader(_ effects: inout Effects) {
         precondition(role == .candidate)
         role = .leader
@@ -188,7 +189,7 @@ extension RaftNode {
             // Section 5.3: nextIndex starts just after the last entry of the leader's log.
             progress: membership.members.map { Progress(id: $0.id, next: start) },
             termStart: start,
-            endAtCheck: start,
+            lastIndexAtQuorumCheck: start,
             uncommittedBytes: log.payloadBytes(after: commit, through: start)
         )
         recordOwnDurableLog()
@@ -209,6 +210,7 @@ extension RaftNode {
         effects.send.append(envelope(to: candidate, .preVoteResponse(answer)))
     }
 
+    /// Records a request from a candidate whose log is behind this node's: see `canCampaign`.
     private mutating func recordStaleCandidate() {
         guard !sawStaleCandidate else { return }
         sawStaleCandidate = true
@@ -238,14 +240,14 @@ extension RaftNode {
 
     /// Section 5.2: "Each server will vote for at most one candidate in a given term, on a
     /// first-come-first-served basis"; section 5.4.1: "the voter denies its vote if its own log is
-    /// more up-to-date than that of the candidate". A repairing node cannot trust its own log, so
-    /// it does not vote. The response waits until the vote is durable.
+    /// more up-to-date than that of the candidate". A repairing node (`LogRepair.swift`) cannot
+    /// trust its own log, so it does not vote. The response waits until the vote is durable.
     mutating func answerVote(_ request: VoteRequest, from candidate: NodeID) {
         // The new term may have reached this node while it still withholds its votes for an earlier
         // leader.
         let canVote = !isRepairing && (request.isTransfer || !isWithholdingVotes)
-        let isFree = vote == candidate || (vote == nil && leader == nil)
-        let granted = isFree && canVote && request.last.isAtLeastAsUpToDate(as: log.last)
+        let isVoteAvailable = vote == candidate || (vote == nil && leader == nil)
+        let granted = isVoteAvailable && canVote && request.last.isAtLeastAsUpToDate(as: log.last)
         if granted {
             vote = candidate
             resetElectionTimer()

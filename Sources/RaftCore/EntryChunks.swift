@@ -1,12 +1,12 @@
-// Stores the entries of a log in memory: a queue in chunks, so that turns stay short even with
-// millions of entries.
+// Stores the entries of a log in memory: a queue in chunks, so that no operation blocks the event
+// loop, even with millions of entries.
 //
 //     [ chunk | chunk | chunk | chunk ... ]       grows by a chunk; full chunks never move
 //       dropped ^ first                           and is freed a few chunks at a time
 //
-// A flat array would move all entries when it grows, and free all entries that a snapshot covers in
-// the turn in which the snapshot becomes durable: 0.2 s for a million entries. Each call may only
-// touch the entries that it was asked for, plus a few chunks.
+// A flat array would move all entries when it grows, and free all entries that a snapshot covers at
+// once when the snapshot becomes durable: 0.2 s for a million entries. Each call may only touch the
+// entries that it was asked for, plus a few chunks.
 
 /// A queue of entries, in the order of their indexes, accessed by their offset from the first one.
 struct EntryChunks: Sendable {
@@ -99,7 +99,7 @@ struct EntryChunks: Sendable {
     /// Frees some of the memory of dropped entries.
     mutating func releaseSome() {
         guard !dropped.isEmpty else { return }
-        dropped.removeLast(min(Limits.chunksReleased, dropped.count))
+        dropped.removeLast(min(Limits.chunksFreedPerTurnMax, dropped.count))
         if dropped.isEmpty { dropped = [] }
     }
 }

@@ -1,5 +1,6 @@
-// The inputs of a Raft node: events, and requests to it. The driver passes them one at a time and
-// executes the effects. The core itself does no I/O and reads no clock.
+// The inputs of a Raft node: events, and requests to it. The driver (the code that owns the
+// `RaftNode`) passes them one at a time and executes the effects. The core itself does no I/O and
+// reads no clock.
 
 /// An event or a request.
 package enum Input: Sendable {

@@ -2,10 +2,13 @@
 // every step. Invariants that span nodes (figure 3 of the paper) are defined in the tests.
 
 extension RaftNode {
+    /// How many of the newest entries a check examines, so that it is cheap on a long log.
+    private static let checkedEntriesMax: UInt64 = 32
+
     /// Describes the first broken invariant of this state; `nil` if all hold.
     package func brokenInvariant() -> String? {
-        if log.durable > log.handedOut { return "durable is higher than handedOut" }
-        if log.handedOut > log.last.index { return "handedOut is after the end of the log" }
+        if log.durable > log.submitted { return "durable is higher than submitted" }
+        if log.submitted > log.last.index { return "submitted is after the end of the log" }
         if log.durable < log.base.index { return "durable is before the base of the log" }
         if log.base.index > snapshot.position.index { return "the log starts after the snapshot" }
         if commit < snapshot.position.index { return "commit is before the snapshot" }
@@ -45,11 +48,13 @@ extension RaftNode {
                 return "the leader counts entries that its disk lacks"
             }
         }
-        var turns: Set<UInt64> = []
+        var queueNumbers: Set<UInt64> = []
         for case .snapshot(let transfer) in leading.progress.map(\.state) {
-            if !turns.insert(transfer.turn).inserted { return "two transfers have the same turn" }
-            if transfer.turn > leading.snapshotTurns {
-                return "a transfer has a turn that was never given"
+            if !queueNumbers.insert(transfer.queueNumber).inserted {
+                return "two transfers have the same queue number"
+            }
+            if transfer.queueNumber > leading.lastQueueNumber {
+                return "a transfer has a queue number that was never assigned"
             }
             if transfer.mark.position.index < log.base.index {
                 return "a transfer ends before the start of the log"
@@ -75,7 +80,10 @@ extension RaftNode {
             return "the membership in force differs from its entry"
         }
         // Only the newest entries: earlier steps checked the older ones.
-        let start = max(index.rawValue, log.last.index.rawValue - min(log.last.index.rawValue, 32))
+        let start = max(
+            index.rawValue,
+            log.last.index.rawValue - min(log.last.index.rawValue, Self.checkedEntriesMax)
+        )
         for entry in log.slice(
             after: max(LogIndex(start), log.base.index),
             through: log.last.index
@@ -109,7 +117,8 @@ extension RaftNode {
         }
         // Only the newest entries: earlier steps and Log Matching cover the older ones.
         let newest = before.commit.rawValue
-        for index in stride(from: newest, to: newest - min(newest, 32), by: -1) {
+        for index in stride(from: newest, to: newest - min(newest, Self.checkedEntriesMax), by: -1)
+        {
             let position = LogIndex(index)
             guard position > before.log.base.index, position > log.base.index else { continue }
             if log[position] != before.log[position] { return "a committed entry changed" }
@@ -117,11 +126,12 @@ extension RaftNode {
         return nil
     }
 
+    /// Whether the log still contains the newest entries of `older`.
     private func keepsPrefix(of older: LogWindow) -> Bool {
         guard log.last.index >= older.last.index else { return false }
         let start = max(
             max(older.base.index.rawValue, log.base.index.rawValue),
-            older.last.index.rawValue - min(older.last.index.rawValue, 32)
+            older.last.index.rawValue - min(older.last.index.rawValue, Self.checkedEntriesMax)
         )
         return older.slice(after: LogIndex(start), through: older.last.index)
             .allSatisfy { log.contains($0.position) }

@@ -18,6 +18,7 @@ extension RaftNode {
         sendTimeoutNowIfCaughtUp(&effects)
     }
 
+    /// Sends TimeoutNow, once, when the target has the whole log. This ends the leader's lease.
     mutating func sendTimeoutNowIfCaughtUp(_ effects: inout Effects) {
         guard role == .leader, let pending = leading.transfer, !pending.isTimeoutNowSent,
             let index = leading.progressIndex(of: pending.target),
@@ -28,8 +29,8 @@ extension RaftNode {
         effects.send.append(envelope(to: pending.target, .timeoutNow))
     }
 
-    /// "This server then starts a new election (incrementing its term and becoming a candidate)":
-    /// without PreVote, because its leader requested it.
+    /// Section 3.10: "This server then starts a new election (incrementing its term and becoming a
+    /// candidate)": without PreVote, because its leader requested it.
     mutating func handleTimeoutNow(_ effects: inout Effects) {
         guard role == .follower, canCampaign, canStore else { return }
         startElection(isTransfer: true, &effects)

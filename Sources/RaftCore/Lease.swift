@@ -12,7 +12,7 @@
 // target may campaign despite withheld votes as soon as it receives the request, however late.
 
 /// The times at which a leader sent its rounds of heartbeats.
-struct RoundClock: Hashable, Sendable {
+struct RoundSendTimes: Hashable, Sendable {
     /// The send times of consecutive rounds, up to `newest`.
     private var sentAt: [Instant] = []
     private(set) var newest = ReadRound.none
@@ -39,10 +39,10 @@ extension RaftNode {
             leading.transfer == nil, !leading.isLeaseForfeited, hasCommittedInTerm
         else { return nil }
         // A leader does not vote for others while it leads.
-        let own = id
+        let ownID = id
         let now = now
         let confirmed = quorum.reached(
-            by: leading.progress.lazy.map { $0.id == own ? now : $0.confirmedAt }
+            by: leading.progress.lazy.map { $0.id == ownID ? now : $0.confirmedAt }
         )
         guard let confirmed, confirmed > .zero else { return nil }
         return confirmed.advanced(
@@ -50,8 +50,8 @@ extension RaftNode {
         )
     }
 
-    /// Withdraws the lease reads of a turn in which another node was told to campaign: they could
-    /// be served after that node was elected.
+    /// Fails the lease reads in `effects` if this node has since sent TimeoutNow or stepped down:
+    /// the reads could be served after another node was elected.
     func withdrawLeaseReads(_ effects: inout Effects) {
         guard leading.isLeaseForfeited || role != .leader else { return }
         for readable in effects.readable where readable.validUntil != nil {

@@ -1,4 +1,5 @@
-// The limits of the core, each with its reason. Everything that can queue up is limited here.
+// The configuration of a Raft node, and its limits, each with its reason. Everything that can queue
+// up is limited here.
 
 /// The limits of one group's queues, windows and messages.
 package struct Limits: Sendable {
@@ -41,8 +42,9 @@ package struct Limits: Sendable {
     package static let trackedRounds = 128
     /// Entries in one chunk of the log in memory.
     static let chunkEntries = 256
-    /// Maximum chunks freed per turn. Freeing them takes a fraction of a millisecond.
-    static let chunksReleased = 4
+    /// Maximum chunks freed per turn (one `RaftNode.flush`). Freeing them takes a fraction of a
+    /// millisecond.
+    static let chunksFreedPerTurnMax = 4
     /// Maximum members of a group, including learners. No cluster needs more than seven voters; the
     /// headroom allows replacing all of them at once.
     package static let membersMax = 16

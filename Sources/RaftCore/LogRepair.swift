@@ -59,7 +59,7 @@ extension RaftNode {
 
     /// Forgets how far the log matched the previous leader's, and restarts the repair or loss check
     /// for the new term.
-    mutating func forgetAgreement() {
+    mutating func resetLeaderMatch() {
         agreed = commit
         repair?.target = nil
         repair?.ticksLeft = 0
@@ -68,11 +68,11 @@ extension RaftNode {
     }
 
     /// Records that this log matches the leader's up to `index`.
-    mutating func agree(through index: LogIndex) { agreed = max(agreed, index) }
+    mutating func recordLeaderMatch(through index: LogIndex) { agreed = max(agreed, index) }
 
     /// The highest index that a heartbeat may commit. Until the loss check completes, entries after
     /// `agreed` may be stale entries from an outdated disk copy.
-    var agreedEnd: LogIndex {
+    var heartbeatCommitLimit: LogIndex {
         if let lossCheck, lossCheck.isAnswered { return log.last.index }
         return agreed
     }
@@ -174,7 +174,7 @@ extension RaftNode {
         repair?.target = min(pending.target ?? response.last, response.last)
     }
 
-    /// Ends the repair if the log has reached its target. Called at the end of each turn.
+    /// Ends the repair if the log has reached its target. Called by `flush`.
     mutating func endRepairIfComplete() {
         guard let pending = repair, let target = pending.target, agreed >= target,
             log.durable >= target

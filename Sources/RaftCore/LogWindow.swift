@@ -1,8 +1,8 @@
 // The part of a group's log that is in memory: all entries after `base`, and how many of them are
 // durable.
 //
-// Indexes: base.index <= durable <= last.index, and base.index <= handedOut <= last.index, where
-// (durable, handedOut] is what the batch in flight writes. Truncating the log at i lowers both
+// Indexes: base.index <= durable <= last.index, and base.index <= submitted <= last.index, where
+// (durable, submitted] is what the batch in flight writes. Truncating the log at i lowers both
 // below i. So a write that completes after a truncation cannot mark the replacement entries as
 // durable (the ABA race of overlapping appends).
 
@@ -14,7 +14,7 @@ package struct LogWindow: Sendable {
     /// All entries up to here are on this node's disk.
     package private(set) var durable: LogIndex
     /// All entries up to here are on the disk or in the batch that is being written.
-    package private(set) var handedOut: LogIndex
+    package private(set) var submitted: LogIndex
 
     /// Creates a log from the entries read from the disk, all of them durable. `stored` continues
     /// `base` without a gap.
@@ -25,7 +25,7 @@ package struct LogWindow: Sendable {
             precondition(entry.index == base.index.advanced(by: offset + 1), "a gap in the log")
         }
         durable = stored.last?.index ?? base.index
-        handedOut = durable
+        submitted = durable
     }
 
     package var last: LogPosition { entries.last?.position ?? base }
@@ -90,11 +90,11 @@ package struct LogWindow: Sendable {
         guard index <= last.index else { return }
         entries.remove(from: offset(of: index))
         durable = min(durable, index.previous)
-        handedOut = min(handedOut, index.previous)
+        submitted = min(submitted, index.previous)
     }
 
     /// The entries that are not in any batch yet.
-    package var unsaved: [Entry] { slice(after: handedOut, through: last.index) }
+    package var unsaved: [Entry] { slice(after: submitted, through: last.index) }
 
     /// Removes the entries up to `index`, which a durable snapshot covers. All of them must be
     /// durable here, too, or the stored log would get a gap. Their memory is freed gradually by
@@ -119,24 +119,24 @@ package struct LogWindow: Sendable {
         } else {
             entries.removeAll()
             durable = position.index
-            handedOut = position.index
+            submitted = position.index
         }
         base = position
         durable = max(durable, position.index)
-        handedOut = max(handedOut, position.index)
+        submitted = max(submitted, position.index)
     }
 
     /// Whether the memory of all compacted entries is freed.
     package var isReleased: Bool { entries.isReleased }
 
-    /// Frees some of the memory of compacted entries. Called in every turn.
+    /// Frees some of the memory of compacted entries. Called by each `RaftNode.flush`.
     package mutating func releaseSome() { entries.releaseSome() }
 
     /// Records that the unsaved entries are being written.
-    package mutating func markHandedOut() { handedOut = last.index }
+    package mutating func markSubmitted() { submitted = last.index }
 
     /// Marks the entries of the batch in flight as durable, except any that were truncated since.
-    package mutating func markDurable() { durable = max(durable, handedOut) }
+    package mutating func markDurable() { durable = max(durable, submitted) }
 
     /// Returns the last position at or before `index` with a term of at most `term`. If two logs
     /// conflict at `index`, this is the highest position at which they can match.

@@ -27,12 +27,12 @@ package enum MemberRole: UInt8, Hashable, Sendable {
     package var isLearner: Bool { self == .learner || self == .joining }
     /// Whether the member votes in one of the two configurations of a joint phase. Outside of a
     /// joint phase only the new configuration exists.
-    package func votes(in half: Half) -> Bool {
+    package func votes(in voterSet: Half) -> Bool {
         switch self {
         case .learner, .joining: false
         case .voter: true
-        case .incoming: half == .new
-        case .outgoing: half == .old
+        case .incoming: voterSet == .new
+        case .outgoing: voterSet == .old
         }
     }
 }

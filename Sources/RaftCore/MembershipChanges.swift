@@ -11,16 +11,17 @@
 // leadership to the most up-to-date reachable voter (section 4.2.2).
 
 extension RaftNode {
+    /// Appends the first entry of `change`, or refuses it. Reports either in `effects.changes`.
     mutating func changeMembership(
         _ change: MembershipChange,
         _ token: ChangeToken,
         _ effects: inout Effects
     ) {
-        if let refusal = refusalOfAnyChange {
+        if let refusal = reasonToRefuseChanges {
             effects.changes.append((token, .refused(refusal)))
             return
         }
-        switch changed(by: change) {
+        switch resultingMembership(after: change) {
         case .success(let membership) where !isReachable(membership):
             effects.changes.append((token, .refused(.wouldLoseQuorum)))
         case .success(let membership):
@@ -31,18 +32,20 @@ extension RaftNode {
         }
     }
 
-    private var refusalOfAnyChange: MembershipRefusal? {
+    private var reasonToRefuseChanges: MembershipRefusal? {
         guard role == .leader else { return .notLeader(leader) }
-        let isSettled = history.currentIndex <= commit && !membership.isJoint
-        return isSettled && hasCommittedInTerm && leading.transfer == nil ? nil : .inProgress
+        let isPreviousChangeDone = history.currentIndex <= commit && !membership.isJoint
+        return isPreviousChangeDone && hasCommittedInTerm && leading.transfer == nil
+            ? nil : .inProgress
     }
 
-    private func changed(
-        by change: MembershipChange
+    /// Validates `change`, and returns the membership to append for it.
+    private func resultingMembership(
+        after change: MembershipChange
     ) -> Result<Membership, MembershipRefusal> {
         switch change {
         case .add(let id, let contact, let promotion):
-            return added(id, contact, promotion)
+            return membershipAdding(id, contact, promotion)
         case .promote(let id):
             guard let member = membership[id] else { return .failure(.unknownMember(id)) }
             guard member.role.isLearner else { return .failure(.alreadyVoter(id)) }
@@ -57,7 +60,7 @@ extension RaftNode {
         }
     }
 
-    private func added(
+    private func membershipAdding(
         _ id: NodeID,
         _ contact: [UInt8],
         _ promotion: MembershipChange.Promotion
@@ -141,8 +144,9 @@ extension RaftNode {
     /// timeout ago (dissertation section 4.2.1).
     package func isCaughtUp(_ id: NodeID) -> Bool {
         guard let follower = progressOf(id), case .replicate = follower.state else { return false }
-        let isNear = lag(of: id) <= configuration.limits.promotionLagMax
-        return follower.isRecentlyActive && (isNear || follower.match >= leading.endAtCheck)
+        let isLagSmall = lag(of: id) <= configuration.limits.promotionLagMax
+        return follower.isRecentlyActive
+            && (isLagSmall || follower.match >= leading.lastIndexAtQuorumCheck)
     }
 
     private func lag(of id: NodeID) -> Int {
@@ -157,11 +161,11 @@ extension RaftNode {
         let voters = leading.progress.filter { membership.isVoter($0.id) }
         // On a tie, prefer the voter that was already sent TimeoutNow: a second candidate would
         // split the vote.
-        let called = leading.transfer.flatMap { $0.isTimeoutNowSent ? $0.target : nil }
-        func fitness(_ voter: Progress) -> (Int, LogIndex, Int) {
-            (voter.isRecentlyActive ? 1 : 0, voter.match, voter.id == called ? 1 : 0)
+        let transferTarget = leading.transfer.flatMap { $0.isTimeoutNowSent ? $0.target : nil }
+        func rank(_ voter: Progress) -> (Int, LogIndex, Int) {
+            (voter.isRecentlyActive ? 1 : 0, voter.match, voter.id == transferTarget ? 1 : 0)
         }
-        if let successor = voters.max(by: { fitness($0) < fitness($1) }) {
+        if let successor = voters.max(by: { rank($0) < rank($1) }) {
             effects.send.append(envelope(to: successor.id, .timeoutNow))
         }
         becomeFollower(term: term, leader: nil)
@@ -200,13 +204,13 @@ extension Membership {
 
     /// Section 4.3: "C_new": incoming members are voters, outgoing ones are removed.
     var leavingJoint: Membership {
-        var settled = Membership(
+        var result = Membership(
             members: members.filter { $0.role != .outgoing },
             highestID: highestID
         )
-        for index in settled.members.indices where settled.members[index].role == .incoming {
-            settled.members[index].role = .voter
+        for index in result.members.indices where result.members[index].role == .incoming {
+            result.members[index].role = .voter
         }
-        return settled
+        return result
     }
 }

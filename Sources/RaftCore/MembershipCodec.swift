@@ -34,7 +34,7 @@ extension Membership {
     /// peer.
     package init?(encoded bytes: ArraySlice<UInt8>) {
         var rest = bytes
-        guard rest.popFirst() == Self.formatVersion, let highest = Self.readWord(&rest),
+        guard rest.popFirst() == Self.formatVersion, let highest = Self.readUInt64(&rest),
             let count = rest.popFirst(), count <= Limits.membersMax
         else { return nil }
         var members: [Member] = []
@@ -50,8 +50,9 @@ extension Membership {
     }
 
     private static func readMember(_ rest: inout ArraySlice<UInt8>) -> Member? {
-        guard let id = readWord(&rest), id > 0, let role = rest.popFirst().flatMap(MemberRole.init),
-            let replaces = readWord(&rest), let low = rest.popFirst(), let high = rest.popFirst()
+        guard let id = readUInt64(&rest), id > 0,
+            let role = rest.popFirst().flatMap(MemberRole.init),
+            let replaces = readUInt64(&rest), let low = rest.popFirst(), let high = rest.popFirst()
         else { return nil }
         let length = Int(low) | Int(high) << 8
         guard length <= Limits.contactBytesMax, rest.count >= length else { return nil }
@@ -71,7 +72,7 @@ extension Membership {
         }
     }
 
-    private static func readWord(_ rest: inout ArraySlice<UInt8>) -> UInt64? {
+    private static func readUInt64(_ rest: inout ArraySlice<UInt8>) -> UInt64? {
         guard rest.count >= 8 else { return nil }
         var word: UInt64 = 0
         for shift in stride(from: 0, to: 64, by: 8) {

@@ -43,7 +43,7 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var round: ReadRound
     package internal(set) var confirmedAt: Instant
     /// Whether this node was in the first majority to confirm the latest reads.
-    var isQuickest = false
+    var isInReadQuorum = false
     /// `match` at the leader's last heartbeat. If it has not changed since, a message may be lost.
     package internal(set) var matchAtHeartbeat: LogIndex
 
@@ -77,6 +77,7 @@ package struct Progress: Hashable, Sendable {
         }
     }
 
+    /// Records that an append with the entries up to `last` was sent.
     mutating func sent(through last: LogIndex, bytes: Int) {
         switch state {
         case .probe:
@@ -144,6 +145,7 @@ package struct Progress: Hashable, Sendable {
         state = .probe(.ready)
     }
 
+    /// Allows the next probe, after a heartbeat response.
     mutating func resumeProbe() {
         if case .probe(.waiting) = state { state = .probe(.ready) }
     }
@@ -173,6 +175,7 @@ package struct InflightWindow: Hashable, Sendable {
         bytes += added
     }
 
+    /// Removes the appends that an acknowledgement of `index` covers.
     mutating func release(through index: LogIndex) {
         while released < sent.count, sent[released].last <= index {
             bytes -= sent[released].bytes

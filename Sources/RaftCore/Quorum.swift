@@ -34,14 +34,14 @@ package struct Quorum: Hashable, Sendable {
     private func reached<Value: Comparable>(
         by values: some Collection<Value>,
         size: Int,
-        in half: Half
+        in voterSet: Half
     ) -> Value? {
         var best: Value?
-        for (member, candidate) in zip(members, values) where member.role.votes(in: half) {
+        for (member, candidate) in zip(members, values) where member.role.votes(in: voterSet) {
             if let best, candidate <= best { continue }
             var supporters = 0
             for (other, value) in zip(members, values)
-            where other.role.votes(in: half) && value >= candidate {
+            where other.role.votes(in: voterSet) && value >= candidate {
                 supporters += 1
             }
             if supporters >= size { best = candidate }

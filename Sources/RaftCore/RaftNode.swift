@@ -74,6 +74,7 @@ package struct RaftNode: Sendable {
     /// transfers leadership if another node has free space.
     package var isDiskFull = false
     var durability: Durability
+    // The values last reported in `Effects`, so that `flush` reports only changes.
     var lastReported: Leadership
     var appliedReported: LogIndex
     var membershipReported: Membership
@@ -105,7 +106,7 @@ package struct RaftNode: Sendable {
             // A later startup could fall back to an older snapshot, and the stored log lacks the
             // entries between the snapshots. So the stored log must be dropped before the node
             // votes or acknowledges anything.
-            durability.isBaseNeeded = true
+            durability.mustPersistBase = true
         }
         (term, vote) = Self.hardState(hardState, atLeast: snapshot.position.term)
         precondition(log.last.term <= term, "the hard state is older than the log")
@@ -211,7 +212,7 @@ package struct RaftNode: Sendable {
         replicate(&effects)
         fetchChunks(&effects)
         startReadRoundIfNeeded(&effects)
-        handOutBatch(&effects)
+        submitBatch(&effects)
         withdrawLeaseReads(&effects)
         log.releaseSome()
         if commit > appliedReported {
@@ -219,10 +220,10 @@ package struct RaftNode: Sendable {
             effects.applyThrough = commit
         }
         if leader != nil { isCutOff = false }
-        let now = Leadership(role: role, term: term, leader: leader)
-        if now != lastReported {
-            lastReported = now
-            effects.leadership = now
+        let leadership = Leadership(role: role, term: term, leader: leader)
+        if leadership != lastReported {
+            lastReported = leadership
+            effects.leadership = leadership
         }
         if membership != membershipReported {
             membershipReported = membership
@@ -253,19 +254,19 @@ struct LeaderState: Sendable {
     var termStart = LogIndex.zero
     /// The end of the log when this leader last checked its quorum, at most an election timeout
     /// ago.
-    var endAtCheck = LogIndex.zero
+    var lastIndexAtQuorumCheck = LogIndex.zero
     /// Payload bytes of the entries that are not committed.
     var uncommittedBytes = 0
     /// Ticks since the last heartbeat.
     var heartbeatElapsed = 0
-    var rounds = RoundClock()
+    var rounds = RoundSendTimes()
     var reads = ReadQueue()
     var transfer: Transfer?
     /// Whether another node may campaign despite withheld votes: then there is no lease for the
     /// rest of this leadership.
     var isLeaseForfeited = false
-    /// The last queue number (`SnapshotTransfer.turn`) assigned to a snapshot transfer.
-    var snapshotTurns: UInt64 = 0
+    /// The last queue number (`SnapshotTransfer.queueNumber`) assigned to a snapshot transfer.
+    var lastQueueNumber: UInt64 = 0
 
     func progressIndex(of member: NodeID) -> Int? { progress.firstIndex { $0.id == member } }
 }

@@ -1,34 +1,36 @@
 // Linearizable reads without a log entry: Raft dissertation section 6.4.
 //
-// A barrier remembers the commit index at the time of the request. It is confirmed as soon as a
-// majority has responded to a round of heartbeats that *started after* that time: then no newer
-// leader had committed anything when the read was requested. All barriers that wait when a round
-// starts share it. One round is in flight at a time, and a round number is never reused in a term,
-// so an old response confirms nothing new.
+// A read barrier is a request for an index at which reads are linearizable. It remembers the commit
+// index at the time of the request. It is confirmed as soon as a majority has responded to a round
+// of heartbeats that *started after* that time: then no newer leader had committed anything when
+// the read was requested. All barriers that wait when a round starts share it. One round is in
+// flight at a time, and a round number is never reused in a term, so an old response confirms
+// nothing new.
 
 /// The read barriers that wait for confirmation.
 struct ReadQueue: Sendable {
-    struct Waiting: Sendable {
+    struct PendingRead: Sendable {
         var token: ReadToken
         var index: LogIndex
     }
 
     /// The round that the barriers in `inRound` wait for.
-    var awaited = ReadRound.none
-    /// Confirmed when a majority has responded to `awaited`.
-    var inRound: [Waiting] = []
-    /// Requested after `awaited` started, so they must wait for the next round.
-    var next: [Waiting] = []
+    var awaitedRound = ReadRound.none
+    /// Confirmed when a majority has responded to `awaitedRound`.
+    var inRound: [PendingRead] = []
+    /// Requested after `awaitedRound` started, so they must wait for the next round.
+    var next: [PendingRead] = []
     /// Requested before the first commit of the term, when the commit index may still be too low
     /// (section 8).
-    var early: [ReadToken] = []
+    var beforeFirstCommit: [ReadToken] = []
 
-    var count: Int { inRound.count + next.count + early.count }
+    var count: Int { inRound.count + next.count + beforeFirstCommit.count }
 
-    var tokens: [ReadToken] { inRound.map(\.token) + next.map(\.token) + early }
+    var tokens: [ReadToken] { inRound.map(\.token) + next.map(\.token) + beforeFirstCommit }
 }
 
 extension RaftNode {
+    /// Confirms a barrier at once if the leader holds a lease; otherwise queues it for a round.
     mutating func read(_ token: ReadToken, _ effects: inout Effects) {
         guard role == .leader, leading.reads.count < configuration.limits.waitingReadsMax else {
             effects.unreadable.append(token)
@@ -37,9 +39,9 @@ extension RaftNode {
         if let leaseEnd, leaseEnd > now {
             effects.readable.append(Readable(token: token, index: commit, validUntil: leaseEnd))
         } else if hasCommittedInTerm {
-            leading.reads.next.append(ReadQueue.Waiting(token: token, index: commit))
+            leading.reads.next.append(ReadQueue.PendingRead(token: token, index: commit))
         } else {
-            leading.reads.early.append(token)
+            leading.reads.beforeFirstCommit.append(token)
         }
     }
 
@@ -48,20 +50,21 @@ extension RaftNode {
         effects.unreadable.append(contentsOf: failedReads)
         failedReads.removeAll(keepingCapacity: true)
         guard role == .leader else { return }
-        if hasCommittedInTerm, !leading.reads.early.isEmpty {
-            for token in leading.reads.early {
-                leading.reads.next.append(ReadQueue.Waiting(token: token, index: commit))
+        if hasCommittedInTerm, !leading.reads.beforeFirstCommit.isEmpty {
+            for token in leading.reads.beforeFirstCommit {
+                leading.reads.next.append(ReadQueue.PendingRead(token: token, index: commit))
             }
-            leading.reads.early.removeAll(keepingCapacity: true)
+            leading.reads.beforeFirstCommit.removeAll(keepingCapacity: true)
         }
         // A removed member may have reduced the majority since the round started.
         confirmReads(&effects)
         guard leading.reads.inRound.isEmpty, !leading.reads.next.isEmpty else { return }
-        // Send only to the quickest followers if they form a majority, because each message costs
-        // both sides as much as the read itself. If one of them does not respond, the next regular
-        // heartbeat goes to all followers, confirms the reads and updates `isQuickest`.
-        let isEnough = quorum.isReached(by: leading.progress.lazy.map(\.isQuickest))
-        broadcastHeartbeat(toQuickestOnly: isEnough, &effects)
+        // Send only to the followers that confirmed the previous reads first, if they still form a
+        // majority, because each message costs both sides as much as the read itself. If one of
+        // them does not respond, the next regular heartbeat goes to all followers, confirms the
+        // reads and updates `isInReadQuorum`.
+        let hasReadQuorum = quorum.isReached(by: leading.progress.lazy.map(\.isInReadQuorum))
+        broadcastHeartbeat(toReadQuorumOnly: hasReadQuorum, &effects)
         // A leader that is the only voter is the majority.
         confirmReads(&effects)
     }
@@ -69,12 +72,12 @@ extension RaftNode {
     /// Serves the barriers in `inRound` if a majority has confirmed their round.
     mutating func confirmReads(_ effects: inout Effects) {
         guard !leading.reads.inRound.isEmpty else { return }
-        let awaited = leading.reads.awaited
+        let awaitedRound = leading.reads.awaitedRound
         guard let confirmed = quorum.reached(by: leading.progress.lazy.map(\.round)),
-            confirmed >= awaited
+            confirmed >= awaitedRound
         else { return }
         for index in leading.progress.indices {
-            leading.progress[index].isQuickest = leading.progress[index].round >= awaited
+            leading.progress[index].isInReadQuorum = leading.progress[index].round >= awaitedRound
         }
         for waiting in leading.reads.inRound {
             effects.readable.append(Readable(token: waiting.token, index: waiting.index))
@@ -87,10 +90,12 @@ extension LeaderState {
     /// Starts a round, just before its heartbeats are sent. Waiting barriers join the round.
     mutating func startRound(of leader: NodeID, at now: Instant) {
         rounds.start(at: now)
-        if let own = progressIndex(of: leader) { progress[own].round = rounds.newest }
+        if let leaderIndex = progressIndex(of: leader) {
+            progress[leaderIndex].round = rounds.newest
+        }
         guard reads.inRound.isEmpty, !reads.next.isEmpty else { return }
         swap(&reads.inRound, &reads.next)
-        reads.awaited = rounds.newest
+        reads.awaitedRound = rounds.newest
     }
 
     /// Records a follower's response to a round.

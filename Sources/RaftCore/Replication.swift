@@ -41,6 +41,8 @@ extension RaftNode {
         }
     }
 
+    /// Sends one AppendEntries to the follower at `index` in `progress`, or starts a snapshot
+    /// transfer.
     private mutating func sendAppend(to index: Int, _ effects: inout Effects) {
         let follower = leading.progress[index]
         let previous = follower.next.previous
@@ -69,14 +71,14 @@ extension RaftNode {
         leading.progress[index].sent(through: entries.last?.index ?? previous, bytes: bytes)
     }
 
-    /// Starts a round. Responses to it confirm that this node was still the leader when the round
-    /// was sent.
-    mutating func broadcastHeartbeat(toQuickestOnly: Bool = false, _ effects: inout Effects) {
+    /// Starts a round of heartbeats (`ReadIndex.swift`). Responses to it confirm that this node was
+    /// still the leader when the round was sent.
+    mutating func broadcastHeartbeat(toReadQuorumOnly: Bool = false, _ effects: inout Effects) {
         leading.startRound(of: id, at: now)
         for follower in leading.progress
-        where follower.id != id && (follower.isQuickest || !toQuickestOnly) {
-            let known = min(commit, follower.match)
-            let heartbeat = Heartbeat(commit: known, round: leading.rounds.newest)
+        where follower.id != id && (follower.isInReadQuorum || !toReadQuorumOnly) {
+            let followerCommit = min(commit, follower.match)
+            let heartbeat = Heartbeat(commit: followerCommit, round: leading.rounds.newest)
             effects.send.append(envelope(to: follower.id, .heartbeat(heartbeat)))
         }
     }

@@ -1,10 +1,11 @@
 // The follower's side of InstallSnapshot (Raft figure 13, "Receiver implementation"), and the
 // effect of a node's own snapshots on its log.
 //
-// The driver receives the chunks in order and without gaps. The leader is asked for the next chunk
-// when the driver has stored the previous one, so only one chunk is in memory at a time. Once the
-// whole snapshot is durable, it replaces the log up to its position. A snapshot never replaces
-// newer state: if it ends at or before the commit index, it is acknowledged and otherwise ignored.
+// The driver (the caller of `RaftNode`, which does all I/O) receives the chunks in order and
+// without gaps. The leader is asked for the next chunk when the driver has stored the previous one,
+// so only one chunk is in memory at a time. Once the whole snapshot is durable, it replaces the log
+// up to its position. A snapshot never replaces newer state: if it ends at or before the commit
+// index, it is acknowledged and otherwise ignored.
 
 /// A snapshot that is being received.
 struct IncomingSnapshot: Hashable, Sendable {
@@ -20,7 +21,7 @@ struct IncomingSnapshot: Hashable, Sendable {
     /// The offset of the next chunk.
     var next: UInt64 = 0
     /// The driver has stored everything before this offset.
-    var kept: UInt64 = 0
+    var storedBytes: UInt64 = 0
     /// Whether the driver has all chunks. It then checks and stores the snapshot.
     var isComplete = false
 }
@@ -47,7 +48,7 @@ extension RaftNode {
             return requestChunk(0, of: position, from: sender, &effects)
         }
         guard chunk.offset == receiving.next, !receiving.isComplete else {
-            return requestChunk(receiving.kept, of: position, from: sender, &effects)
+            return requestChunk(receiving.storedBytes, of: position, from: sender, &effects)
         }
         let (next, overflow) = receiving.next.addingReportingOverflow(UInt64(chunk.bytes.count))
         // With empty chunks before the last one, a transfer would never end.
@@ -74,9 +75,9 @@ extension RaftNode {
     ) {
         // Ignore a completion from a transfer that has since restarted.
         guard var receiving = incoming, receiving.source.position == position,
-            receiving.source.term == term, end > receiving.kept, end <= receiving.next
+            receiving.source.term == term, end > receiving.storedBytes, end <= receiving.next
         else { return }
-        receiving.kept = end
+        receiving.storedBytes = end
         incoming = receiving
         requestChunk(end, of: position, from: receiving.source.leader, &effects)
     }
@@ -118,11 +119,11 @@ extension RaftNode {
         commit = position.index
         appliedReported = position.index
         durability.base = position
-        durability.isBaseNeeded = true
+        durability.mustPersistBase = true
         effects.restore = mark
-        agree(through: commit)
+        recordLeaderMatch(through: commit)
         membershipChanged()
-        renewTransfers()
+        switchTransfersToNewestSnapshot()
         acknowledgeSnapshot()
     }
 
@@ -143,7 +144,7 @@ extension RaftNode {
         snapshot = mark
         history.compact(through: mark.position.index)
         compactLog()
-        renewTransfers()
+        switchTransfersToNewestSnapshot()
     }
 
     /// Removes the entries that the snapshot covers, except the trailing ones.
@@ -174,13 +175,13 @@ extension RaftNode {
     private func compactionTarget(of index: LogIndex) -> LogIndex {
         let limits = configuration.limits
         var target = index
-        var kept = 0
+        var trailingCount = 0
         var bytes = 0
-        while kept < limits.trailingEntries, target > log.base.index {
+        while trailingCount < limits.trailingEntries, target > log.base.index {
             bytes += log[target].payloadBytes
             if bytes > limits.trailingBytesMax { break }
             target = target.previous
-            kept += 1
+            trailingCount += 1
         }
         return target
     }

@@ -3,9 +3,10 @@
 //
 // One chunk at a time is in flight to a follower. The response contains the next offset that the
 // follower needs, so lost chunks are resent and a transfer resumes where it stopped. A transfer
-// stays with its snapshot as long as the driver has that snapshot and the log has all later
-// entries. The driver delays its next snapshot, within limits (`strandsFollower`). If those entries
-// are compacted anyway, the transfer switches to the newer snapshot immediately.
+// stays with its snapshot as long as the driver (the caller of `RaftNode`, which does all I/O) has
+// that snapshot and the log has all later entries. The driver delays its next snapshot, within
+// limits (`strandsFollower`). If those entries are compacted anyway, the transfer switches to the
+// newer snapshot immediately.
 //
 // `Limits` caps the bytes per tick and the number of concurrent transfers; further transfers are
 // queued. A transfer that stalls or restarts moves to the back of the queue; otherwise a few
@@ -14,7 +15,7 @@
 /// A snapshot that is being sent to one follower.
 package struct SnapshotTransfer: Hashable, Sendable {
     package enum Phase: Hashable, Sendable {
-        /// Waits for its turn, or for the byte budget of the next tick.
+        /// Waits in the queue, or for the byte budget of the next tick.
         case waiting
         /// The chunk at `acknowledged` was requested from the driver.
         case fetching
@@ -29,8 +30,8 @@ package struct SnapshotTransfer: Hashable, Sendable {
     /// Heartbeats since the last progress.
     package var heartbeatsIdle = 0
     /// The transfer's queue number, unique within a term. Lower numbers go first.
-    var turn: UInt64
-    /// The chunk that was sent last. Its response may arrive after the transfer has lost its turn.
+    var queueNumber: UInt64
+    /// The chunk that was sent last. Its response may arrive after the transfer was requeued.
     package internal(set) var lastSent: Chunk?
 
     package struct Chunk: Hashable, Sendable {
@@ -47,16 +48,16 @@ extension RaftNode {
 
     /// Creates a transfer of the newest snapshot at the back of the queue.
     private mutating func nextTransfer() -> SnapshotTransfer {
-        SnapshotTransfer(mark: snapshot, turn: leading.nextTurn())
+        SnapshotTransfer(mark: snapshot, queueNumber: leading.nextQueueNumber())
     }
 
     /// Requests chunks from the driver, within the limits on streams and on bytes per tick.
     mutating func fetchChunks(_ effects: inout Effects) {
         guard role == .leader else { return }
-        var served: UInt64 = 0
+        var lastServed: UInt64 = 0
         for _ in 0..<configuration.limits.snapshotStreamsMax {
-            guard let next = leading.transfer(after: served) else { return }
-            served = next.transfer.turn
+            guard let next = leading.transfer(after: lastServed) else { return }
+            lastServed = next.transfer.queueNumber
             guard case .waiting = next.transfer.phase, snapshotBudget > 0 else { continue }
             fetchChunk(for: next.index, next.transfer, &effects)
         }
@@ -83,6 +84,7 @@ extension RaftNode {
         )
     }
 
+    /// Sends the chunk that the driver has read, unless the transfer no longer needs it.
     mutating func fetched(
         _ fetch: SnapshotFetch,
         _ chunk: FetchedChunk,
@@ -116,6 +118,8 @@ extension RaftNode {
         leading.progress[index].state = .snapshot(transfer)
     }
 
+    /// Advances, rewinds or restarts a transfer, according to the offset that the follower
+    /// requests.
     mutating func handleSnapshotResponse(
         _ response: SnapshotResponse,
         from follower: NodeID,
@@ -138,9 +142,9 @@ extension RaftNode {
             // The follower restarted, or found the complete snapshot damaged. If the leader's copy
             // is damaged too, resending it would fail forever. So request a new snapshot and let
             // `retryStalledTransfers` resume the transfer later.
-            let isSuspect = isLast && transfer.mark == snapshot
+            let mayBeDamaged = isLast && transfer.mark == snapshot
             transfer = nextTransfer()
-            if isSuspect {
+            if mayBeDamaged {
                 effects.isSnapshotWanted = true
                 transfer.phase = .fetching
             }
@@ -163,7 +167,7 @@ extension RaftNode {
 
     /// Switches each transfer to the newest snapshot if no chunk is acknowledged yet, or if the
     /// entries that follow its current snapshot have been compacted.
-    mutating func renewTransfers() {
+    mutating func switchTransfersToNewestSnapshot() {
         for index in leading.progress.indices {
             guard case .snapshot(let transfer) = leading.progress[index].state,
                 transfer.mark != snapshot
@@ -172,8 +176,8 @@ extension RaftNode {
                 if transfer.mark.position.index < log.base.index { startSnapshot(to: index) }
                 continue
             }
-            // A waiting transfer keeps its turn, and a stalled one stays stalled.
-            var renewed = SnapshotTransfer(mark: snapshot, turn: transfer.turn)
+            // A waiting transfer keeps its queue number, and a stalled one stays stalled.
+            var renewed = SnapshotTransfer(mark: snapshot, queueNumber: transfer.queueNumber)
             renewed.heartbeatsIdle = transfer.heartbeatsIdle
             leading.progress[index].state = .snapshot(renewed)
         }
@@ -184,18 +188,20 @@ extension LeaderState {
     /// Heartbeats without a response after which a chunk is fetched and sent again.
     private static let idleHeartbeatsMax = 2
 
-    mutating func nextTurn() -> UInt64 {
-        snapshotTurns += 1
-        return snapshotTurns
+    mutating func nextQueueNumber() -> UInt64 {
+        lastQueueNumber += 1
+        return lastQueueNumber
     }
 
-    /// Returns the next transfer in the queue after `turn`. Skips followers that have not responded
-    /// since the last quorum check, because they would block the queue until their transfers stall.
-    func transfer(after turn: UInt64) -> (index: Int, transfer: SnapshotTransfer)? {
+    /// Returns the next transfer in the queue after `queueNumber`. Skips followers that have not
+    /// responded since the last quorum check, because they would block the queue until their
+    /// transfers stall.
+    func transfer(after queueNumber: UInt64) -> (index: Int, transfer: SnapshotTransfer)? {
         var next: (index: Int, transfer: SnapshotTransfer)?
         for index in progress.indices {
             guard case .snapshot(let transfer) = progress[index].state, progress[index].isActive,
-                transfer.turn > turn, transfer.turn < next?.transfer.turn ?? .max
+                transfer.queueNumber > queueNumber,
+                transfer.queueNumber < next?.transfer.queueNumber ?? .max
             else { continue }
             next = (index, transfer)
         }
@@ -211,7 +217,7 @@ extension LeaderState {
             if transfer.heartbeatsIdle > Self.idleHeartbeatsMax {
                 transfer.heartbeatsIdle = 0
                 transfer.phase = .waiting
-                transfer.turn = nextTurn()
+                transfer.queueNumber = nextQueueNumber()
             }
             progress[index].state = .snapshot(transfer)
         }

@@ -26,13 +26,13 @@ struct LogWindowTests {
         var entries: [Entry] = []
         var base = 0
         var durable = 0
-        var handedOut = 0
+        var submitted = 0
         var term: UInt64 = 1
 
         mutating func truncate(keeping count: Int) {
             entries.removeLast(entries.count - count)
             durable = min(durable, count)
-            handedOut = min(handedOut, count)
+            submitted = min(submitted, count)
             term += 1
         }
 
@@ -41,7 +41,7 @@ struct LogWindowTests {
             #expect(window.last == entries.last?.position ?? .origin)
             #expect(window.base == (base == 0 ? .origin : entries[base - 1].position))
             #expect(window.durable.rawValue == UInt64(durable))
-            #expect(window.handedOut.rawValue == UInt64(handedOut))
+            #expect(window.submitted.rawValue == UInt64(submitted))
             let start = Int.random(in: base...entries.count, using: &random)
             let end = Int.random(in: start...entries.count, using: &random)
             let (after, through) = (LogIndex(UInt64(start)), LogIndex(UInt64(end)))
@@ -72,12 +72,12 @@ struct LogWindowTests {
                     model.truncate(keeping: keep)
                     cuts += 1
                 case 1:
-                    #expect(window.unsaved == Array(model.entries[model.handedOut...]))
-                    window.markHandedOut()
-                    model.handedOut = model.entries.count
+                    #expect(window.unsaved == Array(model.entries[model.submitted...]))
+                    window.markSubmitted()
+                    model.submitted = model.entries.count
                 case 2:
                     window.markDurable()
-                    model.durable = model.handedOut
+                    model.durable = model.submitted
                 case 3:
                     model.base = Int.random(in: model.base...model.durable, using: &random)
                     window.compact(through: LogIndex(UInt64(model.base)))
