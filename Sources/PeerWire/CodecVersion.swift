@@ -2,12 +2,13 @@
 // so that the nodes of a cluster can be upgraded one by one.
 //
 // No release used version 1, and no node could be upgraded from it in place, because the log's own
-// format changed at the same time. It exists to test the next upgrade: the simulator runs clusters
-// in which some nodes only support version 1.
+// format changed at the same time. Version 1 exists to test the next upgrade: the simulator runs
+// clusters in which some nodes only support version 1.
 //
-// Links are mostly one-way, so a node learns a peer's highest version from the hello on the peer's
-// incoming link. Until that hello arrives, and again after the peer's last link has closed, the
-// node sends version 1: every node can read it, and a peer may reconnect with an older release.
+// Links (connections between nodes) are mostly one-way, so a node learns a peer's highest version
+// from the handshake (`Hello`) on the peer's incoming link. Until that hello arrives, and again
+// after the peer's last link has closed, the node sends version 1: every node can read it, and a
+// peer may reconnect with an older release.
 
 package import Bytes
 package import RaftCore
@@ -29,7 +30,7 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
 
     /// Returns the latest version that this build shares with a peer that supports `number`; `nil`
     /// for 0, which is invalid.
-    init?(understanding number: UInt64) {
+    init?(negotiatedWith number: UInt64) {
         guard number > 0 else { return nil }
         let shared = min(number, UInt64(Self.latest.rawValue))
         self.init(rawValue: UInt8(shared))

@@ -1,8 +1,8 @@
 // The origin of a node's data. Two nodes that were restored from different backups, or with
 // different lists of ended sessions, hold different states at the same log index. Raft cannot
-// detect that, and clients would get replies that depend on the leader. So the hello of a node
-// contains the state from which it was restored, and nodes that do not match refuse each other
-// (`KnownPeers`).
+// detect that, and clients would get replies that depend on the leader. So the handshake (`Hello`)
+// of a node contains the state from which it was restored, and nodes that do not match refuse each
+// other (`KnownPeers`).
 //
 //     number 0     the cluster started empty, or the release does not send the origin
 //     number 1     the node waits to be added and has no data yet
@@ -21,11 +21,12 @@ package enum DataOrigin: Hashable, Sendable {
     case restored(state: UInt64)
 
     /// The number of bits sent: with the eight bits of the version they fit in a log index.
-    private static let bits: UInt64 = 54
+    private static let fingerprintBits: UInt64 = 54
 
-    /// Shortens a fingerprint of 64 bits to the bits that are sent.
+    /// Shortens a fingerprint of 64 bits to the bits that are sent. The result is at least 2,
+    /// because 0 and 1 encode the other origins.
     package static func state(of fingerprint: UInt64) -> UInt64 {
-        max(2, fingerprint >> (64 - bits))
+        max(2, fingerprint >> (64 - fingerprintBits))
     }
 
     /// Decodes the origin number from a hello.
@@ -47,7 +48,7 @@ package enum DataOrigin: Hashable, Sendable {
 
     /// Whether nodes with these origins can be in one cluster. A peer that `isKnown` was checked
     /// when it first connected, and may now run an older release that does not send its origin.
-    func fits(_ peer: DataOrigin, isKnown: Bool) -> Bool {
+    func isCompatible(with peer: DataOrigin, isKnown: Bool) -> Bool {
         switch (self, peer) {
         case (.restored(let own), .restored(let other)): own == other
         case (.restored, .founded), (.founded, .restored): isKnown

@@ -30,7 +30,7 @@ package struct Notice: Hashable, Sendable {
     package var isLowOnSpace: Bool
     /// The send time on the sender's clock, in milliseconds since 1970.
     package var time: UInt64
-    /// The incarnation with which the receiver last introduced itself to the sender.
+    /// The receiver's incarnation (the id of its data directory) as the sender has recorded it.
     package var met: Incarnation?
 
     package init(

@@ -19,11 +19,11 @@ package struct FrameDecoder: Sendable {
         var rest = buffer
         guard var frame = try read(from: &rest) else { return nil }
         if case .hello(var hello) = frame, hello.cluster == cluster {
-            var beyond = rest
-            guard let second = try read(from: &beyond) else { return nil }
+            var lookahead = rest
+            guard let second = try read(from: &lookahead) else { return nil }
             if case .message(_, let message) = second, try hello.readSupplement(message) {
                 frame = .hello(hello)
-                rest = beyond
+                rest = lookahead
             }
         }
         buffer = rest

@@ -1,6 +1,6 @@
-// Encodes the frames of one link. Most messages are encoded at once, after those that the current
-// turn has already written. Heartbeats and their responses are kept until the turn ends, for two
-// reasons:
+// Encodes the frames of one link (a connection to a peer). A turn is one iteration of the sender's
+// event loop, whose output is flushed together. Most messages are encoded at once. Heartbeats and
+// their responses are kept until the turn ends, for two reasons:
 //
 // - In version 2, the heartbeats of all groups share one frame.
 // - They must not wait behind other messages of the same turn. An append can be half a megabyte,
@@ -146,6 +146,7 @@ package struct FrameEncoder: Sendable {
         finish(into: &buffer)
     }
 
+    /// Starts a frame in `scratch`, with placeholders for its length and checksum.
     private mutating func begin(_ kind: FrameKind, _ version: CodecVersion) {
         scratch.removeAll()
         scratch.write(UInt32(0))
@@ -154,6 +155,7 @@ package struct FrameEncoder: Sendable {
         scratch.write(kind.rawValue)
     }
 
+    /// Fills in the length and checksum, and appends the frame to `buffer`.
     private mutating func finish(into buffer: inout ByteBuffer) {
         let count = scratch.count - Frame.prefixBytes
         precondition(count <= Limits.frameBytesMax, "senders cut appends well below this")

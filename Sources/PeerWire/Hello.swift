@@ -65,8 +65,9 @@ package struct Hello: Hashable, Sendable {
 }
 
 extension Hello {
-    private static let half: UInt64 = 32
-    private static let halfMax = UInt64(UInt32.max)
+    /// The incarnation is sent as two 32-bit words.
+    private static let upperWordShift: UInt64 = 32
+    private static let wordMask = UInt64(UInt32.max)
     private static let codecBits: UInt64 = 3
     /// The bits of version and level together.
     private static let versionBits: UInt64 = 8
@@ -80,8 +81,8 @@ extension Hello {
     func supplement(to peer: NodeID) -> Message {
         let bits = incarnation?.rawValue ?? 0
         let hint = LogPosition(
-            term: Term(bits >> Self.half),
-            index: LogIndex(bits & Self.halfMax)
+            term: Term(bits >> Self.upperWordShift),
+            index: LogIndex(bits & Self.wordMask)
         )
         let versions = UInt64(level.rawValue - 1) << Self.codecBits | UInt64(version.rawValue)
         let previous = LogIndex(origin.number << Self.versionBits | versions)
@@ -103,11 +104,11 @@ extension Hello {
         origin = DataOrigin(number: previous.rawValue >> Self.versionBits)
         level = ClusterLevel(rawValue: UInt8(versions >> Self.codecBits) + 1)
         let codec = versions % (1 << Self.codecBits)
-        guard message.from == node, let version = CodecVersion(understanding: codec),
-            hint.term.rawValue <= Self.halfMax, hint.index.rawValue <= Self.halfMax
+        guard message.from == node, let version = CodecVersion(negotiatedWith: codec),
+            hint.term.rawValue <= Self.wordMask, hint.index.rawValue <= Self.wordMask
         else { throw .invalid("supplement does not match its hello") }
         self.version = version
-        let bits = hint.term.rawValue << Self.half | hint.index.rawValue
+        let bits = hint.term.rawValue << Self.upperWordShift | hint.index.rawValue
         incarnation = Incarnation(rawValue: bits)
         return true
     }

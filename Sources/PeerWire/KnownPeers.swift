@@ -1,4 +1,5 @@
 // Records the incarnation of every peer that has ever connected, and decides which peers to admit.
+// An incarnation is the random id of a node's data directory, sent in its handshake (`Hello`).
 //
 // A node's votes and log entries are on its disk. If a node loses its disk and returns under its
 // old id, it can contradict both, and a group could elect two leaders in one term or lose
@@ -39,7 +40,7 @@ package enum Admission: Hashable, Sendable {
         /// The peer reconnected with a different data directory.
         case otherIncarnation(NodeID, was: Incarnation, now: Incarnation)
         /// The peer returned with a release that does not send its incarnation.
-        case silentIncarnation(NodeID, was: Incarnation)
+        case missingIncarnation(NodeID, was: Incarnation)
         /// The peer's data origin differs from this node's.
         case otherOrigin(NodeID, peer: DataOrigin, own: DataOrigin)
         /// The peer runs the first release, and this node's groups are at a higher cluster level.
@@ -90,7 +91,7 @@ package struct KnownPeers: Hashable, Sendable {
             return .refused(.otherGroupCount(peer: hello.groupCount, own: groupCount))
         }
         guard hello.node != own else { return .refused(.ownID(own)) }
-        guard origin.fits(hello.origin, isKnown: self[hello.node] != nil) else {
+        guard origin.isCompatible(with: hello.origin, isKnown: self[hello.node] != nil) else {
             return .refused(.otherOrigin(hello.node, peer: hello.origin, own: origin))
         }
         // Later releases stop when they receive a level that they do not support. The first release
@@ -108,7 +109,7 @@ package struct KnownPeers: Hashable, Sendable {
             peers.insert(Peer(id: hello.node, incarnation: now), at: index)
             return .new
         case (let was?, nil):
-            return .refused(.silentIncarnation(hello.node, was: was))
+            return .refused(.missingIncarnation(hello.node, was: was))
         case (let was?, let now?):
             guard was == now else {
                 return .refused(.otherIncarnation(hello.node, was: was, now: now))
@@ -121,7 +122,7 @@ package struct KnownPeers: Hashable, Sendable {
 // MARK: Error messages
 
 extension Admission.Refusal {
-    /// Says what is wrong and what to do, in a sentence or two.
+    /// The cause of the refusal and its remedy, for the log.
     package var reason: String {
         switch self {
         case .otherCluster:
@@ -138,7 +139,7 @@ extension Admission.Refusal {
             empty the new one and let the node join under a new id that replaces \(id.rawValue): \
             'holdfast members replace'
             """
-        case .silentIncarnation(let id, let was):
+        case .missingIncarnation(let id, let was):
             """
             node \(id.rawValue) no longer says which disk it has (before: \(was.hexadecimal)), \
             because it runs an older release now. Start it with the previous release

@@ -70,6 +70,7 @@ extension ByteReader {
         }
     }
 
+    /// Reads an append. Entry indexes are implicit, and each term is a delta from the previous one.
     private mutating func readAppendRequest(
         _ version: CodecVersion
     ) throws(DecodeError) -> AppendRequest {
@@ -84,7 +85,9 @@ extension ByteReader {
             let (term, overflow) = position.term.rawValue.addingReportingOverflow(
                 try readVarint()
             )
-            guard !overflow, term <= Foreign.termMax else { throw .invalid("term out of range") }
+            guard !overflow, term <= NumberLimits.termMax else {
+                throw .invalid("term out of range")
+            }
             position = LogPosition(term: Term(term), index: position.index.next)
             let content = try readContent(version)
             entries.append(Entry(term: position.term, index: position.index, content: content))

@@ -3,6 +3,7 @@
 
 import RaftCore
 
+/// The kind of a `Frame`.
 enum FrameKind: UInt8 {
     case hello = 1
     case message = 2
@@ -18,6 +19,7 @@ enum FrameKind: UInt8 {
     }
 }
 
+/// The kind of a `Message.Body`.
 enum BodyTag: UInt8 {
     case preVoteRequest = 1
     case preVoteResponse = 2
@@ -63,6 +65,7 @@ enum BodyTag: UInt8 {
     }
 }
 
+/// The kind of an `Entry.Content`.
 enum EntryTag: UInt8 {
     case noop = 0
     case command = 1
@@ -71,6 +74,7 @@ enum EntryTag: UInt8 {
     func isKnown(in version: CodecVersion) -> Bool { self != .membership || version >= .v2 }
 }
 
+/// The kind of an `AppendResponse`.
 enum AppendResponseTag: UInt8 {
     case accepted = 0
     case rejected = 1

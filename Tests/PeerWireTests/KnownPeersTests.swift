@@ -118,7 +118,7 @@ struct KnownPeersTests {
         #expect(peers.count == 0, "there is nothing to remember")
         #expect(peers.admit(hello(2, incarnation: disk(7))) == .new, "it was upgraded")
         let was = try #require(disk(7))
-        let refusal = Admission.Refusal.silentIncarnation(NodeID(2), was: was)
+        let refusal = Admission.Refusal.missingIncarnation(NodeID(2), was: was)
         #expect(peers.admit(old) == .refused(refusal))
     }
 
@@ -233,7 +233,7 @@ struct KnownPeersTests {
         #expect(lost.contains("000000000000aaaa and is ffffffffffffffff"))
         #expect(lost.contains("a new id that replaces 3: 'holdfast members replace'"))
         #expect(!lost.contains("\n"))
-        let silent = Admission.Refusal.silentIncarnation(NodeID(3), was: was).reason
+        let silent = Admission.Refusal.missingIncarnation(NodeID(3), was: was).reason
         #expect(silent.contains("older release"))
         #expect(Admission.Refusal.otherCluster.reason.contains("'cluster-id'"))
         let origins: [DataOrigin] = [.founded, DataOrigin.restored(state: 7), .joining]

@@ -5,7 +5,7 @@ import RaftCore
 
 /// Limits for numbers from peers, so that arithmetic on them stays within 64 bits. At a billion per
 /// second, it would take 146 years to reach them.
-enum Foreign {
+enum NumberLimits {
     static let indexMax = UInt64(1) << 62
     static let termMax = UInt64(1) << 62
     static let roundMax = UInt64(1) << 62
@@ -24,13 +24,13 @@ extension ByteReader {
 
     mutating func readTerm() throws(DecodeError) -> Term {
         let value = try readVarint()
-        guard value <= Foreign.termMax else { throw .invalid("term out of range") }
+        guard value <= NumberLimits.termMax else { throw .invalid("term out of range") }
         return Term(value)
     }
 
     mutating func readIndex() throws(DecodeError) -> LogIndex {
         let value = try readVarint()
-        guard value <= Foreign.indexMax else { throw .invalid("log index out of range") }
+        guard value <= NumberLimits.indexMax else { throw .invalid("log index out of range") }
         return LogIndex(value)
     }
 
@@ -41,13 +41,13 @@ extension ByteReader {
 
     mutating func readOffset() throws(DecodeError) -> UInt64 {
         let value = try readVarint()
-        guard value <= Foreign.offsetMax else { throw .invalid("offset out of range") }
+        guard value <= NumberLimits.offsetMax else { throw .invalid("offset out of range") }
         return value
     }
 
     mutating func readRound() throws(DecodeError) -> ReadRound {
         let value = try readVarint()
-        guard value <= Foreign.roundMax else { throw .invalid("round out of range") }
+        guard value <= NumberLimits.roundMax else { throw .invalid("round out of range") }
         return ReadRound(rawValue: value)
     }
 }
