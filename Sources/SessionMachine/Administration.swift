@@ -1,5 +1,5 @@
 // Records audit events for cluster administration: changes to users, policies, members and the
-// cluster level, and refused requests. Only the first group stores these events, to avoid
+// cluster level, and refused requests. Only the first shard group stores these events, to avoid
 // duplicates. Two commands create them:
 //
 //     asked    a change and the user who requested it; creates an event only if it has an effect
@@ -42,6 +42,7 @@ extension Command {
 }
 
 extension SessionMachine {
+    /// Applies an administrative command and records an audit event for each of its effects.
     mutating func apply(_ change: Command, by requester: Requester) -> Outcome {
         let before = (users: users, policies: policies, level: level)
         let outcome = apply(change)
@@ -89,6 +90,7 @@ extension SessionMachine {
         }
     }
 
+    /// Appends events to the event log, stamped with the state machine's time.
     mutating func report(_ events: [SessionEvent]) {
         for var event in events {
             event.time = time
@@ -97,7 +99,7 @@ extension SessionMachine {
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 extension Requester {
     func encode(into writer: inout ByteWriter) {
@@ -128,11 +130,11 @@ extension ByteReader {
     }
 
     /// Reads a change and its `Requester`.
-    mutating func readAsked() throws(DecodeError) -> Command {
+    mutating func readAuditedCommand() throws(DecodeError) -> Command {
         let requester = try Requester(from: &self)
         // Check the tag before decoding, or `asked` commands could be nested without limit.
-        var ahead = self
-        let tag = try ahead.readUInt8()
+        var lookahead = self
+        let tag = try lookahead.readUInt8()
         guard tag != CommandTag.asked.rawValue else { throw .unknownTag(tag) }
         let change = try Command(from: &self)
         guard change.isAdministrative else { throw .unknownTag(tag) }

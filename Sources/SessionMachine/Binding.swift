@@ -62,26 +62,34 @@ package struct Binding: Equatable, Sendable {
         return session.bindingRecord.key?.provenAt.advanced(by: proofEvery) ?? .zero
     }
 
-    private func isSameNetwork(_ own: ArraySlice<UInt8>, _ other: ArraySlice<UInt8>) -> Bool {
-        guard let own = NetworkAddress(own), let other = NetworkAddress(other),
-            own.isIPv4 == other.isIPv4
+    private func isSameNetwork(_ stored: ArraySlice<UInt8>, _ presented: ArraySlice<UInt8>) -> Bool
+    {
+        guard let stored = NetworkAddress(stored), let presented = NetworkAddress(presented),
+            stored.isIPv4 == presented.isIPv4
         else { return false }
-        return own.agrees(with: other, in: own.isIPv4 ? 96 + Int(ipv4Bits) : Int(ipv6Bits))
+        // An IPv4 address is mapped to IPv6 with a prefix of 96 bits.
+        return stored.agrees(
+            with: presented,
+            in: stored.isIPv4 ? 96 + Int(ipv4Bits) : Int(ipv6Bits)
+        )
     }
 
     /// Compares two user agents, ignoring version numbers (digits, dots and underscores).
-    private static func isSameFamily(_ own: ArraySlice<UInt8>, _ other: ArraySlice<UInt8>) -> Bool {
-        var left = own.startIndex
-        var right = other.startIndex
+    private static func isSameFamily(_ stored: ArraySlice<UInt8>, _ presented: ArraySlice<UInt8>)
+        -> Bool
+    {
+        var left = stored.startIndex
+        var right = presented.startIndex
         while true {
-            while left < own.endIndex, isVersionByte(own[left]) { left += 1 }
-            while right < other.endIndex, isVersionByte(other[right]) { right += 1 }
-            guard left < own.endIndex, right < other.endIndex else { break }
-            guard own[left] == other[right] else { return false }
+            while left < stored.endIndex, isVersionByte(stored[left]) { left += 1 }
+            while right < presented.endIndex, isVersionByte(presented[right]) { right += 1 }
+            guard left < stored.endIndex, right < presented.endIndex else { break }
+            guard stored[left] == presented[right] else { return false }
             left += 1
             right += 1
         }
-        return left == own.endIndex && right == other.endIndex && other.isEmpty == own.isEmpty
+        return left == stored.endIndex && right == presented.endIndex
+            && presented.isEmpty == stored.isEmpty
     }
 
     private static func isVersionByte(_ byte: UInt8) -> Bool {

@@ -3,6 +3,9 @@
 // Byte strings are slices of the entry they were decoded from; nothing is copied until a record is
 // stored. Tags are part of the log format and are never renumbered. Session commands use 1...31,
 // Redis-compatible commands 32...63, housekeeping 64 and above.
+//
+// A session id consists of a handle, which locates the session, and a secret, of which commands
+// carry only the digest. A subject is the user who owns a session.
 
 package import Bytes
 
@@ -39,7 +42,7 @@ package enum Command: Equatable, Sendable {
     case expire(Key, ExpiryTime, ExpireCondition)
     case persist(Key)
 
-    /// Does nothing itself; its entry advances machine time.
+    /// Does nothing itself; its entry advances the state machine's clock.
     case time
     /// State digests of the replicas after an earlier entry. Changes nothing except the count of
     /// commands; `Replica` compares the digests.

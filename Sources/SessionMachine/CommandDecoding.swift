@@ -29,7 +29,7 @@ extension Command {
             let fence = try reader.readVarint()
             self = .unlock(UnlockSession(handle: handle, digest: digest, fence: fence))
         case .misuse: self = .misuse(try reader.readMisuses())
-        case .challenge, .prove: self = try Self.device(tag, &reader)
+        case .challenge, .prove: self = try Self.readDeviceKeyCommand(tag, &reader)
         case .setPolicy: self = .setPolicy(try SessionPolicy(from: &reader))
         case .endPolicy:
             let name = try reader.readLengthPrefixed(limit: Limits.policyNameBytes)
@@ -46,7 +46,7 @@ extension Command {
         case .delete: self = .delete(try reader.readKeys())
         case .expire:
             let key = try reader.readKey()
-            let condition = try reader.readChoice(ExpireCondition.self)
+            let condition = try reader.readEnum(ExpireCondition.self)
             guard case .to(let time) = try reader.readExpiryChange() else {
                 throw .invalid("EXPIRE without a time")
             }
@@ -55,13 +55,13 @@ extension Command {
         case .time: self = .time
         case .attest: self = .attest(try Attestation(from: &reader))
         case .raiseLevel: self = .raiseLevel(ClusterLevel(rawValue: try reader.readUInt8()))
-        case .asked: self = try reader.readAsked()
+        case .asked: self = try reader.readAuditedCommand()
         case .report: self = .report(try reader.readReport())
         }
     }
 
     /// Reads a `challenge` or `prove` command.
-    private static func device(
+    private static func readDeviceKeyCommand(
         _ tag: CommandTag,
         _ reader: inout ByteReader
     ) throws(DecodeError) -> Command {
@@ -199,8 +199,8 @@ extension LockSession {
 
 extension SetValue {
     fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
-        let condition = try reader.readChoice(SetCondition.self)
-        let reply = try reader.readChoice(SetReply.self)
+        let condition = try reader.readEnum(SetCondition.self)
+        let reply = try reader.readEnum(SetReply.self)
         let expiry = try reader.readExpiryChange()
         let key = try reader.readKey()
         let value = try reader.readLengthPrefixed(limit: Limits.valueBytes)
@@ -236,12 +236,13 @@ extension ByteReader {
         try MachineTime(checking: try readVarint())
     }
 
-    mutating func readChoice<Choice: RawRepresentable<UInt8>>(
-        _ type: Choice.Type
-    ) throws(DecodeError) -> Choice {
+    /// Reads a one-byte enum; throws for an unknown value.
+    mutating func readEnum<Value: RawRepresentable<UInt8>>(
+        _ type: Value.Type
+    ) throws(DecodeError) -> Value {
         let byte = try readUInt8()
-        guard let choice = Choice(rawValue: byte) else { throw .unknownTag(byte) }
-        return choice
+        guard let value = Value(rawValue: byte) else { throw .unknownTag(byte) }
+        return value
     }
 
     fileprivate mutating func readKey() throws(DecodeError) -> Key {
@@ -260,6 +261,7 @@ extension ByteReader {
 
     fileprivate mutating func readHandles() throws(DecodeError) -> [SessionHandle] {
         let count = try readCount(limit: Limits.handlesPerTouch)
+        // Each handle takes 16 bytes.
         guard count * 16 <= remaining else { throw .truncated }
         var handles: [SessionHandle] = []
         handles.reserveCapacity(count)
@@ -287,6 +289,7 @@ extension ByteReader {
 
     fileprivate mutating func readFields() throws(DecodeError) -> [SessionField] {
         let count = try readCount(limit: Limits.fields)
+        // Each field takes at least two length bytes.
         guard count * 2 <= remaining else { throw .truncated }
         var fields: [SessionField] = []
         fields.reserveCapacity(count)
@@ -339,7 +342,7 @@ extension ByteReader {
     }
 
     fileprivate mutating func readExpiryChange() throws(DecodeError) -> ExpiryChange {
-        switch try readChoice(ExpiryTag.self) {
+        switch try readEnum(ExpiryTag.self) {
         case .clear: return .clear
         case .keep: return .keep
         case .at: return .to(.at(try readTime()))

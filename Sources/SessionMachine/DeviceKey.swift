@@ -64,7 +64,7 @@ struct DeviceKey: Equatable, Sendable {
     var provenAt: MachineTime
     var latest = Proof.none
     /// The challenge before `latest`.
-    var earlier = Proof.none
+    var previous = Proof.none
 
     /// The state of a challenge.
     enum Proof: Equatable {
@@ -101,37 +101,40 @@ struct BindingRecord: Equatable, Sendable {
 }
 
 extension SessionMachine {
+    /// Issues a challenge, or returns the open one if it can be reused.
     mutating func apply(_ request: ChallengeSession) -> Outcome {
-        onLiveSession(request.handle, request.digest) { machine, record in
+        withLiveSession(request.handle, request.digest) { machine, record in
             machine.changeBinding(of: record) { binding, time in
                 guard let latest = binding.key?.latest else { return .refused(.noKey) }
                 if case .open(let challenge, let end) = latest,
-                    end > time.advanced(by: Limits.challengeReuseLife)
+                    end > time.advanced(by: Limits.challengeReuseThreshold)
                 {
                     return .challenged(challenge)
                 }
-                let end = time.advanced(by: Limits.challengeLife)
-                binding.key?.earlier = latest
+                let end = time.advanced(by: Limits.challengeLifetime)
+                binding.key?.previous = latest
                 binding.key?.latest = .open(request.challenge, until: end)
                 return .challenged(request.challenge)
             }
         }
     }
 
+    /// Records a proof. Returns 1 if the key and the challenge match, otherwise 0.
     mutating func apply(_ proof: ProveSession) -> Outcome {
-        onLiveSession(proof.handle, proof.digest) { machine, record in
+        withLiveSession(proof.handle, proof.digest) { machine, record in
             machine.changeBinding(of: record) { binding, time in
                 guard var key = binding.key else { return .refused(.noKey) }
                 let isProven =
                     key.hash == proof.key
                     && (key.prove(\.latest, proof.challenge, at: time)
-                        || key.prove(\.earlier, proof.challenge, at: time))
+                        || key.prove(\.previous, proof.challenge, at: time))
                 binding.key = key
                 return .integer(isProven ? 1 : 0)
             }
         }
     }
 
+    /// Runs `change` on a session's binding state and stores the state if it changed.
     mutating func changeBinding(
         of record: RecordID,
         _ change: (inout BindingRecord, MachineTime) -> Outcome
@@ -147,10 +150,10 @@ extension SessionMachine {
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 /// The byte that precedes a challenge.
-private enum ProofMark: UInt8 {
+private enum ProofTag: UInt8 {
     case none = 0
     case open = 1
     case proven = 2
@@ -173,19 +176,19 @@ extension SessionLayout {
             writer.write(key.hash)
             writer.writeVarint(key.provenAt.millisecondsSince1970)
             write(key.latest, to: &writer)
-            write(key.earlier, to: &writer)
+            write(key.previous, to: &writer)
         }
     }
 
     private static func write(_ proof: DeviceKey.Proof, to writer: inout ByteWriter) {
         switch proof {
-        case .none: writer.write(ProofMark.none.rawValue)
+        case .none: writer.write(ProofTag.none.rawValue)
         case .open(let challenge, let end):
-            writer.write(ProofMark.open.rawValue)
+            writer.write(ProofTag.open.rawValue)
             writer.write(challenge)
             writer.writeVarint(end.millisecondsSince1970)
         case .proven(let challenge):
-            writer.write(ProofMark.proven.rawValue)
+            writer.write(ProofTag.proven.rawValue)
             writer.write(challenge)
         }
     }
@@ -196,7 +199,7 @@ extension SessionLayout {
         let hash = try reader.readDigest()
         var key = DeviceKey(hash: hash, provenAt: try reader.readTime())
         key.latest = try readProof(&reader)
-        key.earlier = try readProof(&reader)
+        key.previous = try readProof(&reader)
         binding.key = key
         return binding
     }
@@ -204,7 +207,7 @@ extension SessionLayout {
     private static func readProof(
         _ reader: inout ByteReader
     ) throws(DecodeError) -> DeviceKey.Proof {
-        switch try reader.readChoice(ProofMark.self) {
+        switch try reader.readEnum(ProofTag.self) {
         case .none: .none
         case .open: .open(try reader.readChallenge(), until: try reader.readTime())
         case .proven: .proven(try reader.readChallenge())

@@ -1,5 +1,5 @@
 // The payload of a Raft entry: the format version, the leader's time stamp, and the commands
-// batched in one iteration of the leader's reactor loop.
+// batched in one iteration of the leader's event loop.
 //
 //     version u8 = 2 | time varint (ms) | count varint | command ... command
 //
@@ -10,12 +10,13 @@ package import Bytes
 
 /// Encodes entries, and decodes them one command at a time.
 package struct EntryPayload: Sendable {
-    /// The leader's clock when it proposed the entry. Machine time may already be later.
+    /// The leader's clock when it proposed the entry. The state machine's clock may already be
+    /// later.
     package let time: MachineTime
     /// How many commands the entry has, 0...`Limits.commandsPerEntry`.
     package let count: Int
-    private var rest: ByteReader
-    private var read = 0
+    private var commandReader: ByteReader
+    private var decodedCount = 0
 
     static let formatVersion: UInt8 = 2
 
@@ -27,17 +28,17 @@ package struct EntryPayload: Sendable {
         time = try reader.readTime()
         count = try reader.readCount(limit: Limits.commandsPerEntry)
         guard count <= reader.remaining else { throw .truncated }
-        rest = reader
+        commandReader = reader
     }
 
     /// Returns the next command, or `nil` after the last one. Throws if bytes follow the last one.
     package mutating func next() throws(DecodeError) -> Command? {
-        guard read < count else {
-            try rest.expectEnd()
+        guard decodedCount < count else {
+            try commandReader.expectEnd()
             return nil
         }
-        read += 1
-        return try Command(from: &rest)
+        decodedCount += 1
+        return try Command(from: &commandReader)
     }
 
     /// Encodes an entry of at most `Limits.commandsPerEntry` commands; more are a programming

@@ -7,6 +7,7 @@
 
 import Bytes
 
+/// A size-limited, replicated log of `SessionEvent`s.
 struct EventLog: Sendable {
     struct Chunk: Equatable, Sendable {
         var first: EventID
@@ -33,6 +34,7 @@ struct EventLog: Sendable {
         next = index > last.index ? EventID(index: index, ordinal: 0) : last.next
     }
 
+    /// Assigns the next id to `event` and stores it, dropping old chunks if the log is full.
     mutating func append(_ event: SessionEvent) {
         var event = event
         event.id = next
@@ -106,8 +108,8 @@ extension EventLog.Chunk {
             let event = try SessionEvent(from: &reader, after: last.index)
             guard last < event.id || first == nil else { throw .invalid("events out of order") }
             first = first ?? event.id
-            let own = Array(bytes[start..<bytes.endIndex - reader.remaining])
-            digest &+= DigestFunction.contribution(own, deadline: nil)
+            let eventBytes = Array(bytes[start..<bytes.endIndex - reader.remaining])
+            digest &+= DigestFunction.contribution(eventBytes, deadline: nil)
             last = event.id
         }
         guard let first else { throw .invalid("a chunk without events") }
@@ -132,8 +134,8 @@ extension EventLog {
     /// Adds the next chunk of a snapshot.
     mutating func restore(_ bytes: ArraySlice<UInt8>) throws(DecodeError) {
         let chunk = try Chunk(checking: bytes)
-        let before = chunks.last?.last ?? dropped
-        guard before < chunk.first, chunk.last <= last else {
+        let previousID = chunks.last?.last ?? dropped
+        guard previousID < chunk.first, chunk.last <= last else {
             throw .invalid("events out of order")
         }
         chunks.append(chunk)

@@ -78,23 +78,23 @@ struct HashIndex: Sendable {
 
     /// Returns the bucket that `number` (at least 1) was split from: `number` without its highest
     /// bit.
-    private func origin(of number: Int) -> Int {
+    private func parentBucket(of number: Int) -> Int {
         number & ~(1 << (Int.bitWidth - 1 - number.leadingZeroBitCount))
     }
 
     private mutating func split() {
         let added = buckets.count
-        let source = origin(of: added)
+        let source = parentBucket(of: added)
         let bit = UInt32(1) << UInt32(Int.bitWidth - 1 - added.leadingZeroBitCount)
-        let stay = buckets[source].filter { $0.hash & bit == 0 }
-        let move = buckets[source].filter { $0.hash & bit != 0 }
-        buckets[source] = stay
-        buckets.append(move)
+        let remaining = buckets[source].filter { $0.hash & bit == 0 }
+        let moved = buckets[source].filter { $0.hash & bit != 0 }
+        buckets[source] = remaining
+        buckets.append(moved)
     }
 
     private mutating func merge() {
         let last = buckets.removeLast()
-        buckets[origin(of: buckets.count)].append(contentsOf: last)
+        buckets[parentBucket(of: buckets.count)].append(contentsOf: last)
     }
 }
 
@@ -117,6 +117,7 @@ extension HashIndex {
         return ScanStep(entries: entries, next: UInt32(truncatingIfNeeded: start + length))
     }
 
+    /// Returns how many low bits of a hash select bucket `number`: L, or L - 1 before its split.
     private func significantBits(of number: Int) -> Int {
         let bits = Int.bitWidth - (buckets.count - 1).leadingZeroBitCount
         guard bits > 0 else { return 0 }

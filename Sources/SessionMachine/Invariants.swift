@@ -4,16 +4,16 @@
 extension SessionMachine {
     /// Returns a description of each violation; empty if all invariants hold.
     package func checkInvariants() -> [String] {
-        var broken: [String] = []
-        checkLayouts(&broken)
+        var violations: [String] = []
+        checkLayouts(&violations)
         // The other checks read records through their layout and would trap on a malformed one.
-        guard broken.isEmpty else { return broken }
-        checkRecords(&broken)
-        checkIndexes(&broken)
-        checkSubjects(&broken)
-        broken.append(contentsOf: records.wheel.checkInvariants())
-        if records.wheel.current > time { broken.append("the wheel is ahead of machine time") }
-        return broken
+        guard violations.isEmpty else { return violations }
+        checkRecords(&violations)
+        checkIndexes(&violations)
+        checkSubjects(&violations)
+        violations.append(contentsOf: records.wheel.checkInvariants())
+        if records.wheel.current > time { violations.append("the wheel is ahead of machine time") }
+        return violations
     }
 
     /// Recomputes the digest sum of all records, for comparison with the running sum.
@@ -45,26 +45,26 @@ extension SessionMachine {
     }
 
     /// Checks that every record's bytes match its kind.
-    private func checkLayouts(_ broken: inout [String]) {
+    private func checkLayouts(_ violations: inout [String]) {
         for id in usedRecords {
             let payload = records.payload(id)
             switch RecordKind(rawValue: payload[0]) {
             case .value:
-                if !ValueLayout.isWellFormed(payload) { broken.append("value \(id) malformed") }
+                if !ValueLayout.isWellFormed(payload) { violations.append("value \(id) malformed") }
             case .session:
                 let isIntact = SessionLayout.isWellFormedSession(payload)
-                if !isIntact { broken.append("session \(id) malformed") }
+                if !isIntact { violations.append("session \(id) malformed") }
             case .tombstone:
                 let isIntact = SessionLayout.isWellFormedTombstone(payload)
-                if !isIntact { broken.append("tombstone \(id) malformed") }
-            case nil: broken.append("record \(id) has an unknown kind")
+                if !isIntact { violations.append("tombstone \(id) malformed") }
+            case nil: violations.append("record \(id) has an unknown kind")
             }
         }
     }
 
     /// Checks that sequence numbers are unique in the group, and that sessions respect their size
     /// limit.
-    private func checkSequences(_ broken: inout [String]) {
+    private func checkSequences(_ violations: inout [String]) {
         var seen: Set<UInt64> = []
         for id in usedRecords {
             let payload = records.payload(id)
@@ -74,19 +74,21 @@ extension SessionMachine {
             case .session:
                 let view = SessionView(payload: payload)
                 sequence = view.sequence
-                if view.bytes > Limits.sessionBytes { broken.append("session \(id) is too large") }
+                if view.bytes > Limits.sessionBytes {
+                    violations.append("session \(id) is too large")
+                }
             case .tombstone:
                 guard let link = TombstoneView(payload: payload).link else { continue }
-                sequence = link.ownSequence
-                if link.sequence >= nextSequence { broken.append("link \(id) into the future") }
+                sequence = link.rotatedSequence
+                if link.sequence >= nextSequence { violations.append("link \(id) into the future") }
             }
-            if !seen.insert(sequence).inserted { broken.append("sequence \(sequence) twice") }
-            if sequence >= nextSequence { broken.append("sequence \(sequence) of the future") }
+            if !seen.insert(sequence).inserted { violations.append("sequence \(sequence) twice") }
+            if sequence >= nextSequence { violations.append("sequence \(sequence) of the future") }
         }
     }
 
     /// Checks deadlines, free record numbers and sums.
-    private func checkRecords(_ broken: inout [String]) {
+    private func checkRecords(_ violations: inout [String]) {
         var bytes = 0
         for id in usedRecords {
             let payload = records.payload(id)
@@ -95,30 +97,32 @@ extension SessionMachine {
             case .value: break
             case .session:
                 let deadline = SessionView(payload: payload).deadline
-                if records.deadline(id) != deadline { broken.append("session \(id): deadline") }
+                if records.deadline(id) != deadline { violations.append("session \(id): deadline") }
             case .tombstone:
-                if records.deadline(id) == nil { broken.append("tombstone \(id) never expires") }
+                if records.deadline(id) == nil {
+                    violations.append("tombstone \(id) never expires")
+                }
             }
         }
-        checkSequences(&broken)
-        if bytes != records.payloadBytes { broken.append("payload bytes do not add up") }
-        if !isAsWritten { broken.append("digest is not the sum") }
-        if usedRecords.count != records.count { broken.append("free numbers do not add up") }
+        checkSequences(&violations)
+        if bytes != records.payloadBytes { violations.append("payload bytes do not add up") }
+        if !isAsWritten { violations.append("digest is not the sum") }
+        if usedRecords.count != records.count { violations.append("free numbers do not add up") }
         for position in 0..<records.free.count {
             let id = records.free[position]
-            if !records.payload(id).isEmpty { broken.append("free number \(id) is in use") }
-            if records.deadline(id) != nil { broken.append("free number \(id) has a timer") }
+            if !records.payload(id).isEmpty { violations.append("free number \(id) is in use") }
+            if records.deadline(id) != nil { violations.append("free number \(id) has a timer") }
         }
     }
 
     /// Checks that every record is in the right bucket of the right index, once, and that the
     /// indexes hold nothing else.
-    private func checkIndexes(_ broken: inout [String]) {
-        var kinds = [0, 0, 0]
+    private func checkIndexes(_ violations: inout [String]) {
+        var countByKind = [0, 0, 0]
         for id in usedRecords {
             let payload = records.payload(id)
             let kind = records.kind(id)
-            kinds[Int(kind.rawValue) - 1] += 1
+            countByKind[Int(kind.rawValue) - 1] += 1
             let found: RecordID?
             switch kind {
             case .value:
@@ -128,86 +132,88 @@ extension SessionMachine {
                 let handle = SessionLayout.handle(of: payload)
                 found = session(handle, hash: hash(handle))
             }
-            if found != id { broken.append("record \(id) is not found by its key") }
+            if found != id { violations.append("record \(id) is not found by its key") }
         }
-        if kinds[0] != values.count { broken.append("the value index has other entries") }
-        if kinds[1] + kinds[2] != sessions.count {
-            broken.append("the session index has other entries")
+        if countByKind[0] != values.count { violations.append("the value index has other entries") }
+        if countByKind[1] + countByKind[2] != sessions.count {
+            violations.append("the session index has other entries")
         }
-        if kinds[2] != tombstones { broken.append("tombstones are miscounted") }
+        if countByKind[2] != tombstones { violations.append("tombstones are miscounted") }
         for index in [values, sessions] {
-            broken.append(contentsOf: index.checkInvariants())
+            violations.append(contentsOf: index.checkInvariants())
         }
     }
 
     /// Checks that the subject lists hold all sessions and nothing else, in order of creation.
-    private func checkSubjects(_ broken: inout [String]) {
+    private func checkSubjects(_ violations: inout [String]) {
         var listed = 0
         for list in subjects.allLists {
             listed += list.count
             // A tombstone has no subject, and a free record has no payload.
             let session = RecordKind.session.rawValue
             guard list.allSatisfy({ records.payload($0).first == session }) else {
-                broken.append("a subject list holds an ended session")
+                violations.append("a subject list holds an ended session")
                 continue
             }
             let views = list.map { SessionView(payload: records.payload($0)) }
             guard let first = views.first else {
-                broken.append("an empty subject list")
+                violations.append("an empty subject list")
                 continue
             }
             if !views.allSatisfy({ $0.subject == first.subject }) {
-                broken.append("a subject list mixes subjects")
+                violations.append("a subject list mixes subjects")
             }
             let sequences = views.map(\.sequence)
             if zip(sequences, sequences.dropFirst()).contains(where: { $0 >= $1 }) {
-                broken.append("a subject list is out of order")
+                violations.append("a subject list is out of order")
             }
         }
-        if listed != sessions.count - tombstones { broken.append("a session is in no list") }
+        if listed != sessions.count - tombstones { violations.append("a session is in no list") }
     }
 }
 
 extension HashIndex {
     /// Returns a description of each violation; empty if all invariants hold.
     func checkInvariants() -> [String] {
-        var broken: [String] = []
+        var violations: [String] = []
         var sum = 0
         for number in 0..<bucketCount {
             for entry in bucket(number) {
                 sum += 1
-                if bucketNumber(of: entry.hash) != number { broken.append("a wrong bucket") }
+                if bucketNumber(of: entry.hash) != number { violations.append("a wrong bucket") }
             }
         }
-        if sum != count { broken.append("the index is miscounted") }
-        return broken
+        if sum != count { violations.append("the index is miscounted") }
+        return violations
     }
 }
 
 extension TimerWheel {
     /// Returns a description of each violation; empty if all invariants hold.
     package func checkInvariants() -> [String] {
-        var broken: [String] = []
+        var violations: [String] = []
         var linked = 0
         for slot in 0..<Self.slotCount {
             let bit = occupied[slot / Self.slotsPerLevel] >> UInt64(slot % Self.slotsPerLevel) & 1
-            if (bit == 1) != (heads[slot] != Self.none) { broken.append("slot \(slot): bitmap") }
+            if (bit == 1) != (heads[slot] != Self.none) {
+                violations.append("slot \(slot): bitmap")
+            }
             var previous = Self.slotMark + UInt32(slot)
             var timer = first(inSlot: slot)
-            while let here = timer, linked <= slots {
+            while let timerID = timer, linked <= slots {
                 linked += 1
-                let node = nodes[Int(here)]
-                if node.previous != previous { broken.append("timer \(here): back link") }
-                if let deadline = deadline(of: here), !belongs(deadline, inSlot: slot) {
-                    broken.append("timer \(here) in slot \(slot)")
+                let node = nodes[Int(timerID)]
+                if node.previous != previous { violations.append("timer \(timerID): back link") }
+                if let deadline = deadline(of: timerID), !belongs(deadline, inSlot: slot) {
+                    violations.append("timer \(timerID) in slot \(slot)")
                 }
-                previous = here
-                timer = self.timer(after: here)
+                previous = timerID
+                timer = self.timer(after: timerID)
             }
         }
         let scheduled = (0..<slots).count { deadline(of: UInt32($0)) != nil }
-        if linked != count { broken.append("\(linked) timers linked, \(count) counted") }
-        if scheduled != count { broken.append("\(scheduled) deadlines, \(count) counted") }
-        return broken
+        if linked != count { violations.append("\(linked) timers linked, \(count) counted") }
+        if scheduled != count { violations.append("\(scheduled) deadlines, \(count) counted") }
+        return violations
     }
 }

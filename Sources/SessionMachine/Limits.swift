@@ -38,7 +38,9 @@ package enum Limits {
     /// Maximum number of rotations per session. Each rotation leaves a tombstone until the absolute
     /// timeout, and each use of an old id may walk the whole chain of tombstones.
     package static let rotations: UInt32 = 1_024
+    /// Maximum length of a user name.
     package static let userNameBytes = 64
+    /// Maximum length of a password hash.
     package static let verifierBytes = 128
     /// Maximum number of users per cluster. A user represents an application, not a person.
     package static let users = 1_000
@@ -51,18 +53,18 @@ package enum Limits {
     /// hours absolute.
     package static let defaultIdle = Milliseconds.seconds(1_800)
     package static let defaultLifetime = Milliseconds.seconds(43_200)
-    /// Number of records that share a digest sum and are scrubbed together. Scrubbing them takes
-    /// about 1 ms with a cold CPU cache.
+    /// Number of records that share a digest sum and are checked together for memory corruption.
+    /// The check takes about 1 ms with a cold CPU cache.
     static let recordsPerSum = 4_096
     /// Maximum number of records swept per entry after a policy change: about 0.2 ms.
     package static let sweepStepsPerEntry = 2_048
-    /// How long a challenge stays valid.
-    package static let challengeLife = Milliseconds.seconds(60)
+    /// How long a device key challenge stays valid.
+    package static let challengeLifetime = Milliseconds.seconds(60)
     /// An open challenge is reused only if more than this much of its lifetime remains.
-    package static let challengeReuseLife = Milliseconds.seconds(30)
+    package static let challengeReuseThreshold = Milliseconds.seconds(30)
     /// Minimum interval between mismatch events for the same session.
     package static let reportInterval = Milliseconds.seconds(60)
-    /// Maximum number of misuses per command: enough for one iteration of the reactor loop.
+    /// Maximum number of `Misuse` reports per command: enough for one iteration of the event loop.
     package static let misusesPerCommand = 16_384
     /// Maximum size of a group's event log: about 40,000 events. A reader that polls every second
     /// keeps up with that many events per second.
@@ -81,12 +83,12 @@ package enum Limits {
     package static let sessionsPerSubject = 4_096
     /// Maximum number of keys per DEL: one entry deletes them all, at about 0.5 us each.
     package static let keysPerDelete = 16_384
-    /// Maximum number of handles per touch: enough for one iteration of the reactor loop.
+    /// Maximum number of handles per touch: enough for one iteration of the event loop.
     package static let handlesPerTouch = 16_384
-    /// Maximum number of digests per attestation: one for each member of the largest possible
+    /// Maximum number of digests per `Attestation`: one for each member of the largest possible
     /// group.
     package static let votesPerAttestation = 16
-    /// Maximum number of commands per entry: enough for one iteration of the reactor loop.
+    /// Maximum number of commands per entry: enough for one iteration of the event loop.
     package static let commandsPerEntry = 65_536
     /// Maximum number of record slots. Ids are 32 bits, and the top 65,536 are reserved for the
     /// timer wheel's list heads.
@@ -106,7 +108,8 @@ package enum Limits {
     /// Minimum lifetime of a revoked session's tombstone: longer than any client retries a create,
     /// so that a late duplicate cannot recreate a short-lived session.
     package static let tombstoneFloor = Milliseconds.seconds(600)
-    /// Maximum touch granularity, which bounds how long a session can outlive its idle timeout.
+    /// Maximum touch granularity (`TouchRule`), which bounds how long a session can outlive its
+    /// idle timeout.
     package static let touchGranularity = Milliseconds.seconds(60)
 
     /// Memory overhead per record: array header (32), allocator (12), table slot (8), timer (16),

@@ -1,7 +1,7 @@
 // Records events for misused ids: ids presented by a client that does not match the session's
-// binding, or after the session has ended. The leader detects misuse during validation and appends
-// it to the log before replying. A mismatch is recorded at most once a minute per session, and the
-// use of an ended session only once.
+// `Binding` (network, user agent, device key), or after the session has ended. The leader detects
+// misuse during validation and appends it to the log before replying. A mismatch is recorded at
+// most once a minute per session, and the use of an ended session only once.
 
 package import Bytes
 
@@ -37,6 +37,7 @@ extension SessionMachine {
         return .ok
     }
 
+    /// Records a binding mismatch, unless one was recorded within `Limits.reportInterval`.
     private mutating func report(_ mismatch: Mismatch, _ misuse: Misuse) {
         guard let record = usableSession(of: misuse.handle) else { return }
         let view = SessionView(payload: records.payload(record))
@@ -54,6 +55,8 @@ extension SessionMachine {
         events.append(event)
     }
 
+    /// Records the first use of an ended id. If the id was rotated, the policy may also require
+    /// revoking the session that replaced it.
     private mutating func reportUseAfterEnd(_ misuse: Misuse) {
         guard let record = unexpiredRecord(misuse.handle, hash: hash(misuse.handle)),
             records.kind(record) == .tombstone

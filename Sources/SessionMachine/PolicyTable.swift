@@ -1,4 +1,5 @@
-// Stores the policies of a group, and applies policy changes to its sessions.
+// Stores the policies (`SessionPolicy`) of a shard group, and applies policy changes to its
+// sessions.
 //
 // A change takes effect immediately, even for existing sessions, but the work per entry must be
 // bounded. A sweep therefore updates a few thousand records per entry, and reads apply the change
@@ -13,18 +14,18 @@ struct PolicyRecord: Equatable, Sendable {
     /// When the policy was last set.
     var changedAt: MachineTime
     /// Sessions with a lower sequence number were all ended at `endedAt`.
-    var endedBelow: UInt64 = 0
+    var endedBelowSequence: UInt64 = 0
     var endedAt = MachineTime.zero
     var note = RevocationNote()
-    /// The request that ended them.
+    /// The request that ended those sessions, to recognize its retries.
     var endRequest: RequestID?
 }
 
 /// The effect of a policy on a session.
 enum PolicyVerdict: Equatable {
-    case conforms
+    case unchanged
     /// The session's payload with its timeouts clamped. The new deadline may already have passed.
-    case bounded([UInt8])
+    case clamped([UInt8])
     case ended(RevocationNote, at: MachineTime)
 }
 
@@ -62,13 +63,14 @@ struct PolicyTable: Equatable, Sendable {
         return true
     }
 
+    /// Returns how the session's policy, as last changed, affects the session.
     func verdict(on session: SessionView) -> PolicyVerdict {
-        guard let record = record(for: session) else { return .conforms }
+        guard let record = record(for: session) else { return .unchanged }
         // A session whose deadline passed before `endedAt` expired and was not revoked.
-        if session.sequence < record.endedBelow, session.deadline > record.endedAt {
+        if session.sequence < record.endedBelowSequence, session.deadline > record.endedAt {
             return .ended(record.note, at: record.endedAt)
         }
-        return record.bounded(session).map { .bounded($0) } ?? .conforms
+        return record.clamped(session).map { .clamped($0) } ?? .unchanged
     }
 }
 
@@ -76,7 +78,7 @@ extension PolicyRecord {
     /// Returns the session's payload with its timeouts clamped to the policy's limits, or `nil` if
     /// nothing changes. If the new limits would have ended the session before the policy changed,
     /// it ends at the time of the change.
-    fileprivate func bounded(_ session: SessionView) -> [UInt8]? {
+    fileprivate func clamped(_ session: SessionView) -> [UInt8]? {
         guard session.deadline > changedAt else { return nil }
         let idle = policy.idle(for: session.idle ?? .zero)
         let end = policy.lifetime.map { max(session.createdAt.advanced(by: $0), changedAt) }
@@ -108,7 +110,7 @@ extension PolicyRecord {
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 extension PolicyTable {
     func encode(into writer: inout ByteWriter) {
@@ -116,7 +118,7 @@ extension PolicyTable {
         for record in all {
             record.policy.encode(into: &writer)
             writer.writeVarint(record.changedAt.millisecondsSince1970)
-            writer.writeVarint(record.endedBelow)
+            writer.writeVarint(record.endedBelowSequence)
             writer.writeVarint(record.endedAt.millisecondsSince1970)
             writer.write(record.note)
             writer.write(record.endRequest)
@@ -130,7 +132,7 @@ extension PolicyTable {
             var policy = try SessionPolicy(from: &reader)
             policy.name = Array(policy.name)[...]
             var record = PolicyRecord(policy: policy, changedAt: try reader.readTime())
-            record.endedBelow = try reader.readVarint()
+            record.endedBelowSequence = try reader.readVarint()
             record.endedAt = try reader.readTime()
             record.note = try reader.readNote().copied
             record.endRequest = try reader.readRequest()

@@ -28,7 +28,7 @@ struct RecordTable: Sendable {
     /// The sum of `DigestFunction.contribution` for each block of `Limits.recordsPerSum` records.
     private(set) var digestSums: [UInt64] = []
     /// The index of the sum that `scrub` checks next.
-    private var nextScrubbed = 0
+    private var nextScrubBlock = 0
     /// The total length of all payloads.
     private(set) var payloadBytes = 0
 
@@ -70,7 +70,7 @@ struct RecordTable: Sendable {
             wheel.addSlot()
         }
         if let deadline { wheel.schedule(id, at: deadline) }
-        digestSums[sum(of: id)] &+= DigestFunction.contribution(payload, deadline: deadline)
+        digestSums[block(of: id)] &+= DigestFunction.contribution(payload, deadline: deadline)
         payloadBytes += payload.count
         return id
     }
@@ -83,13 +83,13 @@ struct RecordTable: Sendable {
         payloads[Int(id)] = payload
         setTimer(id, deadline)
         let new = DigestFunction.contribution(payload, deadline: deadline)
-        digestSums[sum(of: id)] &+= new &- old
+        digestSums[block(of: id)] &+= new &- old
     }
 
     mutating func setDeadline(_ id: RecordID, _ deadline: MachineTime?) {
         let old = contribution(of: id)
         setTimer(id, deadline)
-        digestSums[sum(of: id)] &+= contribution(of: id) &- old
+        digestSums[block(of: id)] &+= contribution(of: id) &- old
     }
 
     /// Overwrites eight bytes of a record and sets its deadline, for a touch.
@@ -97,12 +97,12 @@ struct RecordTable: Sendable {
         let old = contribution(of: id)
         payloads[Int(id)].setWord(word, at: offset)
         setTimer(id, deadline)
-        digestSums[sum(of: id)] &+= contribution(of: id) &- old
+        digestSums[block(of: id)] &+= contribution(of: id) &- old
     }
 
     /// Frees a record's number.
     mutating func remove(_ id: RecordID) {
-        digestSums[sum(of: id)] &-= contribution(of: id)
+        digestSums[block(of: id)] &-= contribution(of: id)
         payloadBytes -= payloads[Int(id)].count
         payloads[Int(id)] = []
         wheel.cancel(id)
@@ -130,7 +130,7 @@ struct RecordTable: Sendable {
 
     /// The index of the digest sum that includes a record.
     @inline(__always)
-    private func sum(of id: RecordID) -> Int { Int(id) / Limits.recordsPerSum }
+    private func block(of id: RecordID) -> Int { Int(id) / Limits.recordsPerSum }
 
     private mutating func appendSlot(_ payload: [UInt8]) {
         if payloads.count.isMultiple(of: Limits.recordsPerSum) { digestSums.append(0) }
@@ -143,8 +143,8 @@ extension RecordTable {
     /// corrupted.
     mutating func scrub() -> Bool {
         guard !digestSums.isEmpty else { return true }
-        let index = nextScrubbed % digestSums.count
-        nextScrubbed = index + 1
+        let index = nextScrubBlock % digestSums.count
+        nextScrubBlock = index + 1
         let first = index * Limits.recordsPerSum
         var sum: UInt64 = 0
         for number in first..<min(first + Limits.recordsPerSum, payloads.count)
@@ -165,7 +165,7 @@ extension RecordTable {
         wheel.restoreSlot(deadline: record?.deadline)
         guard let record else { return }
         let contribution = DigestFunction.contribution(record.payload, deadline: record.deadline)
-        digestSums[sum(of: RecordID(payloads.count - 1))] &+= contribution
+        digestSums[block(of: RecordID(payloads.count - 1))] &+= contribution
         payloadBytes += record.payload.count
     }
 

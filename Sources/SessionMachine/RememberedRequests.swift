@@ -51,7 +51,7 @@ extension SessionLayout {
     private static func readAnswer(
         _ reader: inout ByteReader
     ) throws(DecodeError) -> RememberedRequest.Answer {
-        switch try reader.readChoice(AnswerKind.self) {
+        switch try reader.readEnum(AnswerKind.self) {
         case .version: .version(try reader.readVarint())
         case .removed: .removed(try reader.readCount(limit: Limits.fields))
         case .takenNothing: .taken(nil)

@@ -11,8 +11,8 @@
 // A rotation that follows reauthentication counts as a login. The old id may have been stolen, so
 // in this case other requests with the old id never receive the new one.
 //
-// It must never: lead to a session outside the chain, extend the absolute timeout, give an old id
-// more rights than it had, or reveal a secret to a caller without the previous one.
+// A rotation must never: lead to a session outside the chain, extend the absolute timeout, give an
+// old id more rights than it had, or reveal a secret to a caller without the previous one.
 
 package import Bytes
 
@@ -80,7 +80,7 @@ package struct Login: Equatable, Sendable {
 /// The link from a rotated id to its successor.
 struct SuccessorLink: Equatable, Sendable {
     /// The sequence number of the rotated session.
-    var ownSequence: UInt64
+    var rotatedSequence: UInt64
     var handle: SessionHandle
     var sequence: UInt64
     /// The end of the old id's grace period.
@@ -94,13 +94,14 @@ struct SuccessorLink: Equatable, Sendable {
 }
 
 extension SessionMachine {
+    /// Replaces the session with a tombstone that links to a copy under the new id.
     mutating func apply(_ rotate: RotateSession) -> Outcome {
         guard rotate.sealedSecret.count <= Limits.sealedSecretBytes else {
             return .refused(.tooLarge)
         }
         guard let record = unexpiredRecord(rotate.handle, rotate.digest) else { return .unknown }
         let payload = records.payload(record)
-        guard records.kind(record) == .session else { return rotatedAgain(rotate, payload) }
+        guard records.kind(record) == .session else { return outcomeForEndedID(rotate, payload) }
         let successorHash = hash(rotate.successor)
         guard unexpiredRecord(rotate.successor, hash: successorHash) == nil else {
             return .handleTaken
@@ -141,11 +142,11 @@ extension SessionMachine {
     }
 
     private func link(from old: SessionView, by rotate: RotateSession) -> SuccessorLink {
-        let longest = policy(of: old).grace ?? Limits.rotationGrace
-        let grace = min(rotate.grace, longest, Limits.rotationGrace)
+        let graceMax = policy(of: old).grace ?? Limits.rotationGrace
+        let grace = min(rotate.grace, graceMax, Limits.rotationGrace)
         let canRevealSecret = grace > .zero && !rotate.isLogin
         return SuccessorLink(
-            ownSequence: old.sequence,
+            rotatedSequence: old.sequence,
             handle: rotate.successor,
             sequence: nextSequence,
             graceEndsAt: time.advanced(by: grace),
@@ -156,7 +157,8 @@ extension SessionMachine {
     }
 
     /// Returns the result for a rotation of an id that has ended.
-    private mutating func rotatedAgain(_ rotate: RotateSession, _ payload: [UInt8]) -> Outcome {
+    private mutating func outcomeForEndedID(_ rotate: RotateSession, _ payload: [UInt8]) -> Outcome
+    {
         let tombstone = TombstoneView(payload: payload)
         guard let link = tombstone.link else { return .ended(tombstone.end) }
         guard let next = record(of: link) else { return .ended(.rotated) }
@@ -193,7 +195,7 @@ extension SessionMachine {
             return SessionView(payload: payload).sequence == link.sequence ? record : nil
         case .tombstone:
             let next = TombstoneView(payload: payload).link
-            return next?.ownSequence == link.sequence && !isExpired(record) ? record : nil
+            return next?.rotatedSequence == link.sequence && !isExpired(record) ? record : nil
         case .value: return nil
         }
     }
@@ -209,7 +211,7 @@ extension SessionMachine {
         {
             guard let deadline = records.deadline(record), !isExpired(record) else { return }
             records.setDeadline(record, max(deadline, session.expiresAt))
-            next = link.ownSequence
+            next = link.rotatedSequence
             predecessor = link.predecessor
         }
     }
@@ -254,12 +256,12 @@ extension SessionMachine {
     }
 
     mutating func liveSuccessor(of link: SuccessorLink) -> RecordID? {
-        successor(of: link).flatMap { alive($0.record) }
+        successor(of: link).flatMap { recordIfLive($0.record) }
     }
 
     /// Returns the record if its session is live. If the session has expired, ends it and returns
     /// `nil`.
-    mutating func alive(_ record: RecordID) -> RecordID? {
+    mutating func recordIfLive(_ record: RecordID) -> RecordID? {
         applyPolicy(to: record)
         guard !isExpired(record) else {
             expireIfDue(record)
@@ -279,6 +281,6 @@ extension SessionMachine {
             record = last.record
         }
         guard records.kind(record) == .session else { return nil }
-        return alive(record)
+        return recordIfLive(record)
     }
 }

@@ -126,7 +126,7 @@ extension SessionView {
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 extension ByteWriter {
     mutating func write(_ id: EventID) {
@@ -166,7 +166,7 @@ extension SessionEvent {
         let ordinal = UInt32(exactly: try reader.readVarint())
         guard !isOverflow, let ordinal else { throw .invalid("event id out of range") }
         id = EventID(index: sum, ordinal: ordinal)
-        kind = try reader.readChoice(Kind.self)
+        kind = try reader.readEnum(Kind.self)
         time = try reader.readTime()
         handle = SessionHandle(high: 0, low: 0)
         if kind.isOfSession {

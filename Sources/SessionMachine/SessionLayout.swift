@@ -27,6 +27,7 @@
 import Bytes
 
 enum SessionLayout {
+    // Byte offsets in a session record.
     static let assurance = 1
     static let handle = 2
     static let digest = 18
@@ -41,6 +42,7 @@ enum SessionLayout {
     static let loggedInAt = 110
     static let strings = 118
 
+    // Byte offsets in a tombstone.
     static let end = 1
     static let endedAt = 50
     static let isReported = 58
@@ -64,10 +66,10 @@ enum SessionLayout {
         writer.write(now.millisecondsSince1970)
         writer.write(policy.idle(for: create.idle).count)
         writer.write(end.millisecondsSince1970)
-        writer.write(UInt64(1))
+        writer.write(UInt64(1))  // version
         writer.write(sequence)
         writer.write(now.millisecondsSince1970)
-        writer.write(UInt32(0))
+        writer.write(UInt32(0))  // rotations
         writer.write(now.millisecondsSince1970)
         writer.writeLengthPrefixed(create.subject)
         writer.writeLengthPrefixed(create.ip)
@@ -76,7 +78,7 @@ enum SessionLayout {
         writer.writeLengthPrefixed(create.methods)
         writer.writeLengthPrefixed(create.policy)
         writer.write(create.fields)
-        writer.writeCount(0)
+        writer.writeCount(0)  // remembered requests
         write(SessionLock(), to: &writer)
         write(
             BindingRecord(key: create.key.map { DeviceKey(hash: $0, provenAt: now) }),
@@ -133,6 +135,7 @@ enum SessionLayout {
         return writer.bytes
     }
 
+    /// Encodes the tombstone that replaces an ended session.
     static func tombstone(
         of session: [UInt8],
         _ ending: SessionMachine.Ending,
@@ -143,15 +146,15 @@ enum SessionLayout {
         var link: SuccessorLink?
         switch ending {
         case .expired: break
-        case .revoked(let given, _): (end, note) = (.revoked, given)
-        case .rotated(let given): (end, link) = (.rotated, given)
+        case .revoked(let revocation, _): (end, note) = (.revoked, revocation)
+        case .rotated(let successorLink): (end, link) = (.rotated, successorLink)
         }
         var writer = ByteWriter(capacity: 130 + note.reason.count + note.actor.count)
         writer.write(RecordKind.tombstone.rawValue)
         writer.write(end.rawValue)
         writer.write(session[handle..<createdAt])
         writer.write(endedAt.millisecondsSince1970)
-        writer.write(false)
+        writer.write(false)  // isReported
         writer.writeLengthPrefixed(note.reason)
         writer.writeLengthPrefixed(note.actor)
         if let link { write(link, to: &writer) }
@@ -167,7 +170,7 @@ enum SessionLayout {
 
     /// Encodes the last part of a rotated session's tombstone.
     static func write(_ link: SuccessorLink, to writer: inout ByteWriter) {
-        writer.write(link.ownSequence)
+        writer.write(link.rotatedSequence)
         writer.write(link.handle)
         writer.write(link.sequence)
         writer.write(link.graceEndsAt.millisecondsSince1970)
@@ -188,18 +191,18 @@ enum SessionLayout {
     }
 
     static func readLink(_ reader: inout ByteReader) throws(DecodeError) -> SuccessorLink {
-        let ownSequence = try reader.readUInt64()
+        let rotatedSequence = try reader.readUInt64()
         let handle = try reader.readHandle()
         let sequence = try reader.readUInt64()
         let graceEndsAt = try MachineTime(checking: try reader.readUInt64())
-        guard ownSequence < sequence else {
+        guard rotatedSequence < sequence else {
             throw .invalid("a successor older than its predecessor")
         }
         let assurance = try reader.readUInt8()
         let loggedInAt = try MachineTime(checking: try reader.readUInt64())
         let predecessor = try readPredecessor(&reader)
         return SuccessorLink(
-            ownSequence: ownSequence,
+            rotatedSequence: rotatedSequence,
             handle: handle,
             sequence: sequence,
             graceEndsAt: graceEndsAt,
@@ -218,8 +221,8 @@ enum SessionLayout {
     }
 
     @inline(__always)
-    static func hasHandle(_ payload: [UInt8], _ wanted: SessionHandle) -> Bool {
-        payload.word(at: handle) == wanted.high && payload.word(at: handle + 8) == wanted.low
+    static func hasHandle(_ payload: [UInt8], _ expected: SessionHandle) -> Bool {
+        payload.word(at: handle) == expected.high && payload.word(at: handle + 8) == expected.low
     }
 
     @inline(__always)
@@ -244,7 +247,7 @@ enum SessionLayout {
         do throws(DecodeError) {
             // Events contain the subject too, and their decoder has this limit.
             _ = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
-            try skipStrings(5, &reader)
+            try skipStrings(5, &reader)  // ip, agent, device, methods, policy
             let count = try reader.readCount(limit: Limits.fields)
             try skipStrings(count * 2, &reader)
             _ = try readRequests(&reader)
@@ -267,7 +270,7 @@ enum SessionLayout {
         else { return false }
         var reader = ByteReader(payload[note...])
         do throws(DecodeError) {
-            try skipStrings(2, &reader)
+            try skipStrings(2, &reader)  // reason, actor
             if end == .rotated { _ = try readLink(&reader) }
             try reader.expectEnd()
             return true

@@ -52,6 +52,7 @@ package struct UnlockSession: Equatable, Sendable {
 
 /// The holder of a session's lock, and the queue for it.
 struct SessionLock: Equatable, Sendable {
+    /// A caller's hold on the lock, or its position in the queue.
     struct Claim: Equatable, Sendable {
         var request: RequestID
         /// For the holder, the end of the lease. For a waiting caller, when it loses its position
@@ -75,13 +76,15 @@ struct SessionLock: Equatable, Sendable {
 extension SessionMachine {
     mutating func apply(_ lock: LockSession) -> Outcome {
         guard lock.lease > .zero else { return .refused(.noLifetime) }
-        return onLiveSession(lock.handle, lock.digest) { $0.lock($1, lock) }
+        return withLiveSession(lock.handle, lock.digest) { $0.lock($1, lock) }
     }
 
     mutating func apply(_ unlock: UnlockSession) -> Outcome {
-        onLiveSession(unlock.handle, unlock.digest) { $0.unlock($1, unlock.fence) }
+        withLiveSession(unlock.handle, unlock.digest) { $0.unlock($1, unlock.fence) }
     }
 
+    /// Grants the lock if it is free and no other caller is ahead. Otherwise queues the caller if
+    /// it asked to wait.
     private mutating func lock(_ record: RecordID, _ request: LockSession) -> Outcome {
         let view = SessionView(payload: records.payload(record))
         var lock = view.lock
@@ -122,6 +125,7 @@ extension SessionMachine {
         return .lockHeld(until: until)
     }
 
+    /// Releases the lock if `fence` is that of the current grant. Returns 1 if so, otherwise 0.
     private mutating func unlock(_ record: RecordID, _ fence: UInt64) -> Outcome {
         let view = SessionView(payload: records.payload(record))
         var lock = view.lock
@@ -138,7 +142,7 @@ extension SessionMachine {
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 extension SessionLayout {
     /// Encodes `session` with its lock state replaced.

@@ -1,9 +1,12 @@
 // SET, UNSET and TAKE on a session's fields. They require a live session and its secret, and never
 // create one: a request after the session's end reports the end and changes nothing.
+//
+// The session remembers the answers to its latest requests (`RememberedRequest`), so a retry
+// returns the first answer and is not applied again.
 
 extension SessionMachine {
     mutating func apply(_ set: SetFields) -> Outcome {
-        onLiveSession(set.handle, set.digest) { $0.set($1, set) }
+        withLiveSession(set.handle, set.digest) { $0.set($1, set) }
     }
 
     private mutating func set(_ record: RecordID, _ set: SetFields) -> Outcome {
@@ -12,7 +15,7 @@ extension SessionMachine {
             guard case .version(let version) = answer else { return .refused(.requestReused) }
             return .version(version)
         }
-        if let wanted = set.ifVersion, wanted != view.version { return .conflict(view.version) }
+        if let expected = set.ifVersion, expected != view.version { return .conflict(view.version) }
         var fields = view.fields
         for field in set.fields {
             if let index = fields.firstIndex(where: { $0.name == field.name }) {
@@ -28,7 +31,7 @@ extension SessionMachine {
     }
 
     mutating func apply(_ unset: UnsetFields) -> Outcome {
-        onLiveSession(unset.handle, unset.digest) { $0.unset($1, unset) }
+        withLiveSession(unset.handle, unset.digest) { $0.unset($1, unset) }
     }
 
     private mutating func unset(_ record: RecordID, _ unset: UnsetFields) -> Outcome {
@@ -46,7 +49,7 @@ extension SessionMachine {
     }
 
     mutating func apply(_ take: TakeField) -> Outcome {
-        onLiveSession(take.handle, take.digest) { $0.take($1, take) }
+        withLiveSession(take.handle, take.digest) { $0.take($1, take) }
     }
 
     private mutating func take(_ record: RecordID, _ take: TakeField) -> Outcome {
@@ -72,7 +75,9 @@ extension SessionMachine {
         var change = change
         // Fields have priority over remembered answers to other requests.
         let availableBytes = Limits.sessionBytes - view.labelBytes - change.fieldBytes
-        while change.rememberedBytes > availableBytes, change.requests.count > change.ownRequests {
+        while change.rememberedBytes > availableBytes,
+            change.requests.count > change.newRequestCount
+        {
             change.requests.removeFirst()
         }
         guard change.fields.count <= Limits.fields, change.rememberedBytes <= availableBytes else {
@@ -92,7 +97,7 @@ struct FieldChange {
     var requests: [RememberedRequest] = []
     /// The number of trailing `requests` that belong to this change: 1 if it has a request id, else
     /// 0.
-    private(set) var ownRequests = 0
+    private(set) var newRequestCount = 0
 
     init(fields: [SessionField], version: UInt64) {
         self.fields = fields
@@ -110,13 +115,13 @@ struct FieldChange {
     mutating func remember(
         _ answer: RememberedRequest.Answer,
         to request: RequestID?,
-        after others: [RememberedRequest]
+        after previous: [RememberedRequest]
     ) {
-        requests = others
+        requests = previous
         guard let request else { return }
         requests.append(RememberedRequest(id: request, answer: answer))
         requests = requests.suffix(Limits.requestsRemembered)
-        ownRequests = 1
+        newRequestCount = 1
     }
 
     var fieldBytes: Int { fields.reduce(0) { $0 + $1.name.count + $1.value.count } }

@@ -1,18 +1,18 @@
-// Sets policies, ends all sessions of a policy, and runs the sweep that applies both
-// (`PolicyTable`).
+// Sets policies, ends all sessions of a policy, and runs the sweep: an incremental pass over all
+// records that applies such a change to existing sessions (see `PolicyTable`).
 
 extension SessionMachine {
     /// Sets a policy. If a higher revision exists, returns that revision.
     mutating func set(_ policy: SessionPolicy) -> Outcome {
-        let before = policies.record(named: policy.name)
-        if let before {
-            if before.policy == policy { return .ok }
-            guard policy.overrides(before.policy) else {
-                return .conflict(before.policy.revision)
+        let existing = policies.record(named: policy.name)
+        if let existing {
+            if existing.policy == policy { return .ok }
+            guard policy.overrides(existing.policy) else {
+                return .conflict(existing.policy.revision)
             }
         }
         guard sweep == nil else { return .refused(.sweeping) }
-        var record = before ?? PolicyRecord(policy: policy, changedAt: time)
+        var record = existing ?? PolicyRecord(policy: policy, changedAt: time)
         record.policy = policy
         record.policy.name = Array(policy.name)[...]
         record.changedAt = time
@@ -21,6 +21,7 @@ extension SessionMachine {
         return .ok
     }
 
+    /// Ends all existing sessions of a policy. A retry of the same request has no effect.
     mutating func apply(_ end: EndPolicy) -> Outcome {
         guard isStorable(end.note) else { return .refused(.tooLarge) }
         guard let policy = policies.policy(named: end.name) else { return .refused(.unknownPolicy) }
@@ -28,7 +29,7 @@ extension SessionMachine {
             policies.record(named: end.name) ?? PolicyRecord(policy: policy, changedAt: time)
         if end.request != nil, record.endRequest == end.request { return .ok }
         guard sweep == nil else { return .refused(.sweeping) }
-        record.endedBelow = nextSequence
+        record.endedBelowSequence = nextSequence
         record.endedAt = time
         record.note = end.note.copied
         record.endRequest = end.request
@@ -56,15 +57,15 @@ extension SessionMachine {
 
     /// Returns what the sweep will do with a record that it has not reached.
     private func pendingVerdict(on record: RecordID) -> PolicyVerdict {
-        guard let sweep, record >= sweep, isSession(record) else { return .conforms }
+        guard let sweep, record >= sweep, isSession(record) else { return .unchanged }
         return policies.verdict(on: SessionView(payload: records.payload(record)))
     }
 
     /// Applies the policy to a session that the sweep has not reached, before any other change.
     mutating func applyPolicy(to record: RecordID) {
         switch pendingVerdict(on: record) {
-        case .conforms: break
-        case .bounded(let payload):
+        case .unchanged: break
+        case .clamped(let payload):
             let deadline = SessionView(payload: payload).deadline
             records.replace(record, with: payload, deadline: deadline)
         case .ended(let note, let time): revoke(record, note, at: time)
@@ -89,11 +90,11 @@ extension SessionMachine {
     /// Returns the payload with any pending policy change applied; `nil` for an expired tombstone.
     func visiblePayload(_ record: RecordID) -> [UInt8]? {
         switch pendingVerdict(on: record) {
-        case .conforms:
+        case .unchanged:
             let payload = records.payload(record)
             let isTombstone = payload.first == RecordKind.tombstone.rawValue
             return isTombstone && isExpired(record) ? nil : payload
-        case .bounded(let payload): return payload
+        case .clamped(let payload): return payload
         case .ended(let note, let endedAt):
             let payload = records.payload(record)
             let end = tombstoneDeadline(of: SessionView(payload: payload), endedAt: endedAt)

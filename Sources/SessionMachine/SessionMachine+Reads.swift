@@ -1,4 +1,5 @@
-// Read-only queries of the state machine. Expiry is always decided by machine time.
+// Read-only queries of the state machine. Expiry is always decided by machine time, the latest
+// timestamp applied from the log.
 //
 // `validate` also takes the leader's clock, `now`, which may be ahead of machine time while the
 // group is idle. `now` never affects the status, only what the caller must append to the log before
@@ -23,26 +24,32 @@ extension SessionMachine {
             SessionLayout.digest(of: payload) == digest
         else { return .unknown }
         // The leader's clock may be behind machine time; only machine time ends sessions.
-        let use = Use(handle: handle, now: max(now, time), purpose: purpose, client: client)
+        let request = ValidationRequest(
+            handle: handle,
+            now: max(now, time),
+            purpose: purpose,
+            client: client
+        )
         guard payload.first == RecordKind.tombstone.rawValue else {
-            return validate(SessionView(payload: payload), use)
+            return validate(SessionView(payload: payload), request)
         }
         let tombstone = TombstoneView(payload: payload)
-        if let validation = validate(successorOf: tombstone, use) { return validation }
+        if let validation = validate(successorOf: tombstone, request) { return validation }
         return Validation(
             status: tombstone.end == .expired ? .expired : .revoked(tombstone),
-            followUp: followUp(tombstone, use)
+            followUp: followUp(tombstone, request)
         )
     }
 
-    private func followUp(_ tombstone: TombstoneView, _ use: Use) -> FollowUp {
+    /// Returns what to log when the id of an ended session is presented.
+    private func followUp(_ tombstone: TombstoneView, _ request: ValidationRequest) -> FollowUp {
         guard !tombstone.isReported else { return .answer }
-        guard tombstone.isInGrace(at: time) else { return use.afterEnd }
-        return tombstone.isInGrace(at: use.now) ? .answer : .logTime
+        guard tombstone.isInGrace(at: time) else { return request.afterEnd }
+        return tombstone.isInGrace(at: request.now) ? .answer : .logTime
     }
 
-    /// A use of an id, as the leader received it.
-    private struct Use {
+    /// The arguments of one validation.
+    private struct ValidationRequest {
         var handle: SessionHandle
         var now: MachineTime
         var purpose: ValidatePurpose
@@ -57,27 +64,29 @@ extension SessionMachine {
         }
     }
 
-    private func validate(_ view: SessionView, _ use: Use) -> Validation {
+    /// Checks a session's deadline, then the client against the policy's `Binding`.
+    private func validate(_ view: SessionView, _ request: ValidationRequest) -> Validation {
         guard view.deadline > time else {
             let isGraceOver = view.deadline.advanced(by: Limits.expiredGrace) <= time
-            return isGraceOver ? .unknown : Validation(status: .expired, followUp: use.afterEnd)
+            return isGraceOver ? .unknown : Validation(status: .expired, followUp: request.afterEnd)
         }
-        let due = followUp(view, use)
-        var validation = Validation(status: .valid(view), followUp: due)
-        validation.mustBeLogged = due != .answer
-        guard use.purpose != .read, let policy = policies.record(for: view)?.policy else {
+        let requiredFollowUp = followUp(view, request)
+        var validation = Validation(status: .valid(view), followUp: requiredFollowUp)
+        validation.mustBeLogged = requiredFollowUp != .answer
+        guard request.purpose != .read, let policy = policies.record(for: view)?.policy else {
             return validation
         }
         validation.rotatesAt = policy.rotateAfter.map { view.issuedAt.advanced(by: $0) }
         let binding = policy.binding
-        if let end = binding.proofEnd(of: view), end > time, end <= use.now {
+        if let end = binding.proofEnd(of: view), end > time, end <= request.now {
             validation.followUp = .logTime
             validation.mustBeLogged = true
         }
-        let mismatch = binding.mismatch(of: view, use.client, at: time)
+        let mismatch = binding.mismatch(of: view, request.client, at: time)
         guard !mismatch.isEmpty else { return validation }
         let report =
-            view.isReportDue(at: use.now) ? use.misuse(.mismatch(mismatch)) : FollowUp.answer
+            view.isReportDue(at: request.now)
+            ? request.misuse(.mismatch(mismatch)) : FollowUp.answer
         if binding.action == .warn {
             validation.warning = mismatch
             if report != .answer, validation.followUp != .logTime { validation.followUp = report }
@@ -92,12 +101,14 @@ extension SessionMachine {
 
     /// Validates a rotated id against its successor. Returns `nil` if the grace period has expired
     /// or there is no live successor.
-    private func validate(successorOf tombstone: TombstoneView, _ use: Use) -> Validation? {
+    private func validate(successorOf tombstone: TombstoneView, _ request: ValidationRequest)
+        -> Validation?
+    {
         guard let link = tombstone.link, link.graceEndsAt > time,
             let end = successor(of: link), let session = liveView(end.record)
         else { return nil }
-        var validation = validate(session, use)
-        if end.graceEndsAt <= use.now {
+        var validation = validate(session, request)
+        if end.graceEndsAt <= request.now {
             validation.followUp = .logTime
             validation.mustBeLogged = true
         }
@@ -175,10 +186,11 @@ extension SessionMachine {
         return record
     }
 
-    private func followUp(_ view: SessionView, _ use: Use) -> FollowUp {
-        guard view.deadline > use.now else { return .logTime }
-        guard use.purpose == .use, let idle = view.idle else { return .answer }
-        let isDue = TouchRule.isTouchDue(lastTouch: view.lastTouch, idle: idle, now: use.now)
+    /// Returns what to log when the id of a live session is presented.
+    private func followUp(_ view: SessionView, _ request: ValidationRequest) -> FollowUp {
+        guard view.deadline > request.now else { return .logTime }
+        guard request.purpose == .use, let idle = view.idle else { return .answer }
+        let isDue = TouchRule.isTouchDue(lastTouch: view.lastTouch, idle: idle, now: request.now)
         return isDue ? .logTouch : .answer
     }
 }

@@ -19,10 +19,10 @@ extension SessionMachine {
 
     mutating func apply(_ revoke: RevokeSubject) -> Outcome {
         guard isStorable(revoke.note) else { return .refused(.tooLarge) }
-        let kept = revoke.except.flatMap { liveSession(of: $0) }
+        let exempt = revoke.except.flatMap { liveSession(of: $0) }
         var revoked = 0
         for record in liveSessions(of: revoke.subject, hash: hash(revoke.subject)) {
-            guard record != kept else { continue }
+            guard record != exempt else { continue }
             self.revoke(record, revoke.note, at: time)
             revoked += 1
         }
@@ -34,7 +34,7 @@ extension SessionMachine {
         precondition(isStorable(note))
         var revoked = 0
         for slot in 0..<records.slots where isSession(RecordID(slot)) {
-            guard let record = alive(RecordID(slot)) else { continue }
+            guard let record = recordIfLive(RecordID(slot)) else { continue }
             revoke(record, note, at: time)
             revoked += 1
         }
@@ -49,21 +49,21 @@ extension SessionMachine {
         subjectHash: UInt32
     ) -> Int? {
         let limit: Int
-        let mayEvict: Bool
+        let canEvict: Bool
         switch create.cap.stricter(policy.cap) {
-        case .unlimited: (limit, mayEvict) = (Limits.sessionsPerSubject, false)
-        case .rejectAbove(let cap): (limit, mayEvict) = (Int(cap), false)
-        case .evictAbove(let cap): (limit, mayEvict) = (Int(cap), true)
+        case .unlimited: (limit, canEvict) = (Limits.sessionsPerSubject, false)
+        case .rejectAbove(let cap): (limit, canEvict) = (Int(cap), false)
+        case .evictAbove(let cap): (limit, canEvict) = (Int(cap), true)
         }
-        let effective = min(limit, Limits.sessionsPerSubject)
-        guard effective > 0 else { return nil }
+        let effectiveLimit = min(limit, Limits.sessionsPerSubject)
+        guard effectiveLimit > 0 else { return nil }
         let listed = subjects.sessions(of: create.subject, hash: subjectHash, in: records)
         // The list may include expired sessions, so its length is an upper bound.
-        guard listed.count >= effective else { return 0 }
+        guard listed.count >= effectiveLimit else { return 0 }
         let live = liveSessions(of: create.subject, hash: subjectHash)
-        let excess = live.count - effective + 1
+        let excess = live.count - effectiveLimit + 1
         guard excess > 0 else { return 0 }
-        guard mayEvict else { return nil }
+        guard canEvict else { return nil }
         let note = RevocationNote(reason: Array("session limit".utf8)[...])
         for record in live.prefix(excess) { revoke(record, note, at: time) }
         counters.evicted &+= UInt64(excess)
@@ -154,7 +154,7 @@ extension SessionMachine {
     ) -> [RecordID] {
         var live: [RecordID] = []
         for record in subjects.sessions(of: subject, hash: hash, in: records) {
-            if let record = alive(record) { live.append(record) }
+            if let record = recordIfLive(record) { live.append(record) }
         }
         return live
     }

@@ -8,16 +8,16 @@ extension SessionMachine {
     /// nothing.
     package func scan(from cursor: UInt64, count: Int) -> ScanPage {
         guard var position = UInt32(exactly: cursor) else { return ScanPage(keys: [], next: 0) }
-        let wanted = min(max(count, 1), Limits.scanCount)
+        let keyLimit = min(max(count, 1), Limits.scanCount)
         var keys: [Key] = []
         // As in Redis, a call ends early in a sparse table instead of blocking the group.
-        for _ in 0..<wanted * 10 {
+        for _ in 0..<keyLimit * 10 {
             let step = values.scan(from: position)
             for entry in step.entries where !isExpired(entry.record) {
                 keys.append(Key(ValueLayout.key(of: records.payload(entry.record))))
             }
             position = step.next
-            if position == 0 || keys.count >= wanted { break }
+            if position == 0 || keys.count >= keyLimit { break }
         }
         return ScanPage(keys: keys, next: UInt64(position))
     }

@@ -1,15 +1,16 @@
-// Login, use and renewal. A session is found by its handle and authorized by the digest of its
-// secret. A wrong digest gets the same reply as an unknown handle.
+// Creates, touches and renews sessions. A session is found by its handle and authorized by the
+// digest of its secret. A wrong digest gets the same reply as an unknown handle.
 
 import Bytes
 
 extension SessionMachine {
+    /// Creates a session. A retry returns the session that the first attempt created.
     mutating func apply(_ create: CreateSession) -> Outcome {
         guard isStorable(create) else { return .refused(.tooLarge) }
         guard create.lifetime != .zero else { return .refused(.noLifetime) }
         let handleHash = hash(create.handle)
         if let existing = unexpiredRecord(create.handle, hash: handleHash) {
-            return retried(create, existing)
+            return outcomeForExistingHandle(create, existing)
         }
         guard let policy = policies.policy(named: create.policy) else {
             return .refused(.unknownPolicy)
@@ -51,6 +52,7 @@ extension SessionMachine {
         policies.policy(named: session.policy) ?? .builtIn
     }
 
+    /// Restarts the idle timeout of each live session in `handles`.
     mutating func touch(_ handles: [SessionHandle]) -> Outcome {
         var touched = 0
         for handle in handles {
@@ -63,7 +65,7 @@ extension SessionMachine {
     }
 
     mutating func apply(_ renew: RenewSession) -> Outcome {
-        onLiveSession(renew.handle, renew.digest) { $0.renew($1, renew) }
+        withLiveSession(renew.handle, renew.digest) { $0.renew($1, renew) }
     }
 
     private mutating func renew(_ record: RecordID, _ renew: RenewSession) -> Outcome {
@@ -125,7 +127,7 @@ extension SessionMachine {
 
     /// Applies `command` to the live session with this handle and secret. If there is none, returns
     /// the reason and changes nothing.
-    mutating func onLiveSession(
+    mutating func withLiveSession(
         _ handle: SessionHandle,
         _ digest: SecretDigest,
         _ command: (inout SessionMachine, RecordID) -> Outcome
@@ -151,6 +153,7 @@ extension SessionMachine {
         return liveSuccessor(inGrace: TombstoneView(payload: records.payload(record)))
     }
 
+    /// Restarts the idle timeout of a session, up to its absolute deadline.
     mutating func touch(_ record: RecordID) {
         let view = SessionView(payload: records.payload(record))
         let deadline: MachineTime
@@ -168,7 +171,7 @@ extension SessionMachine {
     }
 
     /// Returns the result of a create whose handle is in use.
-    private func retried(_ create: CreateSession, _ record: RecordID) -> Outcome {
+    private func outcomeForExistingHandle(_ create: CreateSession, _ record: RecordID) -> Outcome {
         let payload = records.payload(record)
         guard SessionLayout.digest(of: payload) == create.digest else { return .handleTaken }
         guard records.kind(record) == .session else {

@@ -61,22 +61,24 @@ extension SessionPolicy {
     /// so that all groups resolve concurrent updates the same way.
     func overrides(_ other: SessionPolicy) -> Bool {
         guard revision == other.revision else { return revision > other.revision }
-        var (own, others) = (ByteWriter(capacity: 128), ByteWriter(capacity: 128))
-        encode(into: &own)
-        other.encode(into: &others)
-        return others.bytes.lexicographicallyPrecedes(own.bytes)
+        var (encoded, otherEncoded) = (ByteWriter(capacity: 128), ByteWriter(capacity: 128))
+        encode(into: &encoded)
+        other.encode(into: &otherEncoded)
+        return otherEncoded.bytes.lexicographicallyPrecedes(encoded.bytes)
     }
 
-    /// Returns the idle timeout of a session that asks for `wanted`; zero for none.
-    func idle(for wanted: Milliseconds?) -> Milliseconds {
-        guard let idle else { return wanted ?? Limits.defaultIdle }
-        guard let wanted, wanted > .zero else { return idle }
-        return min(wanted, idle)
+    /// Returns the idle timeout of a session that asks for `requested`; zero for none.
+    func idle(for requested: Milliseconds?) -> Milliseconds {
+        guard let idle else { return requested ?? Limits.defaultIdle }
+        guard let requested, requested > .zero else { return idle }
+        return min(requested, idle)
     }
 
-    /// Returns the absolute deadline of a session that asks for `wanted` from `now`.
-    func end(for wanted: Milliseconds, from now: MachineTime, created: MachineTime) -> MachineTime {
-        let end = now.advanced(by: wanted)
+    /// Returns the absolute deadline of a session that asks for `requested` from `now`.
+    func end(for requested: Milliseconds, from now: MachineTime, created: MachineTime)
+        -> MachineTime
+    {
+        let end = now.advanced(by: requested)
         guard let lifetime else { return end }
         return min(end, created.advanced(by: lifetime))
     }
@@ -110,7 +112,7 @@ extension SubjectCap {
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 extension SessionPolicy {
     func encode(into writer: inout ByteWriter) {
@@ -140,15 +142,15 @@ extension SessionPolicy {
         cap = try reader.readCap()
         rotateAfter = try reader.readOptionalDuration()
         grace = try reader.readOptionalDuration()
-        reuse = try reader.readChoice(Reuse.self)
+        reuse = try reader.readEnum(Reuse.self)
         remember = Milliseconds(try reader.readVarint())
         binding.ipv4Bits = try reader.readUInt8()
         binding.ipv6Bits = try reader.readUInt8()
         guard binding.ipv4Bits <= 32, binding.ipv6Bits <= 128 else {
             throw .invalid("address prefix too long")
         }
-        binding.agent = try reader.readChoice(Binding.AgentRule.self)
+        binding.agent = try reader.readEnum(Binding.AgentRule.self)
         binding.proofEvery = try reader.readOptionalDuration()
-        binding.action = try reader.readChoice(Binding.Action.self)
+        binding.action = try reader.readEnum(Binding.Action.self)
     }
 }

@@ -1,10 +1,14 @@
-// A read-only view of a session's record. Creating a view copies no bytes; each property is decoded
-// on access, so a validation that needs one field does not pay for the others.
+// A read-only view of a session's record (see `SessionLayout`). Creating a view copies no bytes;
+// each property is decoded on access, so a validation that needs one field does not pay for the
+// others.
 
 package import Bytes
 
 /// A live session as of the machine time of the read.
 package struct SessionView: Sendable {
+    /// The number of strings before the fields: subject, ip, agent, device, methods, policy.
+    private static let stringCount = 6
+
     let payload: [UInt8]
 
     package var handle: SessionHandle { SessionLayout.handle(of: payload) }
@@ -20,6 +24,7 @@ package struct SessionView: Sendable {
     package var issuedAt: MachineTime { time(at: SessionLayout.issuedAt) }
     /// The number of rotations.
     var rotations: UInt32 {
+        // Read the 32-bit count as the upper half of the little-endian word that ends with it.
         let word = payload.word(at: SessionLayout.rotations - 4)
         return UInt32(truncatingIfNeeded: word >> 32)
     }
@@ -54,11 +59,11 @@ package struct SessionView: Sendable {
 
     /// All fields, in the order in which they were first set.
     package var fields: [SessionField] {
-        var reader = reader(after: 6)
+        var reader = reader(after: Self.stringCount)
         var fields: [SessionField] = []
-        for _ in 0..<count(&reader) {
-            let name = next(&reader)
-            fields.append(SessionField(name: name, value: next(&reader)))
+        for _ in 0..<readFieldCount(&reader) {
+            let name = readString(&reader)
+            fields.append(SessionField(name: name, value: readString(&reader)))
         }
         return fields
     }
@@ -67,12 +72,12 @@ package struct SessionView: Sendable {
     var deviceLabelStart: Int { payload.count - reader(after: 3).remaining }
 
     /// The offset of the fields.
-    var fieldsStart: Int { payload.count - reader(after: 6).remaining }
+    var fieldsStart: Int { payload.count - reader(after: Self.stringCount).remaining }
 
     /// The total length of all strings before the fields, without length prefixes.
     var labelBytes: Int {
         var reader = reader(after: 0)
-        return (0..<6).reduce(0) { sum, _ in sum + next(&reader).count }
+        return (0..<Self.stringCount).reduce(0) { sum, _ in sum + readString(&reader).count }
     }
 
     /// The size that counts toward `Limits.sessionBytes`.
@@ -127,11 +132,11 @@ package struct SessionView: Sendable {
 
     /// Returns one field's value, or `nil`.
     package func field(_ name: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
-        var reader = reader(after: 6)
-        for _ in 0..<count(&reader) {
-            let found = next(&reader) == name
-            let value = next(&reader)
-            if found { return value }
+        var reader = reader(after: Self.stringCount)
+        for _ in 0..<readFieldCount(&reader) {
+            let isMatch = readString(&reader) == name
+            let value = readString(&reader)
+            if isMatch { return value }
         }
         return nil
     }
@@ -155,29 +160,30 @@ package struct SessionView: Sendable {
 
     private func string(_ index: Int) -> ArraySlice<UInt8> {
         var reader = reader(after: index)
-        return next(&reader)
+        return readString(&reader)
     }
 
+    /// Returns a reader positioned after the first `strings` strings.
     private func reader(after strings: Int) -> ByteReader {
         var reader = ByteReader(payload[SessionLayout.strings...])
-        for _ in 0..<strings { _ = next(&reader) }
+        for _ in 0..<strings { _ = readString(&reader) }
         return reader
     }
 
     private func readerAfterFields() -> ByteReader {
-        var reader = reader(after: 6)
-        for _ in 0..<count(&reader) * 2 { _ = next(&reader) }
+        var reader = reader(after: Self.stringCount)
+        for _ in 0..<readFieldCount(&reader) * 2 { _ = readString(&reader) }
         return reader
     }
 
     // A stored record is always valid: `SessionLayout` created it, or checked it when a snapshot
     // was read. If decoding fails nevertheless, the property reads as empty.
 
-    private func next(_ reader: inout ByteReader) -> ArraySlice<UInt8> {
+    private func readString(_ reader: inout ByteReader) -> ArraySlice<UInt8> {
         (try? reader.readLengthPrefixed(limit: payload.count)) ?? []
     }
 
-    private func count(_ reader: inout ByteReader) -> Int {
+    private func readFieldCount(_ reader: inout ByteReader) -> Int {
         (try? reader.readCount(limit: Limits.fields)) ?? 0
     }
 }

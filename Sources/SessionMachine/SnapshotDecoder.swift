@@ -1,8 +1,8 @@
-// Decodes a snapshot incrementally, from chunks of any size. The bytes come from a disk or a peer.
-// Every section has a checksum, and its content is checked too, so that no input can produce a
-// state machine that is inconsistent or traps later: records are well formed and unique, each
-// record number is either used or free, each deadline is the one that the record implies, each
-// timer is in its only possible slot, and the digest matches.
+// Decodes a snapshot incrementally, from chunks of any size (see `SnapshotFormat`). The bytes come
+// from a disk or a peer. Every section has a checksum, and its content is checked too, so that no
+// input can produce a state machine that is inconsistent or traps later: records are well formed
+// and unique, each record number is either used or free, each deadline is the one that the record
+// implies, each timer is in its only possible slot, and the digest matches.
 
 package import Bytes
 
@@ -14,15 +14,17 @@ package struct SnapshotDecoder: Sendable {
     private var machine: SessionMachine?
     private var slots = 0
     /// Sessions decoded so far, with the sequence numbers that order them.
-    private var created: [(sequence: UInt64, record: RecordID)] = []
+    private var decodedSessions: [(sequence: UInt64, record: RecordID)] = []
     /// The sequence numbers of rotated sessions.
-    private var rotated: [UInt64] = []
-    private var isFree: [FreeMark] = []
+    private var rotatedSequences: [UInt64] = []
+    private var slotStates: [SlotState] = []
+    /// The wheel slot whose list is being restored, and the last timer added to that list.
     private var timerSlot = -1
-    private var tail: UInt32?
+    private var lastTimer: UInt32?
     private var digest: StateDigest?
 
-    private enum FreeMark { case used, unlisted, listed }
+    /// Whether a record slot is in use and, if not, whether the snapshot's free list has named it.
+    private enum SlotState { case used, freeUnlisted, freeListed }
 
     package init() {}
 
@@ -51,33 +53,40 @@ package struct SnapshotDecoder: Sendable {
     package consuming func finish() throws(DecodeError) -> SessionMachine {
         guard buffer.isEmpty else { throw .truncated }
         guard let digest, var machine else { throw .truncated }
-        let timed = (0..<machine.records.slots).count { index in
+        let deadlineCount = (0..<machine.records.slots).count { index in
             machine.records.deadline(RecordID(index)) != nil
         }
-        guard timed == machine.records.wheel.count else { throw .invalid("a timer is missing") }
-        guard !isFree.contains(.unlisted) else { throw .invalid("a free record number is missing") }
-        created.sort { $0.sequence < $1.sequence }
-        for (index, session) in created.enumerated() {
-            let isAscending = index == 0 || created[index - 1].sequence < session.sequence
+        guard deadlineCount == machine.records.wheel.count else {
+            throw .invalid("a timer is missing")
+        }
+        guard !slotStates.contains(.freeUnlisted) else {
+            throw .invalid("a free record number is missing")
+        }
+        decodedSessions.sort { $0.sequence < $1.sequence }
+        for (index, session) in decodedSessions.enumerated() {
+            let isAscending = index == 0 || decodedSessions[index - 1].sequence < session.sequence
             guard isAscending, session.sequence < machine.nextSequence else {
                 throw .invalid("duplicate or unissued sequence number")
             }
             machine.restoreSubject(of: session.record)
         }
-        try checkRotated()
+        try checkSequencesAreUnique()
         guard machine.events.isFullyRestored else { throw .invalid("events are missing") }
         guard machine.digest == digest else { throw .invalid("state digest mismatch") }
         return machine
     }
 
-    /// Checks that all sequence numbers are unique. `created` must be sorted.
-    private mutating func checkRotated() throws(DecodeError) {
-        rotated.sort()
+    /// Checks that all sequence numbers are unique. `decodedSessions` must be sorted.
+    private mutating func checkSequencesAreUnique() throws(DecodeError) {
+        rotatedSequences.sort()
         var position = 0
-        for (index, sequence) in rotated.enumerated() {
-            while position < created.count, created[position].sequence < sequence { position += 1 }
-            let isSession = position < created.count && created[position].sequence == sequence
-            guard !isSession, index == 0 || rotated[index - 1] < sequence else {
+        for (index, sequence) in rotatedSequences.enumerated() {
+            while position < decodedSessions.count, decodedSessions[position].sequence < sequence {
+                position += 1
+            }
+            let isSession =
+                position < decodedSessions.count && decodedSessions[position].sequence == sequence
+            guard !isSession, index == 0 || rotatedSequences[index - 1] < sequence else {
                 throw .invalid("duplicate sequence number")
             }
         }
@@ -153,12 +162,12 @@ package struct SnapshotDecoder: Sendable {
     }
 
     private mutating func readRecord(_ body: inout ByteReader) throws(DecodeError) {
-        guard isFree.count < slots else { throw .invalid("more records than announced") }
+        guard slotStates.count < slots else { throw .invalid("more records than announced") }
         let limit = ValueLayout.headerBytes + Limits.keyBytes + Limits.valueBytes
         let bytes = try body.readLengthPrefixed(limit: limit)
         guard !bytes.isEmpty else {
             machine?.records.restore(nil)
-            isFree.append(.unlisted)
+            slotStates.append(.freeUnlisted)
             return
         }
         let raw = try body.readVarint()
@@ -166,10 +175,10 @@ package struct SnapshotDecoder: Sendable {
             throw .invalid("deadline out of range")
         }
         let deadline = raw == 0 ? nil : MachineTime(millisecondsSince1970: raw - 1)
-        let record = RecordID(isFree.count)
-        isFree.append(.used)
+        let record = RecordID(slotStates.count)
+        slotStates.append(.used)
         let sequence = try machine?.restore(record, payload: Array(bytes), deadline: deadline)
-        if let sequence { created.append((sequence, record)) }
+        if let sequence { decodedSessions.append((sequence, record)) }
         guard bytes.first == RecordKind.tombstone.rawValue,
             let payload = machine?.records.payload(record),
             let link = TombstoneView(payload: payload).link
@@ -177,32 +186,32 @@ package struct SnapshotDecoder: Sendable {
         guard link.sequence < machine?.nextSequence ?? 0 else {
             throw .invalid("a successor with an unissued sequence number")
         }
-        rotated.append(link.ownSequence)
+        rotatedSequences.append(link.rotatedSequence)
     }
 
     private mutating func readFree(_ body: inout ByteReader) throws(DecodeError) {
-        guard isFree.count == slots else { throw .invalid("fewer records than announced") }
+        guard slotStates.count == slots else { throw .invalid("fewer records than announced") }
         let id = try body.readCount(limit: Limits.recordSlots)
-        guard id < slots, isFree[id] == .unlisted else {
+        guard id < slots, slotStates[id] == .freeUnlisted else {
             throw .invalid("not a free record number")
         }
-        isFree[id] = .listed
+        slotStates[id] = .freeListed
         machine?.records.restoreFree(RecordID(id))
     }
 
     private mutating func readTimers(_ body: inout ByteReader) throws(DecodeError) {
         let slot = try body.readCount(limit: TimerWheel.slotCount - 1)
         guard slot >= timerSlot else { throw .invalid("wheel slots out of order") }
-        if slot != timerSlot { tail = nil }
+        if slot != timerSlot { lastTimer = nil }
         timerSlot = slot
         let count = try body.readCount(limit: Limits.recordSlots)
         for _ in 0..<count {
             let id = UInt32(try body.readCount(limit: Limits.recordSlots))
-            let previous = tail
+            let previous = lastTimer
             try machine?.records.withWheel { (wheel) throws(DecodeError) in
                 try wheel.restore(id, inSlot: slot, after: previous)
             }
-            tail = id
+            lastTimer = id
         }
     }
 }

@@ -1,6 +1,6 @@
 // Encodes a snapshot section by section from a frozen copy of the state machine, so that the caller
 // can stream it to disk or to a peer at its own pace, even on another thread, while the group
-// continues.
+// continues to apply entries. `SnapshotFormat.swift` describes the format.
 
 import Bytes
 
@@ -118,16 +118,16 @@ package struct SnapshotEncoder: Sendable {
     /// Returns up to 4,096 timers of the current slot's list; moves to the next slot at the end of
     /// the list.
     private mutating func nextRun(in wheel: TimerWheel) -> (slot: Int, timers: [UInt32]) {
-        let here = slot
+        let runSlot = slot
         var timers: [UInt32] = []
-        var following = timer ?? wheel.first(inSlot: slot)
-        while let next = following, timers.count < 4_096 {
+        var cursor = timer ?? wheel.first(inSlot: slot)
+        while let next = cursor, timers.count < 4_096 {
             timers.append(next)
-            following = wheel.timer(after: next)
+            cursor = wheel.timer(after: next)
         }
-        timer = following
-        if following == nil { slot += 1 }
-        return (here, timers)
+        timer = cursor
+        if cursor == nil { slot += 1 }
+        return (runSlot, timers)
     }
 
     private static func framed(_ tag: SnapshotSection, _ body: [UInt8]) -> [UInt8] {

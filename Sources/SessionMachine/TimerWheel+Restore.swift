@@ -61,9 +61,11 @@ extension TimerWheel {
     /// Whether `slot` is the slot for a deadline, or the slot from which it has yet to be moved
     /// down.
     func belongs(_ deadline: MachineTime, inSlot slot: Int) -> Bool {
-        let ownSlot = self.slot(for: deadline)
-        guard ownSlot != slot else { return true }
-        guard pendingLevel > 0, ownSlot / Self.slotsPerLevel < pendingLevel else { return false }
+        let expectedSlot = self.slot(for: deadline)
+        guard expectedSlot != slot else { return true }
+        guard pendingLevel > 0, expectedSlot / Self.slotsPerLevel < pendingLevel else {
+            return false
+        }
         let index = Self.group(pendingLevel, of: current.millisecondsSince1970)
         return slot == pendingLevel * Self.slotsPerLevel + index
     }

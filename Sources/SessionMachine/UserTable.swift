@@ -1,5 +1,5 @@
-// Stores the users of a cluster, in its first group. The state machine only stores them; the nodes
-// check passwords and rights.
+// Stores the users of a cluster, in its first shard group. The state machine only stores them; the
+// nodes check passwords and rights.
 
 import Bytes
 
@@ -61,6 +61,7 @@ package enum UserCommand: Equatable, Sendable {
 struct UserTable: Equatable, Sendable {
     /// Sorted by name.
     private(set) var all: [User] = []
+    /// Whether nodes serve only local clients until the first user is added.
     private(set) var isClosed = false
 
     private func index(of name: ArraySlice<UInt8>) -> Int? { all.firstIndex { $0.name == name } }
@@ -110,7 +111,7 @@ struct UserTable: Equatable, Sendable {
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 extension UserTable {
     func encode(into writer: inout ByteWriter) {
@@ -183,7 +184,7 @@ extension User {
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         let name = try reader.readUserName()
-        let role = try reader.readChoice(UserRole.self)
+        let role = try reader.readEnum(UserRole.self)
         self.init(name: name, role: role, verifier: try reader.readVerifier())
     }
 }
@@ -192,6 +193,7 @@ extension ChangeUser {
     func encode(into writer: inout ByteWriter) {
         writer.writeLengthPrefixed(name)
         writer.write(role?.rawValue ?? 0)
+        // 0 disables the user, 1 enables it, and 2 leaves it unchanged.
         writer.write(isEnabled.map { $0 ? 1 : 0 } ?? 2 as UInt8)
         // A verifier is never empty, so empty means `nil`.
         writer.writeLengthPrefixed(verifier ?? [])
