@@ -23,11 +23,11 @@ import SessionMachine
 /// The digests of this replica's state machine after the latest checkpoints.
 struct Checkpoints: Sendable {
     private let interval: UInt64
-    /// The next checkpoint.
+    /// The log index of the next checkpoint.
     private(set) var next: LogIndex
-    /// Ascending by index.
-    private var remembered: [Fingerprint] = []
-    /// Not sent to the leader yet; ascending by index.
+    /// The most recent digests, ascending by index.
+    private var history: [Fingerprint] = []
+    /// The digests not yet sent to the leader, ascending by index.
     private var unreported: [Fingerprint] = []
 
     /// Creates the history of a state machine that contains the entries up to `start`.
@@ -48,8 +48,8 @@ struct Checkpoints: Sendable {
     /// Records the state machine's digest after the entry at `next` was applied.
     mutating func reached(_ digest: StateDigest) {
         let fingerprint = Fingerprint(index: next, value: digest.rawValue)
-        if remembered.count == Limits.checkpointsRemembered { remembered.removeFirst() }
-        remembered.append(fingerprint)
+        if history.count == Limits.checkpointsRemembered { history.removeFirst() }
+        history.append(fingerprint)
         if unreported.count == Limits.checkpointsRemembered { unreported.removeFirst() }
         unreported.append(fingerprint)
         next = LogIndex(next.rawValue + interval)
@@ -69,11 +69,11 @@ struct Checkpoints: Sendable {
     /// Whether a majority of the voters agree on a digest that differs from this replica's. `false`
     /// if this replica has skipped or forgotten the checkpoint.
     func isRefuted(by attestation: Attestation, among membership: Membership) -> Bool {
-        guard let own = remembered.last(where: { $0.index.rawValue == attestation.index }) else {
+        guard let local = history.last(where: { $0.index.rawValue == attestation.index }) else {
             return false
         }
-        guard let common = attestation.majority(of: membership) else { return false }
-        return common.rawValue != own.value
+        guard let majorityDigest = attestation.majority(of: membership) else { return false }
+        return majorityDigest.rawValue != local.value
     }
 }
 

@@ -1,17 +1,21 @@
 // Collects the digests that replicas report to their leader until they justify an attestation (see
 // `Checkpoints`): a majority agrees, and the other voters have reported or timed out.
+//
+// A `Fingerprint` is the digest of a replica's state at a checkpoint index. An `Attestation` is the
+// log command that lists the digests of one checkpoint.
 
 import RaftCore
 import SessionMachine
 
 /// The digests that the replicas of a group have reported to their leader.
 struct FingerprintTally: Sendable {
+    /// The digests reported for one checkpoint.
     private struct Round: Sendable {
         var index: LogIndex
         /// Ascending by node.
         var votes: [Attestation.Vote]
         /// The tick of the first vote.
-        var since: Int
+        var startTick: Int
         var isDisputeReported = false
 
         var attestation: Attestation { Attestation(index: index.rawValue, votes: votes) }
@@ -30,7 +34,7 @@ struct FingerprintTally: Sendable {
     /// Ascending by index.
     private var rounds: [Round] = []
     /// The last attested checkpoint. Digests up to this index are ignored.
-    private var settled = LogIndex.zero
+    private var lastAttested = LogIndex.zero
 
     var isEmpty: Bool { rounds.isEmpty }
     var count: Int { rounds.count }
@@ -41,10 +45,10 @@ struct FingerprintTally: Sendable {
 
     /// Adds the digest of a voter. The caller has checked that the entry can exist.
     mutating func add(_ node: NodeID, _ fingerprint: Fingerprint, in tick: Int) {
-        guard fingerprint.index > settled else { return }
+        guard fingerprint.index > lastAttested else { return }
         let index = rounds.firstIndex { $0.index >= fingerprint.index } ?? rounds.endIndex
         if index == rounds.endIndex || rounds[index].index != fingerprint.index {
-            rounds.insert(Round(index: fingerprint.index, votes: [], since: tick), at: index)
+            rounds.insert(Round(index: fingerprint.index, votes: [], startTick: tick), at: index)
         }
         let digest = StateDigest(rawValue: fingerprint.value)
         rounds[index].add(Attestation.Vote(node: node.rawValue, digest: digest))
@@ -59,11 +63,11 @@ struct FingerprintTally: Sendable {
             let isComplete = membership.members.allSatisfy { member in
                 member.role.isLearner || round.votes.contains { $0.node == member.id.rawValue }
             }
-            let isLate = tick - round.since >= Limits.attestTimeoutTicks || index < excess
-            guard isComplete || isLate else { continue }
+            let hasTimedOut = tick - round.startTick >= Limits.attestTimeoutTicks || index < excess
+            guard isComplete || hasTimedOut else { continue }
             let attestation = round.attestation
             guard attestation.majority(of: membership) != nil else { continue }
-            settled = round.index
+            lastAttested = round.index
             rounds.removeFirst(index + 1)
             return attestation
         }
@@ -76,7 +80,7 @@ struct FingerprintTally: Sendable {
     mutating func takeDispute(among membership: Membership, in tick: Int) -> LogIndex? {
         for index in rounds.indices.reversed() {
             let round = rounds[index]
-            guard !round.isDisputeReported, tick - round.since >= Limits.attestTimeoutTicks,
+            guard !round.isDisputeReported, tick - round.startTick >= Limits.attestTimeoutTicks,
                 round.votes.contains(where: { $0.digest != round.votes[0].digest }),
                 round.attestation.majority(of: membership) == nil
             else { continue }

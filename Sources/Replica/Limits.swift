@@ -1,27 +1,30 @@
 // The limits of one group's queues, each with its reason.
 
 package enum Limits {
-    /// Maximum requests parked while there is no leader; further requests are told to retry. Sized
-    /// for an election, which takes about a second.
+    /// Maximum requests held while there is no leader; further requests get an overload error.
+    /// Sized for an election, which takes about a second.
     package static let parkedRequestsMax = 65_536
     /// Maximum bytes of encoded commands in one entry. A larger batch is split into several
     /// entries, so that no append delays the heartbeats behind it.
     package static let entryBytesMax = 256 * 1024
     /// Maximum commands in one entry. Bounds the time to apply an entry.
     package static let entryCommandsMax = 4_096
-    /// Maximum sessions in one touch command; below the state machine's own limit.
+    /// Maximum sessions in one touch command, which restarts their idle timeouts; below the state
+    /// machine's own limit.
     package static let touchesPerEntryMax = 8_192
     /// Maximum node-reported events in one entry; equal to the state machine's limit per command.
     static let eventsPerEntryMax = 64
     /// Maximum writes that are proposed but unanswered. Further writes get an overload error.
+    /// Touches do not count: `backlogTimeoutDivisor` and the per-connection request limit bound
+    /// them.
     package static let pendingWritesMax = 262_144
     /// A leader refuses new writes and session touches once its oldest proposal has waited for
-    /// `Tuning.pendingTicks / backlogShare`. Later proposals wait longer, by the ratio of arrival
-    /// rate to commit rate. Up to a ratio of four, all are still answered in time.
-    static let backlogShare = 4
+    /// `Tuning.pendingTicks / backlogTimeoutDivisor`. Later proposals wait longer, by the ratio of
+    /// arrival rate to commit rate. Up to a ratio of four, all are still answered in time.
+    static let backlogTimeoutDivisor = 4
 
-    /// Maximum checkpoint digests that a replica remembers. Must cover the delay between a
-    /// checkpoint and its attestation; checkpoints are a few thousand entries apart.
+    /// Maximum checkpoint digests that a replica retains (see `Checkpoints`). Must cover the delay
+    /// between a checkpoint and its attestation; checkpoints are a few thousand entries apart.
     package static let checkpointsRemembered = 64
     /// Maximum checkpoints for which a leader collects digests at once. Lower than
     /// `checkpointsRemembered`, so that replicas can check every attestation.

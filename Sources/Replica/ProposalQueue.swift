@@ -1,5 +1,6 @@
-// Tracks writes on their way through the log. The writes of a turn are gathered and encoded once as
-// the payload of one entry. Then they wait by log position for their commit.
+// Tracks writes on their way through the log. The writes of a turn (one batch of inputs, see
+// `Replica`) are queued and encoded once as the payload of one entry. Then they wait by log
+// position for their commit.
 //
 // Invariant: `pending` is ordered by log index. If an entry with a different term commits at a
 // pending index, the proposal has definitely failed. Until then its outcome is undecided, even if
@@ -16,14 +17,14 @@ struct Waiters: Sendable {
     /// One token per client write, in order. Client writes come first in the entry.
     var writes: [RequestToken] = []
     /// Validations that can be answered once the entry is applied.
-    var validates: [(proof: SessionProof, token: RequestToken)] = []
+    var validations: [(proof: SessionProof, token: RequestToken)] = []
     /// Validations to repeat once the entry is applied, because its timestamp determines what else
     /// must be logged.
-    var undecided: [(proof: SessionProof, token: RequestToken)] = []
+    var revalidations: [(proof: SessionProof, token: RequestToken)] = []
 
     static let none = Waiters()
 
-    var tokens: [RequestToken] { writes + (validates + undecided).map(\.token) }
+    var tokens: [RequestToken] { writes + (validations + revalidations).map(\.token) }
 }
 
 /// A leader's queued and proposed writes, including undecided proposals from earlier terms.
@@ -37,27 +38,28 @@ struct ProposalQueue: Sendable {
         var tick: Int
     }
 
-    private struct FollowUpWaiting: Sendable {
+    /// A session validation whose reply must wait until `followUp` is logged.
+    private struct QueuedFollowUp: Sendable {
         var followUp: FollowUp
         var proof: SessionProof
         var token: RequestToken
     }
 
-    private var gathered: [(command: Command, token: RequestToken)] = []
-    private var followUps: [FollowUpWaiting] = []
+    private var queued: [(command: Command, token: RequestToken)] = []
+    private var followUps: [QueuedFollowUp] = []
     private var attestation: Attestation?
     private var bootstrapCommands: [Command] = []
     private var events: [SessionEvent] = []
     private var needsTimeEntry = false
-    /// By log index, then by term.
+    /// Uncommitted proposals, ordered by log index, then by term.
     private var pending: [Pending] = []
-    /// Returned by `nextBatch`; the core has not accepted or refused it yet.
+    /// The batch that `nextBatch` returned last, until the Raft core accepts or refuses it.
     private var proposing: Pending?
     private var pendingWrites = 0
     private var lastToken: UInt64 = 0
 
-    var hasGathered: Bool {
-        !gathered.isEmpty || !followUps.isEmpty || attestation != nil
+    var hasQueued: Bool {
+        !queued.isEmpty || !followUps.isEmpty || attestation != nil
             || !bootstrapCommands.isEmpty || !events.isEmpty || needsTimeEntry
     }
     /// Whether a proposal from `term` is waiting to commit. Earlier terms do not count, because a
@@ -67,38 +69,40 @@ struct ProposalQueue: Sendable {
     func oldestTick(in term: Term) -> Int? { pending.first { $0.position.term == term }?.tick }
 
     /// Adds a write. Returns `false` if too many are waiting.
-    mutating func gather(_ command: Command, _ token: RequestToken) -> Bool {
-        guard pendingWrites + gathered.count < Limits.pendingWritesMax else { return false }
-        gathered.append((command, token))
+    mutating func enqueue(_ command: Command, _ token: RequestToken) -> Bool {
+        guard pendingWrites + queued.count < Limits.pendingWritesMax else { return false }
+        queued.append((command, token))
         return true
     }
 
-    mutating func gather(_ followUp: FollowUp, of proof: SessionProof, _ token: RequestToken) {
-        followUps.append(FollowUpWaiting(followUp: followUp, proof: proof, token: token))
+    /// Adds a validation that needs a log entry, such as a touch that restarts the idle timeout.
+    mutating func enqueue(_ followUp: FollowUp, of proof: SessionProof, _ token: RequestToken) {
+        followUps.append(QueuedFollowUp(followUp: followUp, proof: proof, token: token))
     }
 
     /// Sets the attestation to propose, superseding any earlier one.
-    mutating func gather(_ attestation: Attestation) { self.attestation = attestation }
+    mutating func enqueue(_ attestation: Attestation) { self.attestation = attestation }
 
     /// Sets the first commands of a new cluster.
-    mutating func gather(bootstrapCommands: [Command]) {
+    mutating func enqueue(bootstrapCommands: [Command]) {
         self.bootstrapCommands = bootstrapCommands
     }
 
     /// Adds events that nodes report. Returns `false` if there are too many.
-    mutating func gather(_ events: [SessionEvent]) -> Bool {
+    mutating func enqueue(_ events: [SessionEvent]) -> Bool {
         guard self.events.count + events.count <= Limits.eventsPerEntryMax else { return false }
         self.events += events
         return true
     }
 
-    mutating func gatherTimeEntry() { needsTimeEntry = true }
+    /// Requests an entry even without commands, so that its timestamp expires due records.
+    mutating func enqueueTimeEntry() { needsTimeEntry = true }
 
-    /// Removes and returns the requests that a node gathered before it stopped leading.
-    mutating func takeGathered() -> [(Request, RequestToken)] {
-        var requests: [(Request, RequestToken)] = gathered.map { (.write($0.command), $0.token) }
+    /// Removes and returns the requests that a node queued before it stopped leading.
+    mutating func takeQueued() -> [(Request, RequestToken)] {
+        var requests: [(Request, RequestToken)] = queued.map { (.write($0.command), $0.token) }
         requests += followUps.map { (.validate($0.proof), $0.token) }
-        gathered.removeAll()
+        queued.removeAll()
         followUps.removeAll()
         attestation = nil
         bootstrapCommands = []
@@ -109,26 +113,26 @@ struct ProposalQueue: Sendable {
 
     // MARK: Proposing
 
-    /// Returns the next entry to propose in tick `tick` at `time`, with as many gathered commands
+    /// Returns the next entry to propose in tick `tick` at `time`, with as many queued commands
     /// as fit. `nil` if there are none.
     mutating func nextBatch(
         at time: MachineTime,
         tick: Int
     ) -> (payload: ArraySlice<UInt8>, token: ProposalToken)? {
-        guard hasGathered else { return nil }
+        guard hasQueued else { return nil }
         var commands = ByteWriter(capacity: 4_096)
         var waiters = Waiters()
-        while waiters.writes.count < gathered.count,
+        while waiters.writes.count < queued.count,
             waiters.writes.count < Limits.entryCommandsMax,
             commands.count < Limits.entryBytesMax
         {
-            let next = gathered[waiters.writes.count]
+            let next = queued[waiters.writes.count]
             next.command.encode(into: &commands)
             waiters.writes.append(next.token)
         }
-        gathered.removeFirst(waiters.writes.count)
+        queued.removeFirst(waiters.writes.count)
         var count = waiters.writes.count
-        if gathered.isEmpty {
+        if queued.isEmpty {
             count += encodeFollowUps(into: &commands, &waiters)
             count += encodeInternalCommands(into: &commands)
         }
@@ -156,14 +160,14 @@ struct ProposalQueue: Sendable {
         let taken = followUps.prefix(Limits.touchesPerEntryMax)
         for next in taken {
             switch next.followUp {
-            case .answer: preconditionFailure("only validations that need the log are gathered")
+            case .answer: preconditionFailure("only validations that need the log are queued")
             case .logTime:
-                waiters.undecided.append((next.proof, next.token))
+                waiters.revalidations.append((next.proof, next.token))
                 continue
             case .logTouch: handles.append(next.proof.handle)
             case .logMisuse(let misuse): misuses.append(misuse)
             }
-            waiters.validates.append((next.proof, next.token))
+            waiters.validations.append((next.proof, next.token))
         }
         followUps.removeFirst(taken.count)
         if !misuses.isEmpty { Command.misuse(misuses).encode(into: &commands) }
@@ -181,17 +185,18 @@ struct ProposalQueue: Sendable {
 
     /// Encodes commands that no client requested. Returns the number of commands.
     private mutating func encodeInternalCommands(into commands: inout ByteWriter) -> Int {
-        var own: [Command] = []
-        if let attestation { own.append(.attest(attestation)) }
-        own += bootstrapCommands
-        if !events.isEmpty { own.append(.report(events)) }
+        var internalCommands: [Command] = []
+        if let attestation { internalCommands.append(.attest(attestation)) }
+        internalCommands += bootstrapCommands
+        if !events.isEmpty { internalCommands.append(.report(events)) }
         attestation = nil
         bootstrapCommands = []
         events = []
-        for command in own { command.encode(into: &commands) }
-        return own.count
+        for command in internalCommands { command.encode(into: &commands) }
+        return internalCommands.count
     }
 
+    /// Marks the last batch as pending at the log position that the Raft core assigned.
     mutating func accepted(_ accepted: Accepted) {
         guard var batch = proposing, batch.token == accepted.token else {
             preconditionFailure("the core accepted an unknown proposal")

@@ -1,12 +1,13 @@
-// Batches reads: all reads of a turn share one read barrier (`RaftCore/ReadIndex.swift`). They are
-// served when a quorum or a lease has confirmed the leader, and the state machine has applied all
-// entries that were committed when they arrived.
+// Batches reads: all reads of a turn (one batch of inputs) share one read barrier
+// (`RaftCore/ReadIndex.swift`). They are served when a quorum or a lease has confirmed the leader,
+// and the state machine has applied all entries that were committed when they arrived.
 
 import RaftCore
 import SessionMachine
 
 /// The waiting reads of a leader.
 struct ReadBarriers: Sendable {
+    /// One ReadIndex request and the reads that wait for it.
     private struct Round: Sendable {
         var token: ReadToken
         var reads: [WaitingRequest]
@@ -14,50 +15,52 @@ struct ReadBarriers: Sendable {
         var barrier: Readable?
     }
 
-    private var gathered: [WaitingRequest] = []
+    private var queued: [WaitingRequest] = []
     /// Oldest first. With a lease, a barrier can be confirmed before an older one that waits for a
     /// quorum.
     private var rounds: [Round] = []
     private var lastToken: UInt64 = 0
 
-    var hasGathered: Bool { !gathered.isEmpty }
+    var hasQueued: Bool { !queued.isEmpty }
 
-    mutating func gather(_ waiting: WaitingRequest) { gathered.append(waiting) }
+    mutating func enqueue(_ waiting: WaitingRequest) { queued.append(waiting) }
 
     /// Removes and returns all reads in order of arrival, because this node no longer leads or its
     /// state machine is replaced.
     mutating func takeAll() -> [WaitingRequest] {
         defer {
             rounds.removeAll()
-            gathered.removeAll()
+            queued.removeAll()
         }
-        return rounds.flatMap(\.reads) + gathered
+        return rounds.flatMap(\.reads) + queued
     }
 
-    /// Starts a barrier for the gathered reads. Returns its token, or `nil` if there are no reads.
+    /// Starts a barrier for the queued reads. Returns its token, or `nil` if there are no reads.
     mutating func startRound() -> ReadToken? {
-        guard !gathered.isEmpty else { return nil }
+        guard !queued.isEmpty else { return nil }
         lastToken += 1
         let token = ReadToken(rawValue: lastToken)
-        rounds.append(Round(token: token, reads: gathered))
-        gathered.removeAll()
+        rounds.append(Round(token: token, reads: queued))
+        queued.removeAll()
         return token
     }
 
-    /// Adds the gathered reads to the latest barrier if it is not confirmed yet. Used until the
+    /// Adds the queued reads to the latest barrier if it is not confirmed yet. Used until the
     /// leader has committed an entry of its term: all barriers wait for that commit, so one is
     /// enough.
     mutating func mergeIntoUnconfirmedRound() {
         guard let latest = rounds.indices.last, rounds[latest].barrier == nil else { return }
-        rounds[latest].reads += gathered
-        gathered.removeAll()
+        rounds[latest].reads += queued
+        queued.removeAll()
     }
 
+    /// Records that leadership was confirmed for a barrier.
     mutating func confirmed(_ barrier: Readable) {
         guard let index = rounds.firstIndex(where: { $0.token == barrier.token }) else { return }
         rounds[index].barrier = barrier
     }
 
+    /// Removes a barrier that could not be confirmed and returns its reads.
     mutating func failed(_ token: ReadToken) -> [WaitingRequest] {
         guard let index = rounds.firstIndex(where: { $0.token == token }) else { return [] }
         return rounds.remove(at: index).reads

@@ -14,15 +14,15 @@ extension Replica {
         _ effects: inout ReplicaEffects
     ) {
         guard raft.isLeader, !raft.isTransferring else {
-            if let leader = leaderElsewhere {
+            if let leader = remoteLeader {
                 effects.answer(token, .redirect(leader))
-            } else if !parking.park(request, token, since: since) {
+            } else if !parkedRequests.park(request, token, since: since) {
                 effects.answer(token, .overloaded)
             }
             return
         }
         // This node has just been elected, or a transfer was cancelled: earlier requests go first.
-        if parking.count > 0 { unparkAll(&effects) }
+        if parkedRequests.count > 0 { unparkAll(&effects) }
         admit(request, token, since: since, into: &effects)
     }
 
@@ -41,11 +41,11 @@ extension Replica {
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             if isMemoryFull, command.addsState { return effects.answer(token, .noMemory) }
-            if isApplyLagging || isCommitBacklogged || !proposals.gather(command, token) {
+            if isApplyLagging || isCommitBacklogged || !proposals.enqueue(command, token) {
                 effects.answer(token, .overloaded)
             }
         case .read, .validate:
-            barriers.gather(WaitingRequest(request: request, token: token, since: since))
+            barriers.enqueue(WaitingRequest(request: request, token: token, since: since))
         }
     }
 
@@ -57,7 +57,7 @@ extension Replica {
     /// client retries would keep the queue full and no write would be answered in time. Proposals
     /// from earlier terms are ignored.
     mutating func checkBacklog() {
-        let limit = max(1, tuning.pendingTicks / Limits.backlogShare)
+        let limit = max(1, tuning.pendingTicks / Limits.backlogTimeoutDivisor)
         let oldest = raft.isLeader ? proposals.oldestTick(in: raft.term) : nil
         isCommitBacklogged = oldest.map { $0 < ticks - limit } ?? false
     }
@@ -69,23 +69,23 @@ extension Replica {
     }
 
     /// The other node that leads, as far as this node knows; `nil` if none is known.
-    var leaderElsewhere: NodeID? {
+    var remoteLeader: NodeID? {
         guard let leader = raft.leader, leader != raft.id, leader != suspectedLeader else {
             return nil
         }
         return leader
     }
 
-    /// Parks or redirects the gathered writes and touches, which this node can no longer propose.
-    mutating func parkGathered(_ effects: inout ReplicaEffects) {
-        for (request, token) in proposals.takeGathered() {
+    /// Parks or redirects the queued writes and touches, which this node can no longer propose.
+    mutating func parkQueued(_ effects: inout ReplicaEffects) {
+        for (request, token) in proposals.takeQueued() {
             handle(request, token, since: ticks, &effects)
         }
     }
 
     mutating func unparkAll(_ effects: inout ReplicaEffects) {
         // The queue is emptied first, so `handle` does not call this again.
-        for waiting in parking.takeAll() { handle(waiting, &effects) }
+        for waiting in parkedRequests.takeAll() { handle(waiting, &effects) }
     }
 
     /// Admits, redirects or parks a request that was already waiting.

@@ -1,5 +1,6 @@
-// Applies committed entries to the state machine: in order, each once, and a limited number in one
-// turn. Also compares digests after certain entries (see `Checkpoints`).
+// Applies committed entries to the state machine: in order, each once, and a limited number per
+// turn (one batch of inputs, see `Replica`). Also compares digests after certain entries (see
+// `Checkpoints`).
 
 import RaftCore
 import SessionMachine
@@ -19,6 +20,7 @@ extension Replica {
         }
     }
 
+    /// Applies one entry and answers the requests that wait for it.
     private mutating func apply(_ entry: Entry, _ effects: inout ReplicaEffects) {
         let waiters = proposals.committed(entry.position) { effects.answer($0, .noLeader) }
         guard case .command(let payload) = entry.content else { return }
@@ -28,7 +30,7 @@ extension Replica {
         // The changes that these validations required are now applied, so they are answered from
         // the state machine. No lease is needed: an entry proposed after they arrived has
         // committed.
-        for (proof, token) in waiters.validates {
+        for (proof, token) in waiters.validations {
             let validation = machine.validate(
                 proof,
                 now: machine.time,
@@ -36,12 +38,12 @@ extension Replica {
             )
             effects.answer(token, .validated(validation, validUntil: nil))
         }
-        for (proof, token) in waiters.undecided {
+        for (proof, token) in waiters.revalidations {
             handle(.validate(proof), token, since: ticks, &effects)
         }
     }
 
-    /// Applies one entry. Returns `false` if its bytes are invalid.
+    /// Applies the commands of an entry. Returns `false` if its bytes are invalid.
     private mutating func apply(
         _ payload: ArraySlice<UInt8>,
         at index: LogIndex,
@@ -57,7 +59,7 @@ extension Replica {
                 commandCount: entry.count,
                 index: index.rawValue
             )
-            var number = 0
+            var commandIndex = 0
             while let command = try entry.next() {
                 if case .raiseLevel(let level) = command.plain, level > latestLevel {
                     stop(.newerLevel(group, level, understood: latestLevel))
@@ -65,9 +67,11 @@ extension Replica {
                 }
                 let outcome = machine.apply(command)
                 // The leader's own commands come last in an entry, and no request waits for them.
-                if number < tokens.count { effects.answer(tokens[number], .applied(outcome)) }
+                if commandIndex < tokens.count {
+                    effects.answer(tokens[commandIndex], .applied(outcome))
+                }
                 if case .attest(let attestation) = command { compare(with: attestation) }
-                number += 1
+                commandIndex += 1
             }
             return true
         } catch {
@@ -100,7 +104,7 @@ extension Replica {
     mutating func proposeFingerprintsIfDecided() {
         guard raft.isLeader else { return }
         if let attestation = tally.takeDecided(among: raft.membership, in: ticks) {
-            proposals.gather(attestation)
+            proposals.enqueue(attestation)
         }
     }
 }

@@ -1,7 +1,7 @@
-// Enforces and raises a group's `ClusterLevel`. The log must not contain a command that any member
-// cannot apply. So a write that needs a higher level is refused, and the level is only raised once
-// every member has announced support in its hello. A disconnected member is assumed to support only
-// level 1.
+// Enforces and raises a group's `ClusterLevel`, the feature version that gates rolling upgrades.
+// The log must not contain a command that any member cannot apply. So a write that needs a higher
+// level is refused, and the level is only raised once every member has announced support in its
+// connection handshake. A disconnected member is assumed to support only level 1.
 //
 // A new cluster has no earlier release to roll back to, so its leaders raise the level
 // automatically.
@@ -11,8 +11,8 @@ package import RaftCore
 import SessionMachine
 
 extension Replica {
-    /// Stores the highest level that a peer supports, from its hello; `nil` after its last link has
-    /// closed.
+    /// Stores the highest level that a peer supports, from its handshake; `nil` after its last link
+    /// has closed.
     package mutating func setLevel(_ level: ClusterLevel?, of peer: NodeID) {
         peerLevels[peer] = level
         // A peer runs the first release, so a downgrade must remain possible.
@@ -21,19 +21,19 @@ extension Replica {
 
     /// The reason for refusing a write at the group's level; `nil` if it is allowed.
     func refusal(of command: Command) -> Answer? {
-        guard case .raiseLevel(let wanted) = command.plain else {
+        guard case .raiseLevel(let targetLevel) = command.plain else {
             return command.level > machine.level ? .levelTooLow(needed: command.level) : nil
         }
         // `raiseLevel` itself does not exist at level 1.
-        let behind = members(below: max(wanted, .second))
-        return behind.isEmpty ? nil : .notUnderstood(by: behind)
+        let outdatedMembers = members(below: max(targetLevel, .second))
+        return outdatedMembers.isEmpty ? nil : .notUnderstood(by: outdatedMembers)
     }
 
     /// The members that do not support a level, as far as this node knows.
     private func members(below level: ClusterLevel) -> [NodeID] {
         raft.membership.members.map(\.id).filter { id in
-            let understood = id == raft.id ? latestLevel : peerLevels[id] ?? .first
-            return understood < level
+            let supportedLevel = id == raft.id ? latestLevel : peerLevels[id] ?? .first
+            return supportedLevel < level
         }
     }
 
@@ -41,19 +41,20 @@ extension Replica {
     package var isClosed: Bool {
         // `startsClosed` only applies early on: the other nodes may have started without this one
         // and admitted all clients. Those clients have no user and must not be locked out.
-        let isYoung = machine.isUnused || ticks < 10 * tuning.parkingTicks
-        return machine.isClosed || isNewCluster && startsClosed && isYoung
+        let isStartingUp = machine.isUnused || ticks < 10 * tuning.parkingTicks
+        return machine.isClosed || isNewCluster && startsClosed && isStartingUp
     }
 
-    /// Raises the level of a new cluster as soon as all members are connected. Only on the leader.
+    /// Raises the level of a new cluster as soon as all members are connected. Call this only on
+    /// the leader.
     mutating func raiseLevelIfNew() {
         guard isNewCluster, machine.level < latestLevel, !raft.isTransferring,
             space != .exhausted
         else { return }
-        guard levelRaisedIn != raft.term, members(below: latestLevel).isEmpty else { return }
-        levelRaisedIn = raft.term
+        guard levelProposalTerm != raft.term, members(below: latestLevel).isEmpty else { return }
+        levelProposalTerm = raft.term
         let isClosed = isClosed
-        proposals.gather(
+        proposals.enqueue(
             bootstrapCommands: [.raiseLevel(latestLevel)] + (isClosed ? [.user(.close)] : [])
         )
     }

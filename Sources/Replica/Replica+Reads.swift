@@ -1,9 +1,11 @@
-// Serves reads whose barrier is confirmed and whose index is applied.
+// Serves linearizable reads and session validations once their barrier (a ReadIndex request, see
+// `ReadBarriers`) is confirmed and the state machine has applied its index.
 
 import RaftCore
 import SessionMachine
 
 extension Replica {
+    /// Serves all reads that are ready. `now` is the time of day.
     mutating func serveReads(at now: MachineTime, _ effects: inout ReplicaEffects) {
         while let (reads, validUntil) = barriers.takeServable(applied: applied) {
             if let validUntil, validUntil <= clock {
@@ -42,7 +44,7 @@ extension Replica {
             }
             // The use or the expiration must be logged before the answer is sent: the next leader
             // must know about it.
-            proposals.gather(validation.followUp, of: proof, waiting.token)
+            proposals.enqueue(validation.followUp, of: proof, waiting.token)
         }
     }
 }

@@ -1,5 +1,6 @@
 // Handles the snapshots that this replica creates, and those that a leader sends because its log
-// does not reach back far enough. The driver stores them; the core decides when to use them.
+// does not reach back far enough. The driver (the caller, which does all I/O) stores them; the Raft
+// core decides when to use them.
 
 package import RaftCore
 package import SessionMachine

@@ -1,14 +1,14 @@
 // One shard group on one node: the Raft node, the session state machine, and the clients that wait
-// for either. The code is pure: the server and the tests run the same code.
+// for either. The replica does no I/O; its driver (the server or the simulator) does.
 //
 // In, within one turn: ticks, messages, requests, completed writes of batches and snapshots, and
 // the free space on the disk. Then `endTurn` with the time of day and the node's clock: all writes
 // of the turn become one entry, encoded once. Out: messages to send, one batch for the disk,
 // answers, and snapshots to create, read and store.
 //
-//   write     parked (no leader) -> gathered (this turn) -> pending (in the log) -> answered
+//   write     parked (no leader) -> queued (this turn) -> pending (in the log) -> answered
 //   read      parked -> barrier (waits for a quorum or a lease to confirm the leader) -> answered
-//   validate  parked -> barrier -> answered, or -> gathered with a touch -> answered
+//   validate  parked -> barrier -> answered, or -> queued with a touch -> answered
 //
 // A turn is one batch of inputs and its effects. A barrier is a ReadIndex request. A touch extends
 // a session's idle deadline. At a checkpoint, replicas compare fingerprints (hashes) of their
@@ -16,7 +16,7 @@
 //
 // This file: state, inputs and the turn. `+Admission`: which requests are accepted. `+Applying`:
 // committed entries, and the comparison of replicas. `+Reads`: confirmed barriers. `+Snapshots`:
-// own and received ones. `+Level`: the cluster level.
+// local and received snapshots. `+Level`: the cluster level.
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
 // confirmed and everything up to it is applied, read a clock, do I/O, or continue after a reason to
@@ -61,7 +61,7 @@ package struct Replica: Sendable {
     /// The highest level that each peer supports, for peers with a link to this node.
     var peerLevels: [NodeID: ClusterLevel] = [:]
     /// The term in which this node has proposed a higher level for a new cluster.
-    var levelRaisedIn = Term.zero
+    var levelProposalTerm = Term.zero
     /// Ticks since the start.
     var ticks = 0
     /// The latest reading of the node's monotonic clock.
@@ -70,7 +70,7 @@ package struct Replica: Sendable {
     /// The output of the Raft node that this turn has not processed yet.
     var raftEffects = Effects()
     /// Requests that wait for a leader.
-    var parking = ParkingLot()
+    var parkedRequests = ParkingLot()
     /// Writes that wait to be proposed or committed.
     var proposals = ProposalQueue()
     /// Reads that wait for their ReadIndex.
@@ -161,7 +161,7 @@ package struct Replica: Sendable {
     package mutating func report(_ events: [SessionEvent]) -> Bool {
         guard raft.isLeader, !raft.isTransferring, machine.level > .first, proposalRefusal == nil
         else { return false }
-        return proposals.gather(events)
+        return proposals.enqueue(events)
     }
 
     /// Processes a tick at monotonic time `now`.
@@ -174,7 +174,9 @@ package struct Replica: Sendable {
         let waitMax = raft.isCutOff ? 2 * raft.configuration.electionTicks : .max
         let parkingCutoff = ticks - min(tuning.parkingTicks, waitMax)
         let pendingCutoff = ticks - min(tuning.pendingTicks, waitMax)
-        for token in parking.expire(before: parkingCutoff) { effects.answer(token, .noLeader) }
+        for token in parkedRequests.expire(before: parkingCutoff) {
+            effects.answer(token, .noLeader)
+        }
         for token in proposals.expire(before: pendingCutoff) { effects.answer(token, .unknown) }
         for token in barriers.expire(before: pendingCutoff) { effects.answer(token, .noLeader) }
         if !tally.isEmpty {
@@ -193,7 +195,7 @@ package struct Replica: Sendable {
 
     // MARK: The end of a turn
 
-    /// Ends a turn: proposes gathered writes, applies committed entries, and answers requests.
+    /// Ends a turn: proposes queued writes, applies committed entries, and answers requests.
     /// `now` is the time of day; `clock` is the monotonic time.
     package mutating func endTurn(
         at now: MachineTime,
@@ -213,28 +215,28 @@ package struct Replica: Sendable {
     private mutating func runTurn(at now: MachineTime, _ effects: inout ReplicaEffects) {
         // The transfer was cancelled, or the suspected leader is alive: requests that waited for a
         // new leader go to the old one.
-        let hasUsableLeader = raft.isLeader ? !raft.isTransferring : leaderElsewhere != nil
+        let hasUsableLeader = raft.isLeader ? !raft.isTransferring : remoteLeader != nil
         if hasUsableLeader { unparkAll(&effects) }
         runPass(at: now, &effects)
         // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
         // a second pass so that this work does not wait for the next turn.
-        if proposals.hasGathered || barriers.hasGathered || checkpoints.hasUnreported {
+        if proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported {
             runPass(at: now, &effects)
         }
         startSnapshotIfDue(&effects)
-        effects.redirect = parking.count == 0 ? leaderElsewhere : nil
+        effects.redirect = parkedRequests.count == 0 ? remoteLeader : nil
         effects.isUnfinished =
-            applied < committed || proposals.hasGathered || barriers.hasGathered
+            applied < committed || proposals.hasQueued || barriers.hasQueued
     }
 
-    /// Hands the gathered writes and reads to Raft, then processes its effects.
+    /// Hands the queued writes and reads to Raft, then processes its effects.
     private mutating func runPass(at now: MachineTime, _ effects: inout ReplicaEffects) {
         for fingerprint in checkpoints.takeUnreported() {
             raft.step(.fingerprint(fingerprint), into: &raftEffects)
         }
         if raft.isLeader {
-            if raft.isTransferring { parkGathered(&effects) }
-            proposeGathered(at: now, &effects)
+            if raft.isTransferring { parkQueued(&effects) }
+            proposeQueued(at: now, &effects)
             // All reads wait for the first commit of the term, so one barrier is enough until then.
             if !raft.hasCommittedInTerm { barriers.mergeIntoUnconfirmedRound() }
             if let token = barriers.startRound() { raft.step(.read(token), into: &raftEffects) }
@@ -249,13 +251,13 @@ package struct Replica: Sendable {
 
     var isStopped: Bool { stopReason != nil }
 
-    private mutating func proposeGathered(at now: MachineTime, _ effects: inout ReplicaEffects) {
+    private mutating func proposeQueued(at now: MachineTime, _ effects: inout ReplicaEffects) {
         raiseLevelIfNew()
-        let canLogTime = !proposals.hasGathered && space != .exhausted
-        if canLogTime, isTimeEntryDue(at: now) { proposals.gatherTimeEntry() }
+        let canLogTime = !proposals.hasQueued && space != .exhausted
+        if canLogTime, isTimeEntryDue(at: now) { proposals.enqueueTimeEntry() }
         while let batch = proposals.nextBatch(at: now, tick: ticks) {
             raft.step(.propose(batch.payload, batch.token), into: &raftEffects)
-            settleProposals(&effects)
+            processProposalResults(&effects)
         }
     }
 
@@ -267,12 +269,12 @@ package struct Replica: Sendable {
     }
 
     /// Marks accepted proposals as pending, and answers the clients of refused ones.
-    private mutating func settleProposals(_ effects: inout ReplicaEffects) {
+    private mutating func processProposalResults(_ effects: inout ReplicaEffects) {
         for accepted in raftEffects.accepted {
             proposals.accepted(accepted)
         }
         // The refused proposal may have been the one that raises the level: allow another.
-        if !raftEffects.refused.isEmpty { levelRaisedIn = .zero }
+        if !raftEffects.refused.isEmpty { levelProposalTerm = .zero }
         for (token, reason) in raftEffects.refused {
             let waiters = proposals.refused(token)
             for request in waiters.tokens {
@@ -332,7 +334,7 @@ package struct Replica: Sendable {
         tally.removeAll()
         if leadership.role != .leader {
             for waiting in barriers.takeAll() { handle(waiting, &effects) }
-            parkGathered(&effects)
+            parkQueued(&effects)
         }
         if leadership.leader != nil { unparkAll(&effects) }
     }

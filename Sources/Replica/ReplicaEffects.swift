@@ -1,4 +1,7 @@
 // Describes the work that a replica asks its driver to do after a turn.
+//
+// The driver is the code that does the I/O: the server or the simulator. A turn is one batch of
+// inputs, ended by `Replica.endTurn`.
 
 package import Bytes
 package import RaftCore
@@ -59,7 +62,9 @@ package struct SnapshotCut: Sendable {
 
 /// The effects of one turn of one replica. The driver reuses one value.
 package struct ReplicaEffects: Sendable {
+    /// Raft messages to send to peers.
     package var send: [Message] = []
+    /// The batch to write to disk. Call `persisted` when it is durable.
     package var persist: PersistBatch?
     package var answers: [(token: RequestToken, answer: Answer)] = []
     package var leadership: Leadership?
@@ -79,8 +84,8 @@ package struct ReplicaEffects: Sendable {
     /// A checkpoint at which replicas disagree and no digest has a majority. The driver should warn
     /// the operator to start all nodes that are down before replacing any node.
     package var dispute: LogIndex?
-    /// A loss of entries that this replica had acknowledged. It does not vote until it has them
-    /// again.
+    /// A loss of entries that this replica had acknowledged. The replica does not vote until it has
+    /// recovered them.
     package var loss: Loss?
     /// Whether work remains. If so, call `endTurn` again soon, even without new inputs.
     package var isUnfinished = false

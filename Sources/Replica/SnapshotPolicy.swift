@@ -16,8 +16,8 @@ struct SnapshotPolicy: Sendable {
     /// This group's tick within each period of `Limits.regularSnapshotTicks`.
     private let phase: Int
     /// The entry of the last created or loaded snapshot.
-    private var last: LogIndex
-    /// Payload bytes applied since `last`.
+    private var lastSnapshotIndex: LogIndex
+    /// Payload bytes applied since `lastSnapshotIndex`.
     private var bytes = 0
     /// Whether the driver is storing a snapshot.
     private var isStoring = false
@@ -28,7 +28,7 @@ struct SnapshotPolicy: Sendable {
     /// The tick before which a requested snapshot is not retried.
     private var retryTick = 0
     /// The last tick in which a follower needed the log.
-    private var postponedIn: Int?
+    private var postponedTick: Int?
 
     init(tuning: Tuning, from start: LogIndex, group: GroupID = GroupID(0)) {
         precondition(tuning.snapshotEntries >= 1)
@@ -36,9 +36,10 @@ struct SnapshotPolicy: Sendable {
         entriesMax = tuning.snapshotEntries
         bytesMax = tuning.snapshotBytes
         phase = Int(group.rawValue) * Limits.regularSnapshotSpacing % Limits.regularSnapshotTicks
-        last = start
+        lastSnapshotIndex = start
     }
 
+    /// Counts the payload of an applied entry.
     mutating func applied(bytes count: Int) { bytes += count }
 
     /// Whether to create a snapshot in `tick`. `stored` is the entry of the newest durable
@@ -52,11 +53,13 @@ struct SnapshotPolicy: Sendable {
         guard !isStoring else { return false }
         if isRequested(stored: stored), tick >= retryTick { return true }
         // Checking the followers walks the trailing entries of the log: once a tick is enough.
-        guard tick != postponedIn else { return false }
-        let entries = applied.distance(from: last)
+        guard tick != postponedTick else { return false }
+        let entries = applied.distance(from: lastSnapshotIndex)
         let isRegular = tick > 0 && tick % Limits.regularSnapshotTicks == phase
-        let enough = isRegular ? min(bytesMax, Limits.regularSnapshotBytes) : bytesMax
-        guard entries >= entriesMax || (bytes >= enough && entries > 0) else { return false }
+        let bytesThreshold = isRegular ? min(bytesMax, Limits.regularSnapshotBytes) : bytesMax
+        guard entries >= entriesMax || (bytes >= bytesThreshold && entries > 0) else {
+            return false
+        }
         return logBytes(at: applied) >= stateBytes / Limits.snapshotCostRatio
     }
 
@@ -70,12 +73,13 @@ struct SnapshotPolicy: Sendable {
 
     /// The memory used by the log since the last snapshot.
     private func logBytes(at applied: LogIndex) -> Int {
-        bytes + applied.distance(from: last) * Limits.entryOverheadBytes
+        bytes + applied.distance(from: lastSnapshotIndex) * Limits.entryOverheadBytes
     }
 
     /// Postpones the snapshot until the next tick, because a follower needs the log.
-    mutating func postpone(in tick: Int) { postponedIn = tick }
+    mutating func postpone(in tick: Int) { postponedTick = tick }
 
+    /// Records that a snapshot at `applied` was started.
     mutating func cut(at applied: LogIndex) {
         precondition(!isStoring, "one snapshot at a time")
         isStoring = true
@@ -83,6 +87,7 @@ struct SnapshotPolicy: Sendable {
         restart(from: applied)
     }
 
+    /// Requests a snapshot regardless of log growth.
     mutating func request() { isRequested = true }
 
     mutating func request(through index: LogIndex) {
@@ -107,7 +112,7 @@ struct SnapshotPolicy: Sendable {
     mutating func restored(at index: LogIndex) { restart(from: index) }
 
     private mutating func restart(from index: LogIndex) {
-        last = index
+        lastSnapshotIndex = index
         bytes = 0
     }
 }

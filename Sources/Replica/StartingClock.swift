@@ -2,7 +2,7 @@
 // of UTC, reset by a dead battery, or not yet synchronized. A wrong timestamp in the log can end
 // sessions permanently, so nodes exchange their host times when they connect:
 //
-//     asking      the earliest known time is used, this host's included
+//     unsettled   the earliest known time is used, this host's included
 //     settled     a majority of hosts agree on a time. Later reports are ignored, so no peer can
 //                 change the time afterwards
 //
@@ -11,6 +11,7 @@
 import RaftCore
 import SessionMachine
 
+/// Collects the times that peers report until a majority agrees. Used by `SteadyClock`.
 struct StartingClock {
     private struct Report {
         var peer: NodeID

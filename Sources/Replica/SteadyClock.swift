@@ -22,9 +22,9 @@ package struct SteadyClock {
     /// The time that this clock converges on, as of the last reading.
     private var target: MachineTime
     private var readAt: Instant
-    private var start = StartingClock()
+    private var startingClock = StartingClock()
     /// The cluster's time and when it was determined; `nil` while following the host's clock.
-    private var nodesTime: (time: MachineTime, at: Instant)?
+    private var clusterTime: (time: MachineTime, at: Instant)?
     /// Whether the clock no longer jumps.
     package private(set) var isSteady = false
 
@@ -36,30 +36,30 @@ package struct SteadyClock {
     }
 
     /// Whether the clock follows the other nodes' time instead of the host's.
-    package var isFollowingNodes: Bool { nodesTime != nil }
+    package var isFollowingNodes: Bool { clusterTime != nil }
 
     /// Advances the clock to `now`, which is not before the last reading.
     package mutating func read(wall: MachineTime, at now: Instant) {
-        let passed = now.milliseconds(since: readAt)
+        let elapsed = now.milliseconds(since: readAt)
         // The remainder of less than a millisecond counts in the next reading.
-        readAt = readAt.advanced(by: passed * 1_000_000)
+        readAt = readAt.advanced(by: elapsed * 1_000_000)
         target = targetTime(wall: wall, at: now)
         guard isSteady else {
             time = target
             return
         }
-        let limit = time.advanced(by: Milliseconds(2 * passed))
+        let limit = time.advanced(by: Milliseconds(2 * elapsed))
         time = max(time, min(target, limit))
     }
 
     /// The time to follow.
     private mutating func targetTime(wall: MachineTime, at now: Instant) -> MachineTime {
-        guard let nodesTime else { return wall }
-        let passed = now.milliseconds(since: nodesTime.at)
-        let target = nodesTime.time.advanced(by: Milliseconds(passed))
+        guard let clusterTime else { return wall }
+        let elapsed = now.milliseconds(since: clusterTime.at)
+        let target = clusterTime.time.advanced(by: Milliseconds(elapsed))
         // Ignore the host's clock until this clock is steady: it could cause an arbitrary jump.
         guard isSteady, target.difference(from: wall) < Self.differenceMax else { return target }
-        self.nodesTime = nil
+        self.clusterTime = nil
         return wall
     }
 
@@ -72,11 +72,11 @@ package struct SteadyClock {
         at now: Instant,
         nodes: Int
     ) {
-        let target = start.receive(time, from: peer, own: wall, at: now, nodes: nodes)
+        let target = startingClock.receive(time, from: peer, own: wall, at: now, nodes: nodes)
         // A single peer must not affect a clock that sessions already depend on.
-        guard let target, start.isSettled || !isSteady else { return }
-        nodesTime = (target, now)
-        guard start.isSettled, !isSteady else { return }
+        guard let target, startingClock.isSettled || !isSteady else { return }
+        clusterTime = (target, now)
+        guard startingClock.isSettled, !isSteady else { return }
         self.time = target
         isSteady = true
     }

@@ -188,7 +188,7 @@ struct ApplyingTests {
         group.turn(leader) { replica, _ in replica.snapshotReceived(mark, replica.machine) }
         #expect(group[leader].applied == LogIndex(90))
         #expect(group.answers.words(tokens.reads) == [nil, nil])
-        #expect(group[leader].parking.count == 2)
+        #expect(group[leader].parkedRequests.count == 2)
         // These entries were committed but not applied here, so their results are unknown.
         let words = group.answers.words(tokens.writes)
         let done = words.prefix { $0 == .applied }
