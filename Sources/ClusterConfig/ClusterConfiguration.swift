@@ -48,13 +48,13 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var host: String
     /// The host name or address to listen on; `nil` to use `host`.
     package var listen: String?
-    /// RESP; replies `MOVED` for keys that another node leads.
+    /// The RESP port for cluster clients; replies `MOVED` for keys that another node leads.
     package var clusterPort: Int
-    /// RESP; serves every key, by forwarding requests to the leader.
+    /// The RESP port that serves every key, by forwarding requests to the leader.
     package var standalonePort: Int
-    /// Raft between nodes.
+    /// The port for Raft traffic between nodes.
     package var peerPort: Int
-    /// HTTP: health, metrics and the dashboard. `nil` for none.
+    /// The HTTP port for health, metrics and the dashboard; `nil` for none.
     package var httpPort: Int?
     /// The data directory, if the file names one.
     package var dataDirectory: String?
@@ -167,11 +167,12 @@ package struct ServerLimits: Hashable, Sendable {
 
 /// How much of a disk must be free, in bytes.
 package struct SpaceMarks: Hashable, Sendable {
+    /// Below this much free space, commands that add data are refused.
     package var low: UInt64
-    /// Less than `low`. It must cover one write to the log, including SQLite's pages and a
-    /// checkpoint, and everything written between free-space checks.
+    /// The minimum free space for any write; less than `low`. It must cover one write to the log,
+    /// including SQLite's pages and a checkpoint, and everything written between free-space checks.
     package var reserve: UInt64
-    /// Size of the ballast file; 0 for none.
+    /// Size of the ballast file, which reserves space to free when the disk is full; 0 for none.
     package var ballast: UInt64
 
     /// Returns the free space that is required if `reusable` bytes in the log file can be reused,

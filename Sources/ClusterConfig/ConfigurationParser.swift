@@ -25,20 +25,20 @@ extension ClusterConfiguration {
 
     /// Parses the text of a configuration file; `file` is its name, for messages.
     package init(yaml: String, file: String) throws(ConfigurationError) {
-        var top = try YAMLMapping(Self.compose(yaml, file), file: file, path: "")
-        cluster = try Self.clusterID(&top)
-        groupCount = try top.number("groups", in: 1...1_024) ?? 12
-        reactors = try top.number("reactors", in: 1...256)
-        timing = try Self.timing(&top)
-        limits = try Self.limits(&top)
-        reads = try Self.reads(&top)
-        snapshot = try Self.snapshot(&top)
-        space = try Self.space(&top)
-        atRest = try Self.atRest(&top)
-        transport = try Self.transport(&top, atRest)
-        gateway = try Self.gateway(&top)
-        nodes = try Self.nodes(&top)
-        try top.finish()
+        var root = try YAMLMapping(Self.compose(yaml, file), file: file, path: "")
+        cluster = try Self.clusterID(&root)
+        groupCount = try root.number("groups", in: 1...1_024) ?? 12
+        reactors = try root.number("reactors", in: 1...256)
+        timing = try Self.timing(&root)
+        limits = try Self.limits(&root)
+        reads = try Self.reads(&root)
+        snapshot = try Self.snapshot(&root)
+        space = try Self.space(&root)
+        atRest = try Self.atRest(&root)
+        transport = try Self.transport(&root, atRest)
+        gateway = try Self.gateway(&root)
+        nodes = try Self.nodes(&root)
+        try root.finish()
     }
 
     private static func compose(_ yaml: String, _ file: String) throws(ConfigurationError) -> Node {
@@ -74,22 +74,22 @@ extension ClusterConfiguration {
     }
 
     /// Reads the cluster id: 32 hexadecimal digits with optional hyphens, such as a UUID.
-    private static func clusterID(_ top: inout YAMLMapping) throws(ConfigurationError) -> ClusterID
+    private static func clusterID(_ root: inout YAMLMapping) throws(ConfigurationError) -> ClusterID
     {
-        let text = try top.requiredText("cluster-id")
+        let text = try root.requiredText("cluster-id")
         let digits = text.filter { $0 != "-" }
         guard digits.utf8.count == 32, digits.allSatisfy(\.isHexDigit),
             let high = UInt64(digits.prefix(16), radix: 16),
             let low = UInt64(digits.suffix(16), radix: 16)
         else {
-            throw top.error("cluster-id", "must be 32 hexadecimal digits (hyphens allowed)")
+            throw root.error("cluster-id", "must be 32 hexadecimal digits (hyphens allowed)")
         }
         return ClusterID(high: high, low: low)
     }
 
-    private static func timing(_ top: inout YAMLMapping) throws(ConfigurationError) -> Timing {
+    private static func timing(_ root: inout YAMLMapping) throws(ConfigurationError) -> Timing {
         var timing = Timing()
-        guard var section = try top.mapping("timing") else { return timing }
+        guard var section = try root.mapping("timing") else { return timing }
         timing.tick = try section.duration("tick", in: 5...1_000) ?? timing.tick
         timing.heartbeat = try section.duration("heartbeat", in: 5...10_000) ?? timing.heartbeat
         timing.election = try section.duration("election", in: 20...60_000) ?? timing.election
@@ -114,10 +114,10 @@ extension ClusterConfiguration {
         return timing
     }
 
-    private static func limits(_ top: inout YAMLMapping) throws(ConfigurationError) -> ServerLimits
+    private static func limits(_ root: inout YAMLMapping) throws(ConfigurationError) -> ServerLimits
     {
         var limits = ServerLimits()
-        guard var section = try top.mapping("limits") else { return limits }
+        guard var section = try root.mapping("limits") else { return limits }
         limits.valueBytesMax =
             try section.size("value-bytes", in: 1_024...4 * 1024 * 1024) ?? limits.valueBytesMax
         limits.clientsMax = try section.number("clients", in: 1...1_000_000) ?? limits.clientsMax
@@ -130,27 +130,27 @@ extension ClusterConfiguration {
         return limits
     }
 
-    private static func reads(_ top: inout YAMLMapping) throws(ConfigurationError) -> Reads {
-        let rule = try top.text("reads") ?? "quorum"
-        let drift = try top.permille("max-clock-drift", in: 1...200)
-        switch rule {
+    private static func reads(_ root: inout YAMLMapping) throws(ConfigurationError) -> Reads {
+        let readMode = try root.text("reads") ?? "quorum"
+        let drift = try root.permille("max-clock-drift", in: 1...200)
+        switch readMode {
         case "quorum":
             guard drift == nil else {
-                throw top.error("max-clock-drift", "can only be used with 'reads: lease'")
+                throw root.error("max-clock-drift", "can only be used with 'reads: lease'")
             }
             return .quorum
         // Linux lets a time service change a clock's speed by at most 10.05 % (adjtimex), and
         // chrony uses up to 8.3 %. The rest of the 11 % default allows for hardware drift.
         case "lease": return .lease(maxClockDriftPermille: drift ?? 110)
-        default: throw top.error("reads", "must be 'quorum' or 'lease', not '\(rule)'")
+        default: throw root.error("reads", "must be 'quorum' or 'lease', not '\(readMode)'")
         }
     }
 
     private static func snapshot(
-        _ top: inout YAMLMapping
+        _ root: inout YAMLMapping
     ) throws(ConfigurationError) -> SnapshotSettings {
         var snapshot = SnapshotSettings()
-        guard var section = try top.mapping("snapshot") else { return snapshot }
+        guard var section = try root.mapping("snapshot") else { return snapshot }
         snapshot.entries =
             try section.number("entries", in: 10...1_000_000_000) ?? snapshot.entries
         snapshot.bytes =
@@ -161,8 +161,9 @@ extension ClusterConfiguration {
         return snapshot
     }
 
+    /// Reads the free-space thresholds in the `disk` section.
     private static func space(
-        _ top: inout YAMLMapping
+        _ root: inout YAMLMapping
     ) throws(ConfigurationError) -> SpaceMarks {
         let mebibyte = 1024 * 1024
         // Enough for the log and a snapshot of a small group.
@@ -172,7 +173,7 @@ extension ClusterConfiguration {
         var reserve = 32 * mebibyte
         // The maximum size of the write-ahead log.
         var ballast = 64 * mebibyte
-        if var section = try top.mapping("disk") {
+        if var section = try root.mapping("disk") {
             let sizes = 0...1024 * 1024 * mebibyte
             low = try section.size("low", in: mebibyte...sizes.upperBound) ?? low
             reserve =
@@ -191,50 +192,50 @@ extension ClusterConfiguration {
         )
     }
 
-    private static func atRest(_ top: inout YAMLMapping) throws(ConfigurationError) -> AtRest {
-        guard var section = try top.mapping("at-rest") else {
-            throw top.missing("at-rest", "is missing. \(howToEncrypt)")
+    private static func atRest(_ root: inout YAMLMapping) throws(ConfigurationError) -> AtRest {
+        guard var section = try root.mapping("at-rest") else {
+            throw root.missing("at-rest", "is missing. \(encryptionHint)")
         }
-        let isSealing = try section.text("encryption") ?? "on"
+        let encryption = try section.text("encryption") ?? "on"
         let file = try section.text("keys-file")
         let command = try section.texts("keys-command")
         try section.finish()
-        guard ["on", "off"].contains(isSealing) else {
-            throw section.error("encryption", "must be 'on' or 'off', not '\(isSealing)'")
+        guard ["on", "off"].contains(encryption) else {
+            throw section.error("encryption", "must be 'on' or 'off', not '\(encryption)'")
         }
         let source: KeySource?
         switch (file, command) {
         case (_?, _?):
             throw section.error("keys-command", "cannot be combined with 'at-rest.keys-file'")
-        case (let file?, nil): source = .file(Self.path(file, beside: section.file))
+        case (let file?, nil): source = .file(Self.path(file, relativeTo: section.file))
         case (nil, let command?): source = .command(command)
         case (nil, nil):
-            guard isSealing == "off" else {
-                throw top.error("at-rest", "names no keys. \(howToEncrypt)")
+            guard encryption == "off" else {
+                throw root.error("at-rest", "names no keys. \(encryptionHint)")
             }
             source = nil
         }
-        return AtRest(source: source, seals: isSealing == "on")
+        return AtRest(source: source, seals: encryption == "on")
     }
 
     private static func transport(
-        _ top: inout YAMLMapping,
+        _ root: inout YAMLMapping,
         _ atRest: AtRest
     ) throws(ConfigurationError) -> Transport? {
-        guard var section = try top.mapping("transport") else { return nil }
+        guard var section = try root.mapping("transport") else { return nil }
         var transport = Transport()
         transport.peers = try mode("peers", &section) ?? .tls
         transport.clients = try mode("clients", &section)
         let keys = try section.text("keys-file")
-        transport.keys = keys.map { .file(path($0, beside: section.file)) }
+        transport.keys = keys.map { .file(path($0, relativeTo: section.file)) }
         let certificate = try section.text("certificate")
         let privateKey = try section.text("private-key")
         try section.finish()
         switch (certificate, privateKey) {
         case (let certificate?, let key?):
             transport.files = Transport.Files(
-                certificate: path(certificate, beside: section.file),
-                privateKey: path(key, beside: section.file)
+                certificate: path(certificate, relativeTo: section.file),
+                privateKey: path(key, relativeTo: section.file)
             )
         case (nil, nil): break
         case (_?, nil): throw section.error("certificate", "needs 'transport.private-key'")
@@ -242,7 +243,7 @@ extension ClusterConfiguration {
         }
         let isPlain = transport.peers == .plain && transport.clients == .plain
         guard isPlain || transport.keys != nil || atRest.source != nil else {
-            throw top.error(
+            throw root.error(
                 "transport",
                 "needs keys, and 'at-rest' has none: create them with 'holdfast keys new FILE', "
                     + "copy the file to all nodes, and set it as 'keys-file' under 'transport'"
@@ -251,9 +252,9 @@ extension ClusterConfiguration {
         return transport
     }
 
-    private static func gateway(_ top: inout YAMLMapping) throws(ConfigurationError) -> Gateway {
+    private static func gateway(_ root: inout YAMLMapping) throws(ConfigurationError) -> Gateway {
         var gateway = Gateway()
-        guard var section = try top.mapping("gateway") else { return gateway }
+        guard var section = try root.mapping("gateway") else { return gateway }
         if let cookie = try section.text("cookie") {
             guard isToken(cookie) else {
                 throw section.error("cookie", "must be a valid cookie name")
@@ -298,24 +299,24 @@ extension ClusterConfiguration {
     }
 
     /// Resolves a relative path against the directory of the configuration file.
-    private static func path(_ path: String, beside file: String) -> String {
+    private static func path(_ path: String, relativeTo file: String) -> String {
         guard !path.hasPrefix("/"), let slash = file.lastIndex(of: "/") else { return path }
         return file[...slash] + path
     }
 
-    private static let howToEncrypt =
+    private static let encryptionHint =
         "Set 'keys-file' under 'at-rest' to the cluster's keys file: no other keys can read the "
         + "data that was encrypted with them. Only for a cluster that never held data, "
         + "'holdfast keys new FILE' creates a keys file, or 'encryption: off' leaves the sessions "
         + "readable to everyone who gets a disk"
 
     private static func nodes(
-        _ top: inout YAMLMapping
+        _ root: inout YAMLMapping
     ) throws(ConfigurationError) -> [NodeConfiguration] {
         var nodes: [NodeConfiguration] = []
         var addresses: [String: String] = [:]
-        let items = try top.mappings("nodes")
-        guard items.count <= 7 else { throw top.error("nodes", "must have at most 7 items") }
+        let items = try root.mappings("nodes")
+        guard items.count <= 7 else { throw root.error("nodes", "must have at most 7 items") }
         for var item in items {
             let node = try node(&item)
             guard !nodes.contains(where: { $0.id == node.id }) else {

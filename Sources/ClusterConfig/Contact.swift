@@ -57,8 +57,10 @@ extension SocketAddress {
     /// The address without its port. A dual-stack socket reports IPv4 addresses as
     /// `::ffff:10.0.0.1`; that prefix is removed.
     package var host: String? {
-        let mapped = "::ffff:"
-        return ipAddress.map { $0.hasPrefix(mapped) ? String($0.dropFirst(mapped.count)) : $0 }
+        let ipv4MappedPrefix = "::ffff:"
+        return ipAddress.map {
+            $0.hasPrefix(ipv4MappedPrefix) ? String($0.dropFirst(ipv4MappedPrefix.count)) : $0
+        }
     }
 }
 

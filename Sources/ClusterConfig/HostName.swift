@@ -46,8 +46,10 @@ package enum HostName {
     /// Returns whether a connection between two addresses stays on one machine.
     package static func isSameHost(_ local: String, _ remote: String) -> Bool {
         // A dual-stack socket shows IPv4 addresses in this form.
-        let mapped = "::ffff:"
-        let address = remote.hasPrefix(mapped) ? String(remote.dropFirst(mapped.count)) : remote
+        let ipv4MappedPrefix = "::ffff:"
+        let address =
+            remote.hasPrefix(ipv4MappedPrefix)
+            ? String(remote.dropFirst(ipv4MappedPrefix.count)) : remote
         return remote == local || isLoopback(address)
     }
 

@@ -4,8 +4,10 @@ enum Spelling {
     /// Returns the word of `words` that is most similar to `word`; `nil` if none is similar enough.
     static func nearest(to word: String, among words: [String]) -> String? {
         let letters = letters(of: word)
-        let near = words.map { ($0, errors(between: letters, and: self.letters(of: $0))) }
-        let best = near.min { $0.1 < $1.1 }
+        let distances = words.map {
+            ($0, editDistance(between: letters, and: self.letters(of: $0)))
+        }
+        let best = distances.min { $0.1 < $1.1 }
         // Allow one error in a short word, two in a longer one. Allow none in a word such as "id",
         // which would match almost anything.
         guard let best, best.1 <= min(2, letters.count / 4) else { return nil }
@@ -19,17 +21,17 @@ enum Spelling {
 
     /// Counts the letters that are wrong, missing, added or swapped with the next one: the optimal
     /// string alignment distance.
-    private static func errors(between left: [Character], and right: [Character]) -> Int {
+    private static func editDistance(between left: [Character], and right: [Character]) -> Int {
         var rows = [Array(0...right.count)]
         for (i, letter) in left.enumerated() {
             var row = [i + 1]
             for (j, other) in right.enumerated() {
-                let changed = rows[i][j] + (letter == other ? 0 : 1)
-                var least = min(rows[i][j + 1] + 1, row[j] + 1, changed)
+                let substitutionCost = rows[i][j] + (letter == other ? 0 : 1)
+                var cost = min(rows[i][j + 1] + 1, row[j] + 1, substitutionCost)
                 if i > 0, j > 0, letter == right[j - 1], left[i - 1] == other {
-                    least = min(least, rows[i - 1][j - 1] + 1)
+                    cost = min(cost, rows[i - 1][j - 1] + 1)
                 }
-                row.append(least)
+                row.append(cost)
             }
             rows.append(row)
         }

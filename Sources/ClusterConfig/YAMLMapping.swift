@@ -12,7 +12,7 @@ struct YAMLMapping {
     let line: Int?
     private let values: [String: Node]
     private let keys: [(name: String, line: Int?)]
-    private var read: Set<String> = []
+    private var consumedKeys: Set<String> = []
 
     init(_ node: Node, file: String, path: String) throws(ConfigurationError) {
         self.file = file
@@ -42,6 +42,7 @@ struct YAMLMapping {
         self.keys = keys
     }
 
+    /// Returns an error that names `key` and the line of its value.
     func error(_ key: String, _ problem: String) -> ConfigurationError {
         let line = values[key]?.mark?.line ?? line
         return ConfigurationError(file: file, line: line, problem: "'\(fullPath(key))' \(problem)")
@@ -53,7 +54,7 @@ struct YAMLMapping {
 
     /// Reads a string; `nil` if the key is absent.
     mutating func text(_ key: String) throws(ConfigurationError) -> String? {
-        read.insert(key)
+        consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
         guard case .scalar(let scalar) = node, !scalar.string.isEmpty else {
             throw error(key, "must be a non-empty string")
@@ -63,7 +64,7 @@ struct YAMLMapping {
 
     /// Reads a list of strings, the first of which must not be empty; `nil` if the key is absent.
     mutating func texts(_ key: String) throws(ConfigurationError) -> [String]? {
-        read.insert(key)
+        consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
         let texts = node.sequence?.compactMap(\.scalar?.string) ?? []
         guard let first = texts.first, !first.isEmpty, texts.count == node.sequence?.count else {
@@ -80,7 +81,7 @@ struct YAMLMapping {
     /// Returns the error for a required key that is absent. If an unread key is similar, the error
     /// reports that as a misspelling.
     func missing(_ key: String, _ problem: String = "is missing") -> ConfigurationError {
-        let unread = keys.filter { !read.contains($0.name) }
+        let unread = keys.filter { !consumedKeys.contains($0.name) }
         guard let nearest = Spelling.nearest(to: key, among: unread.map(\.name)) else {
             return error(key, problem)
         }
@@ -155,14 +156,14 @@ struct YAMLMapping {
         in range: ClosedRange<Int>
     ) throws(ConfigurationError) -> Int? {
         guard let text = try text(key) else { return nil }
-        let allowed =
+        let problem =
             "must be a time from \(range.lowerBound)ms to \(range.upperBound)ms, such as "
             + "'50ms' or '5s'"
         let (digits, scale): (Substring, Int) =
             if text.hasSuffix("ms") { (text.dropLast(2), 1) } else { (text.dropLast(), 1_000) }
-        guard text.hasSuffix("s"), let count = Int(digits) else { throw error(key, allowed) }
+        guard text.hasSuffix("s"), let count = Int(digits) else { throw error(key, problem) }
         let (milliseconds, overflow) = count.multipliedReportingOverflow(by: scale)
-        guard !overflow, range.contains(milliseconds) else { throw error(key, allowed) }
+        guard !overflow, range.contains(milliseconds) else { throw error(key, problem) }
         return milliseconds
     }
 
@@ -173,7 +174,7 @@ struct YAMLMapping {
         in range: ClosedRange<Int>
     ) throws(ConfigurationError) -> Int? {
         guard let text = try text(key) else { return nil }
-        let allowed =
+        let problem =
             "must be a size from \(range.lowerBound) to \(range.upperBound) bytes, such as "
             + "'65536', '64KiB', '1MiB' or '4GiB'"
         let (digits, scale): (Substring, Int) =
@@ -186,44 +187,46 @@ struct YAMLMapping {
             } else {
                 (text[...], 1)
             }
-        guard let count = Int(digits) else { throw error(key, allowed) }
+        guard let count = Int(digits) else { throw error(key, problem) }
         let (bytes, overflow) = count.multipliedReportingOverflow(by: scale)
-        guard !overflow, range.contains(bytes) else { throw error(key, allowed) }
+        guard !overflow, range.contains(bytes) else { throw error(key, problem) }
         return bytes
     }
 
-    /// Reads a percentage such as `1%` or `0.5%`, in permille; `nil` if the key is absent.
+    /// Reads a percentage such as `1%` or `0.5%`, in permille; `nil` if the key is absent. `-0.5%`
+    /// is read as `0.5%`, as in the first release, whose configurations must stay valid.
     mutating func permille(
         _ key: String,
         in range: ClosedRange<Int>
     ) throws(ConfigurationError) -> Int? {
         guard let text = try text(key) else { return nil }
         let bounds = [range.lowerBound, range.upperBound].map { "\($0 / 10).\($0 % 10)%" }
-        let allowed = "must be a share from \(bounds[0]) to \(bounds[1]), such as '1%' or '0.5%'"
+        let problem = "must be a share from \(bounds[0]) to \(bounds[1]), such as '1%' or '0.5%'"
         let parts = text.dropLast().split(separator: ".", omittingEmptySubsequences: false)
         guard text.hasSuffix("%"), (1...2).contains(parts.count), let whole = Int(parts[0]),
             (0...100).contains(whole)
-        else { throw error(key, allowed) }
-        var share = whole * 10
+        else { throw error(key, problem) }
+        var tenths = whole * 10
         if parts.count == 2 {
             guard parts[1].utf8.count == 1, let tenth = Int(parts[1]), tenth >= 0 else {
-                throw error(key, allowed)
+                throw error(key, problem)
             }
-            share += tenth
+            tenths += tenth
         }
-        guard range.contains(share) else { throw error(key, allowed) }
-        return share
+        guard range.contains(tenths) else { throw error(key, problem) }
+        return tenths
     }
 
+    /// Reads a nested mapping; `nil` if the key is absent.
     mutating func mapping(_ key: String) throws(ConfigurationError) -> YAMLMapping? {
-        read.insert(key)
+        consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
         return try YAMLMapping(node, file: file, path: fullPath(key))
     }
 
     /// Reads a list of mappings, which must not be empty.
     mutating func mappings(_ key: String) throws(ConfigurationError) -> [YAMLMapping] {
-        read.insert(key)
+        consumedKeys.insert(key)
         guard case .sequence(let sequence)? = values[key], !sequence.isEmpty else {
             let problem = "must be a list with an item for each node"
             throw values[key] == nil ? missing(key, problem) : error(key, problem)
@@ -237,15 +240,15 @@ struct YAMLMapping {
 
     /// Throws an error for the first key that was not read.
     func finish() throws(ConfigurationError) {
-        for key in keys where !read.contains(key.name) {
-            if let known = Spelling.nearest(to: key.name, among: read.sorted()) {
+        for key in keys where !consumedKeys.contains(key.name) {
+            if let known = Spelling.nearest(to: key.name, among: consumedKeys.sorted()) {
                 throw misspelled(key.name, for: known)
             }
             throw ConfigurationError(
                 file: file,
                 line: key.line,
                 problem: "'\(fullPath(key.name))' is not known; allowed here: "
-                    + read.sorted().joined(separator: ", ")
+                    + consumedKeys.sorted().joined(separator: ", ")
             )
         }
     }
