@@ -1,5 +1,6 @@
-// Checks a list to which clients append, and a lock with fencing numbers. Like the other oracles,
-// these checks look at each pair of operations at most once and always finish.
+// Checks a list to which clients append, and a lock with fencing numbers. An oracle checks a
+// history with simple rules. Unlike the search in `Linearizability.swift`, it compares each pair of
+// operations at most once and always finishes.
 
 package enum AppendCall: Hashable, Sendable {
     /// Each value is appended by only one call.
@@ -30,18 +31,18 @@ package enum AppendOracle {
             }
         }
         let longest = reads.map(\.list).max { $0.count < $1.count } ?? []
-        if let broken = order(of: longest, calls) { return .broken(broken) }
+        if let violation = checkOrder(of: longest, calls) { return .broken(violation) }
         for (read, list) in reads where !longest.starts(with: list) {
             return .broken(
                 "client \(read.process) read \(list), which is not a prefix of \(longest)"
             )
         }
-        return missing(reads.map { ($0.attempt, $0.list.count) }, longest, calls)
+        return checkCompleteness(reads.map { ($0.attempt, $0.list.count) }, longest, calls)
     }
 
     /// Checks that each value was appended by a call, once, and after all values acknowledged
     /// before it.
-    private static func order(of list: [UInt64], _ calls: [UInt64: Attempt]) -> String? {
+    private static func checkOrder(of list: [UInt64], _ calls: [UInt64: Attempt]) -> String? {
         var seen: Set<UInt64> = []
         // The earliest reply time of the values later in the list.
         var acknowledged = UInt64.max
@@ -56,28 +57,29 @@ package enum AppendOracle {
     }
 
     /// Checks that a read contains everything acknowledged, or read, before its call.
-    private static func missing(
+    private static func checkCompleteness(
         _ reads: [(attempt: Attempt, count: Int)],
         _ longest: [UInt64],
         _ calls: [UInt64: Attempt]
     ) -> Verdict {
         let indexes = Dictionary(uniqueKeysWithValues: longest.enumerated().map { ($1, $0) })
-        var floors = reads.map { (time: $0.attempt.latest, count: $0.count) }
+        // A read called after `time` must return at least `count` values.
+        var lowerBounds = reads.map { (time: $0.attempt.latest, count: $0.count) }
         for (value, call) in calls where call.reply == .appended {
-            floors.append((call.latest, (indexes[value] ?? longest.count) + 1))
+            lowerBounds.append((call.latest, (indexes[value] ?? longest.count) + 1))
         }
-        floors.sort { $0.time < $1.time }
-        var floor = 0
+        lowerBounds.sort { $0.time < $1.time }
+        var lowerBound = 0
         var next = 0
         for (read, count) in reads.sorted(by: { $0.attempt.called < $1.attempt.called }) {
-            while next < floors.count, floors[next].time < read.called {
-                floor = max(floor, floors[next].count)
+            while next < lowerBounds.count, lowerBounds[next].time < read.called {
+                lowerBound = max(lowerBound, lowerBounds[next].count)
                 next += 1
             }
-            guard count < floor else { continue }
+            guard count < lowerBound else { continue }
             return .broken(
-                "client \(read.process) read \(count) values at \(read.called), after \(floor) "
-                    + "were acknowledged or read"
+                "client \(read.process) read \(count) values at \(read.called), after "
+                    + "\(lowerBound) were acknowledged or read"
             )
         }
         return .valid
@@ -122,27 +124,29 @@ package struct LockOracle {
         for attempt in history {
             guard case .lock(let lease) = attempt.call, case .granted(let fence)? = attempt.reply
             else { continue }
-            let lasts = minus(plus(attempt.called, lease), clocks.spread)
-            let end = min(lasts, unlocked[fence] ?? .max)
+            let leaseEnd = saturatingSubtract(saturatingAdd(attempt.called, lease), clocks.spread)
+            let end = min(leaseEnd, unlocked[fence] ?? .max)
             grants.append(Grant(fence: fence, attempt: attempt, end: end))
         }
         grants.sort { $0.fence < $1.fence }
         // Of the grants with smaller fencing numbers, the one that was requested last.
-        var before: Grant?
+        var latestRequested: Grant?
         for (first, second) in zip(grants, grants.dropFirst()) {
-            if first.fence == second.fence { return broken(second, "was granted twice") }
-            if first.attempt.called > before?.attempt.called ?? 0 { before = first }
-            if let before, second.attempt.latest < before.attempt.called {
-                return broken(before, "was granted after \(second.fence)")
+            if first.fence == second.fence { return violation(second, "was granted twice") }
+            if first.attempt.called > latestRequested?.attempt.called ?? 0 {
+                latestRequested = first
+            }
+            if let latestRequested, second.attempt.latest < latestRequested.attempt.called {
+                return violation(latestRequested, "was granted after \(second.fence)")
             }
             if second.attempt.latest < first.end {
-                return broken(second, "was granted while \(first.fence) held the lock")
+                return violation(second, "was granted while \(first.fence) held the lock")
             }
         }
         return .valid
     }
 
-    private func broken(_ grant: Grant, _ what: String) -> Verdict {
-        .broken("fencing number \(grant.fence) of client \(grant.attempt.process) \(what)")
+    private func violation(_ grant: Grant, _ problem: String) -> Verdict {
+        .broken("fencing number \(grant.fence) of client \(grant.attempt.process) \(problem)")
     }
 }

@@ -63,6 +63,7 @@ package struct ClockBounds: Hashable, Sendable {
     /// From this time on there are no faults: everything that expired more than `lateBy` ago must
     /// be gone.
     package var settled: UInt64
+    /// The maximum delay between the expiry of a record and its removal, once faults have stopped.
     package var lateBy: UInt64
 
     package init(spread: UInt64, settled: UInt64 = .max, lateBy: UInt64 = 0) {
@@ -71,31 +72,31 @@ package struct ClockBounds: Hashable, Sendable {
         self.lateBy = lateBy
     }
 
-    /// Returns the earliest and latest expiry time of a record created within `moment` with the
-    /// lifetime `life`.
-    func end(after life: UInt64, within moment: Window) -> Window {
+    /// Returns the earliest and latest expiry time of a record created within `interval` with the
+    /// given `lifetime`.
+    func end(after lifetime: UInt64, within interval: Window) -> Window {
         Window(
-            from: minus(plus(moment.from, life), spread),
-            to: plus(plus(moment.to, life), spread)
+            from: saturatingSubtract(saturatingAdd(interval.from, lifetime), spread),
+            to: saturatingAdd(saturatingAdd(interval.to, lifetime), spread)
         )
     }
 
     /// Whether a record that ends within `window` may have expired for an operation that took
     /// effect at `latest` or earlier.
     func mayHaveExpired(_ window: Window, by latest: UInt64) -> Bool {
-        plus(latest, spread) >= window.from
+        saturatingAdd(latest, spread) >= window.from
     }
 
     /// Whether the record must have expired for an operation called at `called`, if the leader
     /// first advances the state machine's time to its own clock.
     func mustHaveExpired(_ window: Window, at called: UInt64) -> Bool {
-        minus(called, spread) >= window.to
+        saturatingSubtract(called, spread) >= window.to
     }
 
     /// Whether the record must have expired even for a plain read, which does not advance the state
     /// machine's time.
-    func mustBeGone(_ window: Window, at called: UInt64) -> Bool {
-        called >= settled && minus(called, lateBy) >= plus(window.to, spread)
+    func mustBeRemoved(_ window: Window, at called: UInt64) -> Bool {
+        called >= settled && saturatingSubtract(called, lateBy) >= saturatingAdd(window.to, spread)
     }
 }
 
@@ -117,17 +118,17 @@ package struct Window: Hashable, Sendable {
 
     /// Returns the window shifted later by `duration`.
     func advanced(by duration: UInt64) -> Window {
-        Window(from: plus(from, duration), to: plus(to, duration))
+        Window(from: saturatingAdd(from, duration), to: saturatingAdd(to, duration))
     }
 }
 
 /// Adds, saturating at the maximum.
-func plus(_ left: UInt64, _ right: UInt64) -> UInt64 {
+func saturatingAdd(_ left: UInt64, _ right: UInt64) -> UInt64 {
     let (sum, overflow) = left.addingReportingOverflow(right)
     return overflow ? .max : sum
 }
 
 /// Subtracts, saturating at 0. `UInt64.max` means "never" and is returned unchanged.
-func minus(_ left: UInt64, _ right: UInt64) -> UInt64 {
+func saturatingSubtract(_ left: UInt64, _ right: UInt64) -> UInt64 {
     left == .max ? .max : left - min(left, right)
 }

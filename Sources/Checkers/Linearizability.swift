@@ -8,7 +8,8 @@
 // with an unknown outcome, can take effect at any time after its call, or never. Open operations
 // have a separate list and are tried last, because few are needed to explain the replies.
 //
-// It must never report `broken` for a history that some order explains, however long the search.
+// The checker must never report `broken` for a history that some order explains, however long the
+// search.
 
 /// An object, defined by its sequential behavior.
 package protocol SequentialModel {
@@ -19,12 +20,12 @@ package protocol SequentialModel {
     var initial: State { get }
 
     /// Returns every state that can result from applying `operation` to `state` with the recorded
-    /// reply (or any reply, if none was recorded). The operation takes effect within `moment`,
+    /// reply (or any reply, if none was recorded). The operation takes effect within `interval`,
     /// which spans from its call to the next remaining reply. Returns an empty array if the reply
     /// is impossible, and `nil` if there are too many states.
     func states(
         after operation: Operation<Call, Reply>,
-        within moment: Window,
+        within interval: Window,
         in state: State
     ) -> [State]?
 }
@@ -58,12 +59,12 @@ private struct Search<Model: SequentialModel> {
     /// A linearized operation, with the resulting states that are left to try when backtracking.
     private struct Step {
         var operation: Int
-        var before: Model.State
-        var others: ArraySlice<Model.State>
+        var previousState: Model.State
+        var alternatives: ArraySlice<Model.State>
     }
 
-    private struct Seen: Hashable {
-        var done: [UInt64]
+    private struct VisitedKey: Hashable {
+        var linearized: [UInt64]
         var state: Model.State
     }
 
@@ -73,18 +74,20 @@ private struct Search<Model: SequentialModel> {
     /// `openHead` is the sentinel of the open operations.
     private var events: [Event] = []
     private let openHead = 1
+    /// For each operation, the indexes of its call and its reply in `events`; 0 for no reply.
     private var callEvent: [Int]
     private var replyEvent: [Int]
     private var repliesLeft = 0
     private var steps: [Step] = []
-    private var done: [UInt64]
-    private var seen: Set<Seen> = []
+    /// A bit set of the operations that are linearized so far.
+    private var linearized: [UInt64]
+    private var visited: Set<VisitedKey> = []
     /// Whether the model returned too many states.
     private var hasTooManyStates = false
     /// The length of the longest valid order so far, and the operation whose reply blocked it. Used
     /// only in the report.
-    private var longest = 0
-    private var blocked = 0
+    private var longestOrderLength = 0
+    private var blockedOperation = 0
 
     init(model: Model, history: [Operation<Model.Call, Model.Reply>]) {
         self.model = model
@@ -93,7 +96,7 @@ private struct Search<Model: SequentialModel> {
             .map(\.element)
         callEvent = Array(repeating: 0, count: history.count)
         replyEvent = Array(repeating: 0, count: history.count)
-        done = Array(repeating: 0, count: (history.count + 63) / 64)
+        linearized = Array(repeating: 0, count: (history.count + 63) / 64)
         link()
     }
 
@@ -131,15 +134,15 @@ private struct Search<Model: SequentialModel> {
     mutating func run(stepsMax: Int) -> Verdict {
         var state = model.initial
         var index = events[0].next
-        var tried = 0
+        var stepCount = 0
         while repliesLeft > 0 {
-            tried += 1
-            if tried > stepsMax || hasTooManyStates { return .undecided }
+            stepCount += 1
+            if stepCount > stepsMax || hasTooManyStates { return .undecided }
             let event = events[index]
             if event.isReply {
-                if steps.count >= longest {
-                    longest = steps.count
-                    blocked = event.operation
+                if steps.count >= longestOrderLength {
+                    longestOrderLength = steps.count
+                    blockedOperation = event.operation
                 }
                 index = events[openHead].next
                 continue
@@ -149,7 +152,7 @@ private struct Search<Model: SequentialModel> {
                 index = advance(event.operation, &state) ? events[0].next : event.next
                 continue
             }
-            guard let next = goBack(&state) else {
+            guard let next = backtrack(&state) else {
                 return hasTooManyStates ? .undecided : .broken(report())
             }
             index = next
@@ -160,45 +163,48 @@ private struct Search<Model: SequentialModel> {
     /// Linearizes `operation` next. Returns `false` if that leads to no untried state.
     private mutating func advance(_ operation: Int, _ state: inout Model.State) -> Bool {
         // The operation's time stamp can be as old as its call, however late it takes effect.
-        let moment = Window(from: history[operation].called, to: nextReply())
-        let states = model.states(after: history[operation], within: moment, in: state)
+        let interval = Window(from: history[operation].called, to: nextReply())
+        let states = model.states(after: history[operation], within: interval, in: state)
         guard let candidates = states else {
             hasTooManyStates = true
             return false
         }
-        mark(operation, isDone: true)
+        mark(operation, isLinearized: true)
         let isOpen = history[operation].returned == nil
         for (index, candidate) in candidates.enumerated() {
             // An open operation without an effect can be left out.
             if isOpen, candidate == state { continue }
-            guard seen.insert(Seen(done: done, state: candidate)).inserted else { continue }
+            guard visited.insert(VisitedKey(linearized: linearized, state: candidate)).inserted
+            else { continue }
             steps.append(
                 Step(
                     operation: operation,
-                    before: state,
-                    others: candidates[(index + 1)...]
+                    previousState: state,
+                    alternatives: candidates[(index + 1)...]
                 )
             )
             state = candidate
             lift(operation)
             return true
         }
-        mark(operation, isDone: false)
+        mark(operation, isLinearized: false)
         return false
     }
 
     /// Undoes the last step, or tries another of its states. Returns the next event to try, or
     /// `nil` if none is left.
-    private mutating func goBack(_ state: inout Model.State) -> Int? {
+    private mutating func backtrack(_ state: inout Model.State) -> Int? {
         while var step = steps.popLast() {
-            while let other = step.others.popFirst() {
-                guard seen.insert(Seen(done: done, state: other)).inserted else { continue }
+            while let alternative = step.alternatives.popFirst() {
+                guard
+                    visited.insert(VisitedKey(linearized: linearized, state: alternative)).inserted
+                else { continue }
                 steps.append(step)
-                state = other
+                state = alternative
                 return events[0].next
             }
-            state = step.before
-            mark(step.operation, isDone: false)
+            state = step.previousState
+            mark(step.operation, isLinearized: false)
             unlift(step.operation)
             return events[callEvent[step.operation]].next
         }
@@ -212,9 +218,13 @@ private struct Search<Model: SequentialModel> {
         return index == 0 ? .max : history[events[index].operation].latest
     }
 
-    private mutating func mark(_ operation: Int, isDone: Bool) {
+    private mutating func mark(_ operation: Int, isLinearized: Bool) {
         let bit = UInt64(1) << UInt64(operation % 64)
-        if isDone { done[operation / 64] |= bit } else { done[operation / 64] &= ~bit }
+        if isLinearized {
+            linearized[operation / 64] |= bit
+        } else {
+            linearized[operation / 64] &= ~bit
+        }
     }
 
     /// Removes the call and the reply of an operation from the list.
@@ -245,7 +255,7 @@ private struct Search<Model: SequentialModel> {
     }
 
     private func report() -> String {
-        let operation = history[blocked]
+        let operation = history[blockedOperation]
         return "no order explains the reply of client \(operation.process): "
             + "\(operation.call) -> \(operation.reply.map { "\($0)" } ?? "any"), "
             + "called at \(operation.called), answered at \(operation.latest)"

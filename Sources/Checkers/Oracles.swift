@@ -75,15 +75,15 @@ package struct SessionOracle {
     /// The facts that the history establishes about one session.
     private struct Evidence {
         /// When the session's end was first acknowledged or seen.
-        var endSeen = UInt64.max
+        var endObservedAt = UInt64.max
         /// When its first login was called, answered or not.
         var firstLogin = UInt64.max
         /// The first answered login: the session's creation time, and when it was answered.
-        var created: (birth: UInt64, returned: UInt64)?
+        var created: (createdAt: UInt64, returned: UInt64)?
         /// The idle timeout; 0 for none.
         var idle: UInt64 = 0
         /// The absolute timeout.
-        var life: UInt64 = 0
+        var lifetime: UInt64 = 0
         var isRenewed = false
         /// The session has, or may have, a successor under which it continues.
         var isRotated = false
@@ -91,17 +91,17 @@ package struct SessionOracle {
         var uses: [(returned: UInt64, called: UInt64)] = []
 
         mutating func addLogin(at time: UInt64) { firstLogin = min(firstLogin, time) }
-        mutating func addEnd(at time: UInt64) { endSeen = min(endSeen, time) }
+        mutating func addEnd(at time: UInt64) { endObservedAt = min(endObservedAt, time) }
     }
 
     package func check(_ history: [SessionModel.Attempt]) -> Verdict {
         let ordered = history.sorted { $0.latest < $1.latest }
         var sessions = logins(in: history)
         for attempt in ordered {
-            if let broken = collect(attempt, &sessions) { return .broken(broken) }
+            if let violation = collect(attempt, &sessions) { return .broken(violation) }
         }
         for attempt in ordered {
-            if let broken = check(attempt, sessions) { return .broken(broken) }
+            if let violation = check(attempt, sessions) { return .broken(violation) }
         }
         return .valid
     }
@@ -131,23 +131,25 @@ package struct SessionOracle {
         }
         guard let returned = attempt.returned, let reply = attempt.reply else { return nil }
         switch (attempt.call, reply) {
-        case (.create(let create), .created(let birth, _)):
+        case (.create(let create), .created(let createdAt, _)):
             var session = sessions[create.session, default: Evidence()]
             defer { sessions[create.session] = session }
             session.idle = create.idle
-            session.life = create.life
-            let canBeSecond = canBeRecreated(create, session.firstLogin, returned)
+            session.lifetime = create.life
+            let mayBeRecreation = canBeRecreated(create, session.firstLogin, returned)
             if let first = session.created {
-                if first.birth == birth { return nil }
-                guard canBeSecond else {
-                    return "session \(create.session) was created twice: \(first.birth), \(birth)"
+                if first.createdAt == createdAt { return nil }
+                guard mayBeRecreation else {
+                    return
+                        "session \(create.session) was created twice: "
+                        + "\(first.createdAt), \(createdAt)"
                 }
             } else {
-                session.created = (birth, returned)
+                session.created = (createdAt, returned)
             }
             // The observed end may belong to an earlier session with this id, whose login may never
             // have been answered.
-            if canBeSecond { session.endSeen = .max }
+            if mayBeRecreation { session.endObservedAt = .max }
         case (.validate(let id, isUse: true), .valid):
             sessions[id, default: Evidence()].uses.append((returned, attempt.called))
         case (.revoke(let id), .count(1)), (.validate(let id, _), .revoked),
@@ -194,19 +196,22 @@ package struct SessionOracle {
         switch (attempt.call, attempt.reply) {
         case (.validate(let id, _), .valid), (.renew(let id, _, _), .renewed),
             (.set(let id, _, _), .version), (.take(let id, _), .field):
-            guard let session = sessions[id], session.endSeen < attempt.called else { return nil }
+            guard let session = sessions[id], session.endObservedAt < attempt.called else {
+                return nil
+            }
             return "session \(id) was valid for client \(attempt.process) at \(attempt.called), "
-                + "after its end was acknowledged at \(session.endSeen)"
+                + "after its end was acknowledged at \(session.endObservedAt)"
         case (.validate(let id, _), .expired):
             guard let session = sessions[id], !session.isRenewed, session.created != nil else {
                 return nil
             }
-            var from = plus(session.firstLogin, session.life)
+            var from = saturatingAdd(session.firstLogin, session.lifetime)
             if session.idle > 0 {
-                let used = session.uses.filter { $0.returned < attempt.called }.map(\.called).max()
-                from = min(from, plus(used ?? session.firstLogin, session.idle))
+                let lastUse = session.uses.filter { $0.returned < attempt.called }.map(\.called)
+                    .max()
+                from = min(from, saturatingAdd(lastUse ?? session.firstLogin, session.idle))
             }
-            let end = Window(from: minus(from, clocks.spread), to: .max)
+            let end = Window(from: saturatingSubtract(from, clocks.spread), to: .max)
             guard !clocks.mayHaveExpired(end, by: attempt.latest) else { return nil }
             return "session \(id) expired for client \(attempt.process) at \(attempt.latest), "
                 + "too early"

@@ -68,13 +68,13 @@ package struct RegisterModel: SequentialModel {
 
     package func states(
         after operation: Operation<RegisterCall, RegisterReply>,
-        within moment: Window,
+        within interval: Window,
         in state: State
     ) -> [State]? {
         var results: [State] = []
-        for found in self.found(operation.call, moment, state) {
-            let (after, reply) = apply(operation.call, moment, to: found)
-            if let seen = operation.reply, seen != reply { continue }
+        for startState in self.possibleStates(operation.call, interval, state) {
+            let (after, reply) = apply(operation.call, interval, to: startState)
+            if let observed = operation.reply, observed != reply { continue }
             if !results.contains(after) { results.append(after) }
         }
         return results
@@ -82,23 +82,23 @@ package struct RegisterModel: SequentialModel {
 
     /// Returns the states that the call may observe: the value present, expired, or both if its
     /// expiry is uncertain.
-    private func found(
+    private func possibleStates(
         _ call: RegisterCall,
-        _ moment: Window,
+        _ interval: Window,
         _ state: State
     ) -> [State] {
         guard state.value != nil, let end = state.end else { return [state] }
         let isRead = call == .get
         let isGone =
-            clocks.mustBeGone(end, at: moment.from)
-            || (!isRead && clocks.mustHaveExpired(end, at: moment.from))
+            clocks.mustBeRemoved(end, at: interval.from)
+            || (!isRead && clocks.mustHaveExpired(end, at: interval.from))
         if isGone { return [State()] }
-        return clocks.mayHaveExpired(end, by: moment.to) ? [state, State()] : [state]
+        return clocks.mayHaveExpired(end, by: interval.to) ? [state, State()] : [state]
     }
 
     private func apply(
         _ call: RegisterCall,
-        _ moment: Window,
+        _ interval: Window,
         to state: State
     ) -> (State, RegisterReply) {
         switch call {
@@ -114,15 +114,15 @@ package struct RegisterModel: SequentialModel {
                 }
             let old = RegisterReply.value(state.value)
             guard isStored else { return (state, set.returnsOld ? old : .notStored) }
-            let end = end(after: set.expiry, moment, state)
+            let end = end(after: set.expiry, interval, state)
             return (State(value: set.value, end: end), set.returnsOld ? old : .ok)
         case .getExpiring(let expiry):
             guard state.value != nil else { return (state, .value(nil)) }
-            let end = end(after: expiry, moment, state)
+            let end = end(after: expiry, interval, state)
             return (State(value: state.value, end: end), .value(state.value))
-        case .expire(let life):
+        case .expire(let lifetime):
             guard state.value != nil else { return (state, .integer(0)) }
-            let end = end(after: .after(life), moment, state)
+            let end = end(after: .after(lifetime), interval, state)
             return (State(value: state.value, end: end), .integer(1))
         case .persist:
             guard state.end != nil else { return (state, .integer(0)) }
@@ -132,14 +132,14 @@ package struct RegisterModel: SequentialModel {
 
     private func end(
         after expiry: RegisterExpiry,
-        _ moment: Window,
+        _ interval: Window,
         _ state: State
     ) -> Window? {
         switch expiry {
         case .clear: nil
         case .keep: state.end
-        case .after(let life):
-            clocks.end(after: life, within: moment)
+        case .after(let lifetime):
+            clocks.end(after: lifetime, within: interval)
         }
     }
 }

@@ -1,52 +1,57 @@
-// Models the rotation of session ids, and operations on a single session field.
+// Extends `SessionModel`, the specification for the linearizability checker, with the rotation of
+// session ids and operations on a single session field.
 
 extension SessionModel {
+    /// Returns the possible states and replies after replacing `id` with `next`. The old id stays
+    /// valid for `grace` nanoseconds. The call takes effect within `interval`.
     func rotate(
         _ id: Int,
         to next: Int,
         _ grace: UInt64,
-        _ moment: Window,
+        _ interval: Window,
         _ state: State
     ) -> [(State, SessionReply)] {
         guard let index = state.index(of: id) else { return [(state, .unknown)] }
         if let successor = state.sessions[index].phase.successor {
-            var isAnswered = successor == next
-            if case .rotated = state.sessions[index].phase { isAnswered = true }
-            guard isAnswered, state.liveSession(of: successor, inGrace: true) != nil else {
-                return validate(id, false, moment, state)
+            var canReturnSuccessor = successor == next
+            if case .rotated = state.sessions[index].phase { canReturnSuccessor = true }
+            guard canReturnSuccessor, state.liveSession(of: successor, inGrace: true) != nil else {
+                return validate(id, isUse: false, interval, state)
             }
             return [(state, .rotated(successor))]
         }
         guard state.sessions[index].phase == .live else {
-            return validate(id, false, moment, state)
+            return validate(id, isUse: false, interval, state)
         }
         guard state.index(of: next) == nil else { return [(state, .handleTaken)] }
         var after = state
         var session = state.sessions[index]
         session.id = next
         session.birth = nil
-        session.idleEnd = rules.idleEnd(session.idle).map { clocks.end(after: $0, within: moment) }
+        session.idleDeadline = rules.idleSpan(session.idle).map {
+            clocks.end(after: $0, within: interval)
+        }
         after.sessions[index].phase = .rotated(next)
-        after.sessions[index].idleEnd = nil
-        after.sessions[index].lifeEnd = clocks.end(after: grace, within: moment)
-        after.sessions[index].rotated = clocks.end(after: 0, within: moment)
+        after.sessions[index].idleDeadline = nil
+        after.sessions[index].absoluteDeadline = clocks.end(after: grace, within: interval)
+        after.sessions[index].rotated = clocks.end(after: 0, within: interval)
         after.sessions.append(session)
         return [(after, .rotated(next))]
     }
 
     /// Applies a request to the field; a retry gets the first answer.
-    func onField(
+    func applyFieldRequest(
         of id: Int,
         _ request: UInt64,
-        _ moment: Window,
+        _ interval: Window,
         _ state: State,
         _ body: (inout Session) -> SessionReply
     ) -> [(State, SessionReply)] {
         guard let index = state.liveSession(of: id, inGrace: true) else {
-            return validate(id, false, moment, state)
+            return validate(id, isUse: false, interval, state)
         }
-        if let known = state.sessions[index].answers.first(where: { $0.request == request }) {
-            return [(state, known.reply)]
+        if let cached = state.sessions[index].answers.first(where: { $0.request == request }) {
+            return [(state, cached.reply)]
         }
         var after = state
         let reply = body(&after.sessions[index])
@@ -77,19 +82,19 @@ extension SessionModel.State {
     }
 
     /// Whether `id` identifies `session` or one of its predecessors.
-    func leads(from id: Int, to session: SessionModel.Session) -> Bool {
+    func hasRotationPath(from id: Int, to session: SessionModel.Session) -> Bool {
         var id: Int? = id
-        while let found = id {
-            if found == session.id { return true }
-            id = index(of: found).flatMap { sessions[$0].phase.successor }
+        while let current = id {
+            if current == session.id { return true }
+            id = index(of: current).flatMap { sessions[$0].phase.successor }
         }
         return false
     }
 }
 
 extension SessionModel.Session {
-    mutating func set(_ value: UInt64, _ wanted: UInt64?) -> SessionReply {
-        if let wanted, wanted != version { return .conflict(version) }
+    mutating func set(_ value: UInt64, _ expectedVersion: UInt64?) -> SessionReply {
+        if let expectedVersion, expectedVersion != version { return .conflict(version) }
         version += 1
         field = value
         return .version(version)

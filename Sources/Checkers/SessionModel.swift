@@ -1,5 +1,5 @@
-// Models the life cycle of all sessions of one subject. They are checked together, because
-// revoke-all, list and the session limit involve all of them.
+// Models the life cycle of all sessions of one subject (user), for the linearizability checker.
+// They are checked together, because revoke-all, list and the session limit involve all of them.
 //
 //     (none) -- create --> live -- revoke, revoke-all, limit --> revoked
 //                           |---- a timeout -----------------> expired --- grace ---> (none)
@@ -39,6 +39,7 @@ package struct SessionCreate: Hashable, Sendable {
     package var session: Int
     /// The idle timeout in nanoseconds; 0 for none.
     package var idle: UInt64
+    /// The absolute timeout in nanoseconds.
     package var life: UInt64
     package var cap: Cap
 
@@ -77,7 +78,8 @@ package struct SessionModel: SequentialModel {
     package struct Session: Hashable, Sendable {
         enum Phase: Hashable, Sendable {
             case live, revoked, expired
-            /// The session continues under another id; `lifeEnd` is the end of the grace period.
+            /// The session continues under another id; `absoluteDeadline` is the end of the grace
+            /// period.
             case rotated(Int)
             /// The id was rotated, and its grace period has ended.
             case graceEnded(Int)
@@ -93,12 +95,13 @@ package struct SessionModel: SequentialModel {
 
         var id: Int
         var phase = Phase.live
+        /// The creation time, once a reply has revealed it.
         var birth: UInt64?
         /// The idle timeout; 0 for none.
         var idle: UInt64
-        var idleEnd: Window?
+        var idleDeadline: Window?
         /// The absolute deadline or, for a rotated id, the end of its grace period.
-        var lifeEnd: Window
+        var absoluteDeadline: Window
         /// When the id was rotated.
         var rotated: Window?
         var version: UInt64 = 1
@@ -111,7 +114,7 @@ package struct SessionModel: SequentialModel {
             var reply: SessionReply
         }
 
-        var end: Window { lifeEnd.earlier(idleEnd) }
+        var end: Window { absoluteDeadline.earlier(idleDeadline) }
     }
 
     /// All live sessions and tombstones, oldest first.
@@ -137,50 +140,52 @@ package struct SessionModel: SequentialModel {
 
     package func states(
         after attempt: Attempt,
-        within moment: Window,
+        within interval: Window,
         in state: State
     ) -> [State]? {
         var results: [State] = []
         if attempt.call == .list, case .list(let listed)? = attempt.reply {
-            return self.listed(listed, moment, state).map { [$0] } ?? []
+            return self.stateAfterList(listed, interval, state).map { [$0] } ?? []
         }
-        guard let starts = possibleStates(attempt.call, moment, state) else { return nil }
-        for found in starts {
-            for (after, reply) in apply(attempt.call, moment, to: found) {
-                if let seen = attempt.reply, !agrees(seen, reply) { continue }
-                let learned = learn(attempt, after)
-                if !results.contains(learned) { results.append(learned) }
+        guard let startStates = possibleStates(attempt.call, interval, state) else { return nil }
+        for startState in startStates {
+            for (after, reply) in apply(attempt.call, interval, to: startState) {
+                if let observed = attempt.reply, !matches(observed, reply) { continue }
+                let updated = recordingCreationTime(attempt, after)
+                if !results.contains(updated) { results.append(updated) }
             }
         }
         return results
     }
 
     /// Whether the observed reply matches the model's. An unknown creation time (0) matches any.
-    private func agrees(_ seen: SessionReply, _ reply: SessionReply) -> Bool {
-        guard case .created(let birth, let evicted) = seen,
-            case .created(let known, let gone) = reply
-        else { return seen == reply }
-        return evicted == gone && (known == 0 || known == birth)
+    private func matches(_ observed: SessionReply, _ reply: SessionReply) -> Bool {
+        guard case .created(let birth, let evicted) = observed,
+            case .created(let modelCreatedAt, let modelEvicted) = reply
+        else { return observed == reply }
+        return evicted == modelEvicted && (modelCreatedAt == 0 || modelCreatedAt == birth)
     }
 
     /// Records the creation time from the reply in the state.
-    private func learn(_ attempt: Attempt, _ state: State) -> State {
+    private func recordingCreationTime(_ attempt: Attempt, _ state: State) -> State {
         guard case .created(let birth, _)? = attempt.reply, case .create(let create) = attempt.call,
             let index = state.index(of: create.session)
         else { return state }
-        var learned = state
-        learned.sessions[index].birth = birth
-        return learned
+        var updated = state
+        updated.sessions[index].birth = birth
+        return updated
     }
 
     // MARK: Time
 
     /// Returns the states that the call may observe. Each session whose expiry is uncertain doubles
     /// their number. Returns `nil` if there are too many.
-    private func possibleStates(_ call: SessionCall, _ moment: Window, _ state: State) -> [State]? {
+    private func possibleStates(_ call: SessionCall, _ interval: Window, _ state: State) -> [State]?
+    {
         var possible = [state]
         var uncertain = 0
-        for index in state.sessions.indices where concerns(call, state.sessions[index], state) {
+        for index in state.sessions.indices
+        where dependsOnExpiry(call, state.sessions[index], state) {
             let session = state.sessions[index]
             let endedPhase: Session.Phase
             switch session.phase {
@@ -188,10 +193,10 @@ package struct SessionModel: SequentialModel {
             case .rotated(let next): endedPhase = .graceEnded(next)
             case .revoked, .expired, .graceEnded: continue
             }
-            guard clocks.mayHaveExpired(session.end, by: moment.to) else { continue }
+            guard clocks.mayHaveExpired(session.end, by: interval.to) else { continue }
             var ended = possible
             for number in ended.indices { ended[number].sessions[index].phase = endedPhase }
-            if clocks.mustHaveExpired(session.end, at: moment.from) {
+            if clocks.mustHaveExpired(session.end, at: interval.from) {
                 possible = ended
                 continue
             }
@@ -205,16 +210,16 @@ package struct SessionModel: SequentialModel {
     /// Returns the state after a list call that returned `ids`, or `nil` if that reply is
     /// impossible. A list reveals which sessions have expired, but does not advance the state
     /// machine's time.
-    private func listed(_ ids: [Int], _ moment: Window, _ state: State) -> State? {
+    private func stateAfterList(_ ids: [Int], _ interval: Window, _ state: State) -> State? {
         var after = state
         var live: [Int] = []
         for index in state.sessions.indices where state.sessions[index].phase == .live {
             let session = state.sessions[index]
             if ids.contains(session.id) {
-                guard !clocks.mustBeGone(session.end, at: moment.from) else { return nil }
+                guard !clocks.mustBeRemoved(session.end, at: interval.from) else { return nil }
                 live.append(session.id)
             } else {
-                guard clocks.mayHaveExpired(session.end, by: moment.to) else { return nil }
+                guard clocks.mayHaveExpired(session.end, by: interval.to) else { return nil }
                 after.sessions[index].phase = .expired
             }
         }
@@ -222,54 +227,57 @@ package struct SessionModel: SequentialModel {
     }
 
     /// Whether the expiry of `session` can affect the reply to `call`.
-    private func concerns(_ call: SessionCall, _ session: Session, _ state: State) -> Bool {
+    private func dependsOnExpiry(_ call: SessionCall, _ session: Session, _ state: State) -> Bool {
         switch call {
         case .create(let create):
             (create.cap != .none && session.phase == .live) || create.session == session.id
         case .validate(let id, _), .renew(let id, _, _), .revoke(let id), .rotate(let id, _, _),
             .set(let id, _, _), .take(let id, _):
-            state.leads(from: id, to: session)
+            state.hasRotationPath(from: id, to: session)
         case .revokeAll, .endPolicy, .list: session.phase == .live
         }
     }
 
     // MARK: Calls
 
+    /// Returns each possible pair of resulting state and reply.
     private func apply(
         _ call: SessionCall,
-        _ moment: Window,
+        _ interval: Window,
         to state: State
     ) -> [(State, SessionReply)] {
         switch call {
-        case .create(let create): return self.create(create, moment, state)
-        case .validate(let id, let isUse): return validate(id, isUse, moment, state)
+        case .create(let create): return self.create(create, interval, state)
+        case .validate(let id, let isUse): return validate(id, isUse: isUse, interval, state)
         case .renew(let id, let idle, let life):
-            return renew(id, idle, life, moment, state)
+            return renew(id, idle, life, interval, state)
         case .revoke(let id):
             guard let index = state.liveSession(of: id, inGrace: false) else {
                 return [(state, .count(0))]
             }
             var after = state
-            revoke(index, moment, &after)
+            revoke(index, interval, &after)
             return [(after, .count(1))]
         case .revokeAll(let except):
             var after = state
             var count = 0
-            let kept = except.flatMap { state.liveSession(of: $0, inGrace: false) }
+            let exempt = except.flatMap { state.liveSession(of: $0, inGrace: false) }
             for index in after.sessions.indices
-            where after.sessions[index].phase == .live && index != kept {
-                revoke(index, moment, &after)
+            where after.sessions[index].phase == .live && index != exempt {
+                revoke(index, interval, &after)
                 count += 1
             }
             return [(after, .count(count))]
         case .endPolicy:
-            return apply(.revokeAll(except: nil), moment, to: state).map { ($0.0, .ended) }
+            return apply(.revokeAll(except: nil), interval, to: state).map { ($0.0, .ended) }
         case .rotate(let id, let next, let grace):
-            return rotate(id, to: next, grace, moment, state)
+            return rotate(id, to: next, grace, interval, state)
         case .set(let id, let request, let ifVersion):
-            return onField(of: id, request, moment, state) { $0.set(request, ifVersion) }
+            return applyFieldRequest(of: id, request, interval, state) {
+                $0.set(request, ifVersion)
+            }
         case .take(let id, let request):
-            return onField(of: id, request, moment, state) { $0.take() }
+            return applyFieldRequest(of: id, request, interval, state) { $0.take() }
         case .list:
             return [(state, .list(state.sessions.filter { $0.phase == .live }.map(\.id)))]
         }
@@ -277,38 +285,38 @@ package struct SessionModel: SequentialModel {
 
     private func create(
         _ create: SessionCreate,
-        _ moment: Window,
+        _ interval: Window,
         _ state: State
     ) -> [(State, SessionReply)] {
         guard let index = state.index(of: create.session) else {
-            return [created(create, moment, state)]
+            return [createNew(create, interval, state)]
         }
         let session = state.sessions[index]
         switch session.phase {
         case .live: return [(state, .created(birth: session.birth ?? 0, evicted: 0))]
         case .revoked, .rotated, .graceEnded:
-            return [(state, .revoked)] + recreated(index, moment, state, create)
-        case .expired: return [(state, .expired)] + recreated(index, moment, state, create)
+            return [(state, .revoked)] + createAfterPurge(index, interval, state, create)
+        case .expired: return [(state, .expired)] + createAfterPurge(index, interval, state, create)
         }
     }
 
     /// Returns the result of a login with a used handle if the tombstone may have been removed.
-    private func recreated(
+    private func createAfterPurge(
         _ index: Int,
-        _ moment: Window,
+        _ interval: Window,
         _ state: State,
         _ create: SessionCreate
     ) -> [(State, SessionReply)] {
-        guard mayBeForgotten(state.sessions[index], by: moment.to) else { return [] }
+        guard mayBePurged(state.sessions[index], by: interval.to) else { return [] }
         var cleared = state
         cleared.sessions.remove(at: index)
-        return [created(create, moment, cleared)]
+        return [createNew(create, interval, cleared)]
     }
 
     /// Returns the result of a login with a new handle.
-    private func created(
+    private func createNew(
         _ create: SessionCreate,
-        _ moment: Window,
+        _ interval: Window,
         _ state: State
     ) -> (State, SessionReply) {
         var after = state
@@ -319,20 +327,20 @@ package struct SessionModel: SequentialModel {
         case .rejectAbove(let cap): if live.count >= cap { return (state, .limitReached) }
         case .evictAbove(let cap):
             evicted = max(0, live.count - cap + 1)
-            for index in live.prefix(evicted) { revoke(index, moment, &after) }
+            for index in live.prefix(evicted) { revoke(index, interval, &after) }
         }
-        let idle = rules.idleEnd(create.idle)
+        let idle = rules.idleSpan(create.idle)
         after.sessions.append(
             Session(
                 id: create.session,
                 birth: nil,
                 idle: create.idle,
-                idleEnd: idle.map {
-                    clocks.end(after: $0, within: moment)
+                idleDeadline: idle.map {
+                    clocks.end(after: $0, within: interval)
                 },
-                lifeEnd: clocks.end(
+                absoluteDeadline: clocks.end(
                     after: create.life,
-                    within: moment
+                    within: interval
                 )
             )
         )
@@ -341,30 +349,30 @@ package struct SessionModel: SequentialModel {
 
     func validate(
         _ id: Int,
-        _ isUse: Bool,
-        _ moment: Window,
+        isUse: Bool,
+        _ interval: Window,
         _ state: State
     ) -> [(State, SessionReply)] {
-        guard let own = state.index(of: id) else { return [(state, .unknown)] }
+        guard let presentedIndex = state.index(of: id) else { return [(state, .unknown)] }
         if let index = state.liveSession(of: id, inGrace: true) {
             let session = state.sessions[index]
-            guard isUse, let end = session.idleEnd else { return [(state, .valid)] }
+            guard isUse, let end = session.idleDeadline else { return [(state, .valid)] }
             // If the use was not logged, the deadline does not move. Either way, the deadline is at
             // least a full idle timeout after this use.
-            let used = clocks.end(after: session.idle, within: moment)
+            let used = clocks.end(after: session.idle, within: interval)
             let logged = used.advanced(by: rules.granularity(session.idle))
             var after = state
-            after.sessions[index].idleEnd = Window(
+            after.sessions[index].idleDeadline = Window(
                 from: max(end.from, used.from),
                 to: max(end.to, logged.to)
             )
             return [(after, .valid)]
         }
-        let session = state.sessions[own]
+        let session = state.sessions[presentedIndex]
         let reply: SessionReply = session.phase == .expired ? .expired : .revoked
-        guard mayBeForgotten(session, by: moment.to) else { return [(state, reply)] }
+        guard mayBePurged(session, by: interval.to) else { return [(state, reply)] }
         var cleared = state
-        cleared.sessions.remove(at: own)
+        cleared.sessions.remove(at: presentedIndex)
         return [(state, reply), (cleared, .unknown)]
     }
 
@@ -372,36 +380,37 @@ package struct SessionModel: SequentialModel {
         _ id: Int,
         _ idle: UInt64?,
         _ life: UInt64?,
-        _ moment: Window,
+        _ interval: Window,
         _ state: State
     ) -> [(State, SessionReply)] {
         guard let index = state.liveSession(of: id, inGrace: true) else {
             // For a tombstone, a renewal gets the same reply as a validate.
-            return validate(id, false, moment, state)
+            return validate(id, isUse: false, interval, state)
         }
         var after = state
         if let idle { after.sessions[index].idle = idle }
-        after.sessions[index].idleEnd = rules.idleEnd(after.sessions[index].idle).map {
-            clocks.end(after: $0, within: moment)
+        after.sessions[index].idleDeadline = rules.idleSpan(after.sessions[index].idle).map {
+            clocks.end(after: $0, within: interval)
         }
         if let life {
-            after.sessions[index].lifeEnd = clocks.end(
+            after.sessions[index].absoluteDeadline = clocks.end(
                 after: life,
-                within: moment
+                within: interval
             )
         }
         return [(after, .renewed)]
     }
 
-    private func revoke(_ index: Int, _ moment: Window, _ state: inout State) {
+    private func revoke(_ index: Int, _ interval: Window, _ state: inout State) {
         state.sessions[index].phase = .revoked
         // The tombstone's lifetime starts here.
-        state.sessions[index].idleEnd = nil
-        state.sessions[index].lifeEnd =
-            clocks.end(after: 0, within: moment)
+        state.sessions[index].idleDeadline = nil
+        state.sessions[index].absoluteDeadline =
+            clocks.end(after: 0, within: interval)
     }
 
-    private func mayBeForgotten(_ session: Session, by latest: UInt64) -> Bool {
+    /// Whether the ended session's tombstone may have been removed by `latest`.
+    private func mayBePurged(_ session: Session, by latest: UInt64) -> Bool {
         if let rotated = session.rotated {
             return clocks.mayHaveExpired(rotated.advanced(by: rules.tombstoneFloor), by: latest)
         }

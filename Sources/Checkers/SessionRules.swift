@@ -30,5 +30,7 @@ package struct SessionRules: Hashable, Sendable {
     func granularity(_ idle: UInt64) -> UInt64 { min(idle / granularityDivisor, granularityMax) }
 
     /// How long after its last logged use a session ends; `nil` without an idle timeout.
-    func idleEnd(_ idle: UInt64) -> UInt64? { idle == 0 ? nil : plus(idle, granularity(idle)) }
+    func idleSpan(_ idle: UInt64) -> UInt64? {
+        idle == 0 ? nil : saturatingAdd(idle, granularity(idle))
+    }
 }
