@@ -38,7 +38,7 @@ struct CheckHistory: ParsableCommand {
     private func check() throws -> Result {
         var objects: [String: [Line]] = [:]
         let decoder = JSONDecoder()
-        for text in try Data(contentsOf: URL(filePath: file)).split(separator: 10) {
+        for text in try Data(contentsOf: URL(filePath: file)).split(separator: UInt8(ascii: "\n")) {
             let line = try decoder.decode(Line.self, from: text)
             objects[line.object, default: []].append(line)
         }

@@ -1,4 +1,5 @@
-// Decodes the calls and replies of sessions. Sessions are numbered.
+// Converts the session calls and replies of a history (see `Line`) into those of `SessionModel`. A
+// history identifies each session by an integer.
 
 import Checkers
 
