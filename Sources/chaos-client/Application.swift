@@ -5,18 +5,18 @@ import HoldfastClient
 
 /// A command as scripts/chaos.d/workloads.py writes it.
 struct Command {
-    var words: [String]
+    var arguments: [String]
 
     struct Unreadable: Error { var words: [String] }
 
     /// The command name, such as `GET` or `SESSION VALIDATE`.
-    var name: String { words[0] == "SESSION" ? "SESSION \(words[1])" : words[0] }
+    var name: String { arguments[0] == "SESSION" ? "SESSION \(arguments[1])" : arguments[0] }
 
-    func has(_ option: String) -> Bool { words.contains(option) }
+    func has(_ option: String) -> Bool { arguments.contains(option) }
 
     /// Returns the argument that follows `option`.
     func value(of option: String) -> String? {
-        words.firstIndex(of: option).map { words[$0 + 1] }
+        arguments.firstIndex(of: option).map { arguments[$0 + 1] }
     }
 
     func number(of option: String) -> Int64? { value(of: option).flatMap { Int64($0) } }
@@ -24,16 +24,17 @@ struct Command {
     func seconds(_ option: String) -> Duration? { number(of: option).map { .seconds($0) } }
 
     func number(_ index: Int) throws -> Int64 {
-        guard let number = Int64(words[index]) else { throw Unreadable(words: words) }
+        guard let number = Int64(arguments[index]) else { throw Unreadable(words: arguments) }
         return number
     }
 
     func token(_ text: String) throws -> SessionToken {
-        guard let token = SessionToken(rawValue: text) else { throw Unreadable(words: words) }
+        guard let token = SessionToken(rawValue: text) else { throw Unreadable(words: arguments) }
         return token
     }
 }
 
+/// A RESP reply, encoded as JSON.
 indirect enum Reply: Encodable {
     case text(String)
     case number(Int64)
@@ -52,6 +53,7 @@ indirect enum Reply: Encodable {
     static func status(_ status: String) -> Reply { .list([.text("status"), .text(status)]) }
 }
 
+/// Executes commands through one shared client, as an application would.
 actor Application {
     private let client: HoldfastClient
     /// The locks that were granted, by fencing number and token.
@@ -61,30 +63,34 @@ actor Application {
 
     /// Executes a command and returns its reply; `nil` for a null reply.
     func reply(to command: Command) async throws -> Reply? {
-        let words = command.words
+        let arguments = command.arguments
         switch command.name {
         case "GET":
-            return try await client.get(words[1]).map { .text(String(decoding: $0, as: UTF8.self)) }
-        case "SET":
-            let value = Array(words[2].utf8)
-            if command.has("NX") {
-                return try await client.setIfAbsent(words[1], value) ? .text("OK") : nil
+            return try await client.get(arguments[1]).map {
+                .text(String(decoding: $0, as: UTF8.self))
             }
-            try await client.set(words[1], value)
+        case "SET":
+            let value = Array(arguments[2].utf8)
+            if command.has("NX") {
+                return try await client.setIfAbsent(arguments[1], value) ? .text("OK") : nil
+            }
+            try await client.set(arguments[1], value)
             return .text("OK")
         case "SESSION CREATE": return try await create(command)
         case "SESSION REVOKEALL":
-            let kept = try command.value(of: "EXCEPT").map { try command.token($0).handle }
-            return .number(Int64(try await client.sessions.revokeAll(of: words[2], except: kept)))
+            let exempt = try command.value(of: "EXCEPT").map { try command.token($0).handle }
+            return .number(
+                Int64(try await client.sessions.revokeAll(of: arguments[2], except: exempt))
+            )
         case "SESSION LIST":
-            let sessions = try await client.sessions.sessions(of: words[2])
+            let sessions = try await client.sessions.sessions(of: arguments[2])
             return .list(sessions.map { .list([.text("handle"), .text($0.handle.rawValue)]) })
-        case "SESSION VALIDATE": return try await validate(command, command.token(words[2]))
+        case "SESSION VALIDATE": return try await validate(command, command.token(arguments[2]))
         case "SESSION RENEW", "SESSION ROTATE", "SESSION REVOKE":
-            return try await change(command, command.token(words[2]))
+            return try await executeLifecycleCommand(command, command.token(arguments[2]))
         case "SESSION SET", "SESSION TAKE":
-            return try await useField(command, command.token(words[2]))
-        default: return try await useLock(command, command.token(words[2]))
+            return try await executeFieldCommand(command, command.token(arguments[2]))
+        default: return try await executeLockCommand(command, command.token(arguments[2]))
         }
     }
 
@@ -99,9 +105,9 @@ actor Application {
         let session: Session
         if let id = command.value(of: "ID") {
             let token = try command.token(id)
-            session = try await client.sessions.create(token, for: command.words[2], options)
+            session = try await client.sessions.create(token, for: command.arguments[2], options)
         } else {
-            session = try await client.sessions.create(for: command.words[2], options)
+            session = try await client.sessions.create(for: command.arguments[2], options)
         }
         return .list([
             .text("id"), .text(session.token.rawValue),
@@ -110,12 +116,12 @@ actor Application {
     }
 
     private func validate(_ command: Command, _ token: SessionToken) async throws -> Reply {
-        let found = try await client.sessions.validate(
+        let validation = try await client.sessions.validate(
             token,
             touch: !command.has("NOTOUCH"),
             fields: command.value(of: "GET").map { .named([$0]) } ?? .none
         )
-        switch found {
+        switch validation {
         case .valid(let session):
             let fields = session.exactFields.flatMap { name, value in
                 [Reply.text(name), .text(String(decoding: value, as: UTF8.self))]
@@ -131,7 +137,9 @@ actor Application {
         }
     }
 
-    private func change(_ command: Command, _ token: SessionToken) async throws -> Reply {
+    private func executeLifecycleCommand(_ command: Command, _ token: SessionToken) async throws
+        -> Reply
+    {
         let sessions = client.sessions
         if command.name == "SESSION REVOKE" {
             return .number(try await sessions.revoke(token) ? 1 : 0)
@@ -155,23 +163,27 @@ actor Application {
 
     /// Executes `SESSION SET` or `SESSION TAKE`. The last arguments are the field's name and, for
     /// `SET`, its value.
-    private func useField(_ command: Command, _ token: SessionToken) async throws -> Reply? {
-        let words = command.words
+    private func executeFieldCommand(_ command: Command, _ token: SessionToken) async throws
+        -> Reply?
+    {
+        let arguments = command.arguments
         if command.name == "SESSION TAKE" {
-            let value = try await client.sessions.take(words[words.count - 1], from: token)
+            let value = try await client.sessions.take(arguments[arguments.count - 1], from: token)
             return value.map { .text(String(decoding: $0, as: UTF8.self)) }
         }
         return try await client.sessions.set(
-            [words[words.count - 2]: Array(words[words.count - 1].utf8)],
+            [arguments[arguments.count - 2]: Array(arguments[arguments.count - 1].utf8)],
             in: token,
             ifVersion: command.number(of: "IFVERSION")
         ).map { .number($0) }
     }
 
-    private func useLock(_ command: Command, _ token: SessionToken) async throws -> Reply? {
+    private func executeLockCommand(_ command: Command, _ token: SessionToken) async throws
+        -> Reply?
+    {
         if command.name == "SESSION UNLOCK" {
             let lock = locks.removeValue(forKey: "\(try command.number(3)) \(token)")
-            guard let lock else { throw Command.Unreadable(words: command.words) }
+            guard let lock else { throw Command.Unreadable(words: command.arguments) }
             return .number(try await client.sessions.unlock(lock) ? 1 : 0)
         }
         let lease = Duration.milliseconds(try command.number(3))

@@ -9,7 +9,7 @@
 //        {"client": 7, "error": "..."}   nothing was done
 //        {"client": 7, "unknown": "..."} the call may have taken effect
 //
-// It must never retry a call: retries are the library's job.
+// This program must never retry a call: retries are the library's job.
 
 import FoundationEssentials
 import Glibc
@@ -64,7 +64,7 @@ struct ChaosClient {
     private static func answer(_ call: Call, by application: Application) async -> Answer {
         var answer = Answer(client: call.client)
         do {
-            answer.reply = try await application.reply(to: Command(words: call.words))
+            answer.reply = try await application.reply(to: Command(arguments: call.words))
         } catch let error as HoldfastError where error.outcome == .unknown {
             answer.unknown = "\(error)"
         } catch let error as HoldfastError {
@@ -81,8 +81,8 @@ struct ChaosClient {
     }
 
     private static func write(_ answer: Answer) throws {
-        let line = try JSONEncoder().encode(answer) + [10]
+        let line = try JSONEncoder().encode(answer) + [UInt8(ascii: "\n")]
         // Pipe writes of up to 4 KiB are atomic, and no reply is longer.
-        _ = line.withUnsafeBytes { Glibc.write(1, $0.baseAddress, $0.count) }
+        _ = line.withUnsafeBytes { Glibc.write(STDOUT_FILENO, $0.baseAddress, $0.count) }
     }
 }
