@@ -37,6 +37,7 @@ package protocol AuditLog: AnyObject {
     func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure)
 }
 
+/// An audit log in a local file. A cursor is a position in the cluster's event stream.
 package final class AuditTrail: AuditLog {
     private let path: String
     /// The cursor of a reader that has read nothing yet.
@@ -49,6 +50,7 @@ package final class AuditTrail: AuditLog {
     package var head: String { chain.head }
     package private(set) var cursor: String
 
+    /// The `previous` hash of the first line: 64 hexadecimal digits, like every SHA-256.
     package static let firstHash = String(repeating: "0", count: 64)
     fileprivate static let lineStart = "{\"previous\":\""
     private static let cursorKey = ",\"cursor\":\""
@@ -97,7 +99,7 @@ package final class AuditTrail: AuditLog {
             let file = Glibc.open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
             guard file >= 0 else { throw .file(.systemError("open of \(path)")) }
             var tries = 0
-            // An exiting process may still hold the lock briefly, so poll for its release.
+            // An exiting process may still hold the lock briefly, so poll for up to a second.
             while flock(file, LOCK_EX | LOCK_NB) != 0, tries < 20 {
                 tries += 1
                 usleep(50_000)
@@ -231,12 +233,14 @@ package struct AuditCheck {
     package private(set) var isContinued = false
     /// Whether the last line is incomplete: it is being written, or a crash has truncated it.
     package private(set) var isUnfinished = false
-    /// Whether a line has the wanted hash.
+    /// Whether a line has the hash that was passed to the initializer.
     package private(set) var isFound = false
     private var head: String?
-    private let wanted: String?
+    private let expectedHash: String?
 
-    package init(lookingFor wanted: String? = nil) { self.wanted = wanted?.lowercased() }
+    package init(lookingFor expectedHash: String? = nil) {
+        self.expectedHash = expectedHash?.lowercased()
+    }
 
     /// Returns all files of a trail, the oldest first.
     package static func files(of path: String) -> [String] {
@@ -296,7 +300,7 @@ package struct AuditCheck {
             isContinued = true
         }
         head = AuditTrail.hash(line)
-        if head == wanted { isFound = true }
+        if head == expectedHash { isFound = true }
         lineCount += 1
         return true
     }

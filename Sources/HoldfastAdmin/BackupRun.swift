@@ -26,12 +26,12 @@ package struct BackupRun {
     package typealias Progress = (_ what: String, _ done: Int, _ total: Int) -> Void
 
     /// The maximum number of attempts to find a group's leader and copy its snapshot.
-    private static let attempts = 10
-    private static let pause = Duration.milliseconds(500)
+    private static let attemptsMax = 10
+    private static let retryDelay = Duration.milliseconds(500)
     /// Timeout for creating and storing a snapshot. At 64 MiB/s, 16 GiB take four minutes, and an
     /// earlier snapshot may have to finish first. If the node fails or its disk stalls, the
     /// connection is closed.
-    private static let cutTimeout = Duration.seconds(900)
+    private static let snapshotTimeout = Duration.seconds(900)
     private static let readTimeout = Duration.seconds(30)
 
     private let cluster: KnownCluster
@@ -85,17 +85,17 @@ package struct BackupRun {
     /// Removes the unfinished backup for `path` before the process ends.
     package static func abandon(_ path: String) { BackupWriter.removeUnfinished(for: path) }
 
-    /// Returns the name of the node that the group was copied from.
+    /// Copies a group's snapshot from its leader, with retries. Returns the name of that node.
     private func copy(_ group: Int, to writer: BackupWriter) async throws(BackupError) -> String {
         var reason = "no node leads it"
-        for attempt in 0..<Self.attempts {
+        for attempt in 0..<Self.attemptsMax {
             if attempt > 0 {
                 progress(
                     "groups, waiting for the leader of the next one",
                     group,
                     cluster.groupCount
                 )
-                await pause()
+                await waitBeforeRetry()
             }
             guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
             let status = await ClusterStatus.ask(cluster)
@@ -123,10 +123,10 @@ package struct BackupRun {
         throw .cluster("group \(group) cannot be read: \(reason)")
     }
 
-    private func pause() async {
+    private func waitBeforeRetry() async {
         do {
             // Poll: there is no notification when a group gets a leader or free space.
-            try await Task.sleep(for: Self.pause)
+            try await Task.sleep(for: Self.retryDelay)
         } catch {
             // The caller checks for cancellation.
         }
@@ -145,7 +145,7 @@ package struct BackupRun {
         of node: NodeConfiguration,
         to writer: BackupWriter
     ) async throws(CopyError) {
-        let position = try await cut(group, of: node)
+        let position = try await createSnapshot(group, of: node)
         var chunk = try await readChunk(group, position, at: 0, nil, of: node)
         let total = chunk.total
         let tag = chunk.tag
@@ -180,10 +180,10 @@ package struct BackupRun {
 
     /// Checks the cluster's id: another cluster may have used the same addresses.
     private func checkCluster(
-        _ beginning: [UInt8],
+        _ firstChunk: [UInt8],
         of node: NodeConfiguration
     ) throws(CopyError) {
-        guard let found = BackupWriter.cluster(ofSnapshot: beginning[...]),
+        guard let found = BackupWriter.cluster(ofSnapshot: firstChunk[...]),
             found != id
         else { return }
         throw .reason(
@@ -194,7 +194,8 @@ package struct BackupRun {
         )
     }
 
-    private func cut(
+    /// Makes the leader store a new snapshot of the group. Returns its log position.
+    private func createSnapshot(
         _ group: Int,
         of node: NodeConfiguration
     ) async throws(CopyError) -> LogPosition {
@@ -218,7 +219,7 @@ package struct BackupRun {
                 let arguments = ["HOLDFAST", "BACKUP", "CUT", "\(group)"]
                 do throws(CopyError) {
                     return .success(
-                        try await Self.ask(node, arguments, Self.cutTimeout, encryption)
+                        try await Self.send(node, arguments, Self.snapshotTimeout, encryption)
                     )
                 } catch {
                     return .failure(error)
@@ -252,6 +253,8 @@ package struct BackupRun {
         return nil
     }
 
+    /// Reads the snapshot at `offset`. `total` is its size; `tag` identifies the file, to detect a
+    /// replacement during the copy, and is `nil` in the first request.
     private func readChunk(
         _ group: Int,
         _ position: LogPosition,
@@ -264,7 +267,7 @@ package struct BackupRun {
             "\(position.index.rawValue)", "\(offset)",
         ]
         if let tag { arguments.append("\(tag)") }
-        let reply = try await Self.ask(node, arguments, Self.readTimeout, cluster.encryption)
+        let reply = try await Self.send(node, arguments, Self.readTimeout, cluster.encryption)
         guard case .array(let parts) = reply, parts.count == 3,
             case .integer(let total) = parts[0], let total = UInt64(exactly: total),
             case .integer(let tag) = parts[1], let tag = UInt64(exactly: tag),
@@ -273,7 +276,7 @@ package struct BackupRun {
         return (total, tag, bytes)
     }
 
-    private static func ask(
+    private static func send(
         _ node: NodeConfiguration,
         _ arguments: [String],
         _ timeout: Duration,

@@ -110,20 +110,22 @@ package struct DataCheck: Sendable {
         }
     }
 
+    /// Returns a problem if the file of known peers is missing or damaged, or the restore record is
+    /// damaged.
     private static func checkPeersFile(
         _ path: String,
         _ report: DirectoryReport
     ) throws(StartError) -> Problem? {
         // An interrupted first startup may not have written the file yet.
         guard let identity = report.node, report.rows > 0 else { return nil }
-        let own = Hello(
+        let hello = Hello(
             of: identity,
             groupCount: report.groupCount,
             incarnation: report.incarnation
         )
         do {
             _ = try RestoreRecord.read(in: path)
-            guard try PeersFile(directory: path).read(own: own) == nil else { return nil }
+            guard try PeersFile(directory: path).read(own: hello) == nil else { return nil }
             return Problem(text: "\(path)/peers is missing.", consequence: .refused)
         } catch {
             guard case .reason(.damage(let text)) = error else { throw error }

@@ -9,6 +9,8 @@
 //                                    above
 //     # ...                          a comment
 //
+// A handle (`SessionHandle`) is the non-secret part of a session id.
+//
 // If a line is skipped by mistake, an ended session becomes valid again. A line that cannot be
 // interpreted therefore fails the whole list, and the error gives its line number.
 
@@ -32,6 +34,7 @@ package struct EndedSessions: Hashable, Sendable {
     /// The latest time before which events may be missing.
     private var latestStart: Start?
 
+    /// A header comment: its line number, and when that run of `session events` started.
     package struct Start: Hashable, Sendable {
         /// Whether a run of `session events` resumes an earlier run.
         package enum Kind: String, Sendable {
@@ -48,7 +51,7 @@ package struct EndedSessions: Hashable, Sendable {
         case noHandle(line: Int, isLast: Bool)
         case severalHandles(line: Int)
         /// The second word may be the beginning of `rotated`.
-        case cutWord(line: Int)
+        case truncatedWord(line: Int)
         case lost(line: Int)
         case empty
         case otherCluster(String)
@@ -79,8 +82,8 @@ package struct EndedSessions: Hashable, Sendable {
                 continue
             }
             guard first.lowercased() != "lost" else { throw .lost(line: number) }
-            let whole = words.joined(separator: " ")
-            fragments.removeAll { whole.hasPrefix($0.text) }
+            let normalizedLine = words.joined(separator: " ")
+            fragments.removeAll { normalizedLine.hasPrefix($0.text) }
             do throws(Problem) {
                 guard let handle = SessionHandle(text: String(first)) else {
                     throw .noHandle(line: number, isLast: index == last)
@@ -89,7 +92,7 @@ package struct EndedSessions: Hashable, Sendable {
                 ids.append(ID(handle: handle, wasRotated: wasRotated))
             } catch {
                 guard error.mayBeFragment, fragments.count < Self.fragmentsMax else { throw error }
-                fragments.append(Fragment(text: whole, problem: error))
+                fragments.append(Fragment(text: normalizedLine, problem: error))
             }
         }
         if let fragment = fragments.first { throw fragment.problem }
@@ -112,10 +115,11 @@ package struct EndedSessions: Hashable, Sendable {
         guard !isHandle, !isJoined else { throw .severalHandles(line: line) }
         let word = first.lowercased()
         guard word != "rotated" else { return true }
-        guard !"rotated".hasPrefix(word) else { throw .cutWord(line: line) }
+        guard !"rotated".hasPrefix(word) else { throw .truncatedWord(line: line) }
         return false
     }
 
+    /// Records the cluster and start time of a `# cluster` header; ignores other comments.
     private mutating func readComment(_ words: [Substring], _ line: Int) {
         guard words.count >= 3, words[0] == "#", words[1] == "cluster" else { return }
         let isFirst = clusters.insert(words[2].lowercased()).inserted
@@ -126,8 +130,9 @@ package struct EndedSessions: Hashable, Sendable {
         latestStart = Start(line: line, time: time)
     }
 
-    /// Returns the comment that a run starts with, without a time if no event is missing.
-    package static func remark(
+    /// Returns the first line that `session events --handles` writes. `start` is `nil` if no
+    /// earlier event is missing.
+    package static func headerComment(
         cluster: String,
         _ start: (kind: Start.Kind, time: CreationTime)?
     ) -> String {
@@ -147,7 +152,7 @@ extension EndedSessions.Problem {
     /// Whether the line may be truncated and repeated in full later.
     fileprivate var mayBeFragment: Bool {
         switch self {
-        case .noHandle, .cutWord: true
+        case .noHandle, .truncatedWord: true
         case .severalHandles, .lost, .empty, .otherCluster, .startsLate: false
         }
     }
@@ -165,7 +170,7 @@ extension EndedSessions.Problem: CustomStringConvertible {
                 + "--handles' writes such lines"
         case .severalHandles(let line):
             "line \(line) has more than one handle: write each on a separate line"
-        case .cutWord(let line):
+        case .truncatedWord(let line):
             "line \(line) is incomplete: its second word may have been 'rotated', and no later "
                 + "line repeats it in full. Complete the word"
         case .lost(let line):

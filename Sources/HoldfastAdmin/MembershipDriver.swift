@@ -61,14 +61,14 @@ package struct MembershipDriver {
     private let safety: Safety
     /// For each group, the leader's term and last index when it first reported the target
     /// membership.
-    private var sightings: [Int: Sighting] = [:]
+    private var pendingCommits: [Int: LeaderPosition] = [:]
 
     package enum Safety: Hashable, Sendable {
         case checked
         case forced
     }
 
-    private struct Sighting {
+    private struct LeaderPosition {
         var term: UInt64
         var last: UInt64
     }
@@ -76,6 +76,7 @@ package struct MembershipDriver {
     /// The next action for one group.
     enum Action: Hashable {
         case command([String])
+        /// The leader reports the target membership, which may not be committed yet.
         case settled
         case waiting(CatchingUp?)
         case refused(String)
@@ -114,22 +115,25 @@ package struct MembershipDriver {
         case .settled:
             return confirm(number, group)
         case .waiting(let member):
-            sightings[number] = nil
+            pendingCommits[number] = nil
             return .waiting(member)
         case .refused(let text):
             return .refused(text)
         case .command(let arguments):
-            sightings[number] = nil
+            pendingCommits[number] = nil
             guard let leader = view.node(NodeID(group.leader)) else { return .noLeader }
             return await send(arguments, to: leader)
         }
     }
 
+    /// Returns `.done` once the leader has committed the log that it had when it first reported the
+    /// target membership. A membership takes effect before it is committed, so it could still be
+    /// lost.
     private mutating func confirm(_ number: Int, _ group: GroupMembers) -> GroupProgress {
-        if let seen = sightings[number], seen.term == group.term {
-            return group.commit >= seen.last ? .done : .waiting(nil)
+        if let pending = pendingCommits[number], pending.term == group.term {
+            return group.commit >= pending.last ? .done : .waiting(nil)
         }
-        sightings[number] = Sighting(term: group.term, last: group.last)
+        pendingCommits[number] = LeaderPosition(term: group.term, last: group.last)
         return .waiting(nil)
     }
 
@@ -155,6 +159,7 @@ package struct MembershipDriver {
 
     // MARK: The next action
 
+    /// Returns the action that moves the group toward the goal.
     func next(_ group: GroupMembers, _ view: MembershipView) -> Action {
         switch goal {
         case .voter(let node): actionForVoter(node, group, view, replacing: nil)
@@ -182,7 +187,7 @@ package struct MembershipDriver {
         case .learner where member.isCaughtUp:
             return .command(["PROMOTE", "\(group.group)", "\(node.number)"])
         case .learner, .joining, .incoming: return .waiting(catchingUp(member, group))
-        case .outgoing: return .refused(Self.leaving(node))
+        case .outgoing: return .refused(Self.beingRemovedMessage(node))
         }
     }
 
@@ -200,7 +205,7 @@ package struct MembershipDriver {
         case .learner: return member.isCaughtUp ? .settled : .waiting(catchingUp(member, group))
         case .joining, .incoming, .voter:
             return .refused("\(node.name) is already a voter or about to become one")
-        case .outgoing: return .refused(Self.leaving(node))
+        case .outgoing: return .refused(Self.beingRemovedMessage(node))
         }
     }
 
@@ -249,16 +254,16 @@ package struct MembershipDriver {
         _ view: MembershipView
     ) -> String? {
         guard node.number > group.highestID else { return nil }
-        guard let own = view.reports[node.id] else {
+        guard let nodeReport = view.reports[node.id] else {
             let problem = view.problems[node.id] ?? "not asked"
             return "\(node.name) does not answer (\(problem)); start it with holdfastd --join"
         }
         // A node that lists itself as joining was added by a leader that was cut off: the group
         // does not know it, and it can be added again.
-        let isFounder = own[group.group].members.contains { member in
+        let hasBootstrapped = nodeReport[group.group].members.contains { member in
             member.id == node.id && ![.learner, .joining].contains(member.role)
         }
-        guard !isFounder else {
+        guard !hasBootstrapped else {
             return
                 "\(node.name) was started without --join, as a member of a new cluster. Stop it, "
                 + "empty its data directory, and start it with --join"
@@ -290,7 +295,7 @@ package struct MembershipDriver {
             + "'\(node.contact)'"
     }
 
-    private static func leaving(_ node: NodeConfiguration) -> String {
+    private static func beingRemovedMessage(_ node: NodeConfiguration) -> String {
         "\(node.name) is being removed; it can return only with a new id"
     }
 

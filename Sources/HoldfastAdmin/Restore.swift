@@ -25,7 +25,7 @@ package struct Restore {
     package enum Ending: Sendable {
         case none
         /// The sessions that ended after the backup was taken.
-        case these(EndedSessions)
+        case listed(EndedSessions)
         case all
     }
 
@@ -69,7 +69,7 @@ package struct Restore {
         self.node = node
         self.directory = LogStore.resolved(directory: directory)
         self.ending = ending
-        if case .these(let list) = ending {
+        if case .listed(let list) = ending {
             let groupCount = configuration.groupCount
             ended = Dictionary(grouping: Set(list.ids).sorted()) { id in
                 GroupID(UInt16(HashSlot.group(of: id.handle.slot, groupCount: groupCount)))
@@ -80,6 +80,7 @@ package struct Restore {
         self.progress = progress
     }
 
+    /// Validates the backup and the target, then creates the data directory.
     package func run() throws(StartError) -> Summary {
         let keys = try configuration.atRest.loadKeys()
         guard access(file, R_OK) == 0 else {
@@ -93,11 +94,11 @@ package struct Restore {
         do {
             let backup = try BackupReader(path: file, keys: keys)
             try check(backup.header)
-            if case .these(let list) = ending { try check(list, of: backup.header) }
+            if case .listed(let list) = ending { try check(list, of: backup.header) }
             try checkDirectory()
             for group in groups {
                 progress("groups read", Int(group.rawValue), configuration.groupCount)
-                _ = try machine(of: group, in: backup)
+                _ = try loadStateMachine(of: group, in: backup)
             }
             return try createDirectory(backup, keys)
         } catch let error as LogStoreError {
@@ -153,7 +154,7 @@ package struct Restore {
         }
     }
 
-    private func machine(
+    private func loadStateMachine(
         of group: GroupID,
         in backup: BackupReader
     ) throws(LogStoreError) -> SessionMachine {
@@ -176,7 +177,7 @@ package struct Restore {
 
     // MARK: Creating the directory
 
-    private var unfinished: String { directory + ".restoring" }
+    private var stagingDirectory: String { directory + ".restoring" }
 
     private var identity: NodeIdentity {
         NodeIdentity(cluster: configuration.cluster, node: node.id)
@@ -184,26 +185,27 @@ package struct Restore {
 
     private func createDirectory(_ backup: BackupReader, _ keys: SealingKeys) throws -> Summary {
         // Remove the leftovers of an interrupted restore; nothing else has this name.
-        try LogStore.discard(directory: unfinished)
+        try LogStore.discard(directory: stagingDirectory)
         let store = try LogStore.open(
-            directory: unfinished,
+            directory: stagingDirectory,
             identity: identity,
             groupCount: configuration.groupCount,
             keys: keys
         )
         let summary: Summary
         do {
-            summary = try fill(store, from: backup)
+            summary = try populate(store, from: backup)
         } catch {
             store.abandon()
             throw error
         }
         try store.close()
-        try LogStore.move(directory: unfinished, to: directory)
+        try LogStore.move(directory: stagingDirectory, to: directory)
         return summary
     }
 
-    private func fill(_ store: LogStore, from backup: BackupReader) throws -> Summary {
+    /// Writes each group's snapshot and initial log state, and the node's metadata files.
+    private func populate(_ store: LogStore, from backup: BackupReader) throws -> Summary {
         _ = try store.recover(lostGroups: .areFatal, load: { _ in })
         let members = Membership(bootstrap: configuration.nodes)
         var summary = Summary(
@@ -216,7 +218,7 @@ package struct Restore {
         state.write(members.encoded)
         for group in groups {
             progress("groups written", Int(group.rawValue), configuration.groupCount)
-            var machine = try machine(of: group, in: backup)
+            var machine = try loadStateMachine(of: group, in: backup)
             endSessions(of: group, &machine, &summary)
             let mark = SnapshotMark(position: backup.position(of: group), membership: members)
             try machine.store(with: store.snapshots.writer(of: group, at: mark))
@@ -232,8 +234,8 @@ package struct Restore {
             groupCount: configuration.groupCount,
             incarnation: store.incarnation
         )
-        try PeersFile(directory: unfinished).write(KnownPeers(own: hello))
-        try Founders(directory: unfinished).write(members)
+        try PeersFile(directory: stagingDirectory).write(KnownPeers(own: hello))
+        try Founders(directory: stagingDirectory).write(members)
         let record = RestoreRecord(
             fingerprint: LogStore.fingerprint(of: state.bytes),
             backup: .init(
@@ -243,7 +245,7 @@ package struct Restore {
                 ended: summary.ended
             )
         )
-        try record.write(in: unfinished)
+        try record.write(in: stagingDirectory)
         summary.state = record.stateText
         return summary
     }
@@ -291,8 +293,8 @@ extension BackupHeader {
 
 extension EndedSessions.ID: Comparable {
     /// Sorts the ids in the same way on every node.
-    package static func < (one: Self, other: Self) -> Bool {
-        guard one.wasRotated == other.wasRotated else { return other.wasRotated }
-        return one.handle < other.handle
+    package static func < (lhs: Self, rhs: Self) -> Bool {
+        guard lhs.wasRotated == rhs.wasRotated else { return rhs.wasRotated }
+        return lhs.handle < rhs.handle
     }
 }

@@ -99,9 +99,9 @@ package struct Salvage {
         // `DirectoryContents` returns only groups with a snapshot.
         var mark = group.snapshot!
         // A snapshot from a leader may have replaced a log that diverged from it.
-        let isContinued =
+        let logContinuesSnapshot =
             mark.position == group.base || group.entries.contains { $0.position == mark.position }
-        guard isContinued else { return mark }
+        guard logContinuesSnapshot else { return mark }
         for entry in group.entries where entry.index > mark.position.index {
             mark.position = entry.position
             guard case .command(let payload) = entry.content else { continue }

@@ -30,6 +30,7 @@ package enum StopCheck {
         }
     }
 
+    /// Returns why this group cannot spare the node; `nil` if it can.
     private static func reason(
         against id: NodeID,
         _ group: GroupMembers,

@@ -1,5 +1,5 @@
 // Sends messages to a syslog server: locally through a datagram socket, or remotely over UDP or
-// TCP. It must never wait longer than `limit`, nor count a message that was not delivered.
+// TCP. It must never wait longer than its timeout, nor count a message that was not delivered.
 
 import Glibc
 
@@ -65,16 +65,16 @@ package final class SyslogSocket {
     }
 
     /// Maximum messages per TCP batch. If the connection breaks, the whole batch is resent.
-    private static let batch = 64
+    private static let batchSizeMax = 64
 
     private let address: SyslogAddress
     /// Timeout of each `send` call in milliseconds, excluding host name resolution.
-    private let limit: Int
+    private let timeoutMilliseconds: Int
     private var socket: CInt = -1
 
-    package init(_ address: SyslogAddress, limit: Int = 5_000) {
+    package init(_ address: SyslogAddress, timeoutMilliseconds: Int = 5_000) {
         self.address = address
-        self.limit = limit
+        self.timeoutMilliseconds = timeoutMilliseconds
     }
 
     deinit { disconnect() }
@@ -86,23 +86,23 @@ package final class SyslogSocket {
 
     /// Sends a prefix of `messages`. Returns how many were delivered, at least one.
     package func send(_ messages: ArraySlice<[UInt8]>) throws(Failure) -> Int {
-        let end = ContinuousClock.now + .milliseconds(limit)
+        let deadline = ContinuousClock.now + .milliseconds(timeoutMilliseconds)
         do throws(Failure) {
             if socket >= 0, isClosedByPeer { disconnect() }
-            if socket < 0 { try connect(until: end) }
+            if socket < 0 { try connect(until: deadline) }
             guard case .tcp = address else {
                 // A datagram is sent whole or not at all.
                 let message = messages[messages.startIndex]
-                try write(message, until: end)
+                try write(message, until: deadline)
                 // The kernel reports an error immediately if a local port has no listener.
                 let code = pendingError
                 guard code == 0 else { throw Failure("the server does not accept messages", code) }
                 return 1
             }
             // RFC 6587 3.4.1: each message is length-prefixed, so its content cannot end it early.
-            let batch = messages.prefix(Self.batch)
-            try write(batch.flatMap { Array("\($0.count) ".utf8) + $0 }, until: end)
-            try waitForAcknowledgement(until: end)
+            let batch = messages.prefix(Self.batchSizeMax)
+            try write(batch.flatMap { Array("\($0.count) ".utf8) + $0 }, until: deadline)
+            try waitForAcknowledgement(until: deadline)
             return batch.count
         } catch {
             disconnect()
@@ -112,7 +112,7 @@ package final class SyslogSocket {
 
     // MARK: Connecting
 
-    private func connect(until end: ContinuousClock.Instant) throws(Failure) {
+    private func connect(until deadline: ContinuousClock.Instant) throws(Failure) {
         switch address {
         case .unix(let path):
             try open(AF_UNIX, SOCK_DGRAM)
@@ -125,8 +125,8 @@ package final class SyslogSocket {
                 }
             }
             guard result == 0 else { throw Failure(path, errno) }
-        case .udp(let host, let port): try connect(host, port, SOCK_DGRAM, until: end)
-        case .tcp(let host, let port): try connect(host, port, SOCK_STREAM, until: end)
+        case .udp(let host, let port): try connect(host, port, SOCK_DGRAM, until: deadline)
+        case .tcp(let host, let port): try connect(host, port, SOCK_STREAM, until: deadline)
         }
     }
 
@@ -140,16 +140,16 @@ package final class SyslogSocket {
         _ host: String,
         _ port: UInt16,
         _ type: __socket_type,
-        until end: ContinuousClock.Instant
+        until deadline: ContinuousClock.Instant
     ) throws(Failure) {
         var hints = addrinfo()
         hints.ai_socktype = CInt(type.rawValue)
-        var found: UnsafeMutablePointer<addrinfo>?
-        let code = getaddrinfo(host, "\(port)", &hints, &found)
+        var addresses: UnsafeMutablePointer<addrinfo>?
+        let code = getaddrinfo(host, "\(port)", &hints, &addresses)
         guard code == 0 else { throw Failure("\(host): \(String(cString: gai_strerror(code)))") }
-        defer { freeaddrinfo(found) }
+        defer { freeaddrinfo(addresses) }
         var failure = Failure("\(host) has no address")
-        var next = found
+        var next = addresses
         while let info = next?.pointee {
             next = info.ai_next
             do throws(Failure) {
@@ -157,7 +157,7 @@ package final class SyslogSocket {
                 try open(info.ai_family, type)
                 if Glibc.connect(socket, info.ai_addr, info.ai_addrlen) == 0 { return }
                 guard errno == EINPROGRESS else { throw Failure("\(host):\(port)", errno) }
-                try wait(for: POLLOUT, until: end)
+                try wait(for: POLLOUT, until: deadline)
                 let code = pendingError
                 if code == 0 { return }
                 throw Failure("\(host):\(port)", code)
@@ -185,7 +185,7 @@ package final class SyslogSocket {
         return count == 0 || count < 0 && errno != EAGAIN
     }
 
-    private func write(_ bytes: [UInt8], until end: ContinuousClock.Instant) throws(Failure) {
+    private func write(_ bytes: [UInt8], until deadline: ContinuousClock.Instant) throws(Failure) {
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes {
@@ -194,31 +194,31 @@ package final class SyslogSocket {
             if count >= 0 {
                 rest = rest.dropFirst(count)
             } else if errno == EAGAIN || errno == ENOBUFS {
-                try wait(for: POLLOUT, until: end)
+                try wait(for: POLLOUT, until: deadline)
             } else if errno != EINTR {
                 throw Failure("the server does not accept messages", errno)
             }
         }
     }
 
-    private func wait(for event: CInt, until end: ContinuousClock.Instant) throws(Failure) {
-        let left = (end - .now) / .milliseconds(1)
+    private func wait(for event: CInt, until deadline: ContinuousClock.Instant) throws(Failure) {
+        let remaining = (deadline - .now) / .milliseconds(1)
         var request = pollfd(fd: socket, events: Int16(event), revents: 0)
-        guard left > 0, poll(&request, 1, CInt(left.rounded(.up))) != 0 else {
+        guard remaining > 0, poll(&request, 1, CInt(remaining.rounded(.up))) != 0 else {
             throw Failure("the server does not accept data in time")
         }
     }
 
     /// Waits until the server's host has acknowledged all data: data that only the local kernel has
     /// may be lost with the connection.
-    private func waitForAcknowledgement(until end: ContinuousClock.Instant) throws(Failure) {
+    private func waitForAcknowledgement(until deadline: ContinuousClock.Instant) throws(Failure) {
         while true {
             var unacknowledged: CInt = 0
             guard ioctl(socket, UInt(TIOCOUTQ), &unacknowledged) == 0 else {
                 throw Failure("cannot query the state of the connection", errno)
             }
             if unacknowledged == 0 { break }
-            guard ContinuousClock.now < end else {
+            guard ContinuousClock.now < deadline else {
                 throw Failure("the server does not acknowledge the messages")
             }
             // The kernel does not signal acknowledgements, so this polls.

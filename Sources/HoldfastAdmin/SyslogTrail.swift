@@ -15,8 +15,8 @@ import Glibc
 import LogStore
 
 package final class SyslogTrail: AuditLog {
-    private static let start = "sent "
-    private static let digits = 10
+    private static let countPrefix = "sent "
+    private static let countWidth = 10
     /// Maximum size of the state file; far more than one page of events needs.
     private static let bytesMax = 256 * 1024 * 1024
 
@@ -80,9 +80,9 @@ package final class SyslogTrail: AuditLog {
             separator: UInt8(ascii: "\n"),
             omittingEmptySubsequences: false
         )
-        guard lines.count >= 3, lines[0].count == Self.start.utf8.count + Self.digits,
-            lines[0].starts(with: Self.start.utf8),
-            let count = Int(String(decoding: lines[0].suffix(Self.digits), as: UTF8.self)),
+        guard lines.count >= 3, lines[0].count == Self.countPrefix.utf8.count + Self.countWidth,
+            lines[0].starts(with: Self.countPrefix.utf8),
+            let count = Int(String(decoding: lines[0].suffix(Self.countWidth), as: UTF8.self)),
             (0...lines.count - 3).contains(count), lines[1].count == AuditTrail.firstHash.count
         else { return false }
         sentCount = count
@@ -93,7 +93,7 @@ package final class SyslogTrail: AuditLog {
     }
 
     private func save() throws(AuditTrail.Failure) {
-        let head = "\(Self.start)\(Self.number(sentCount))\n\(chain.head)\n\(cursor)\n"
+        let head = "\(Self.countPrefix)\(Self.zeroPadded(sentCount))\n\(chain.head)\n\(cursor)\n"
         let bytes = messages.reduce(into: Array(head.utf8)) { $0 += $1 + [UInt8(ascii: "\n")] }
         try Self.mappingFileErrors { () throws(LogStoreError) in
             try DurableFile.replace(path, with: bytes)
@@ -107,9 +107,9 @@ package final class SyslogTrail: AuditLog {
         guard file >= 0 else { throw .file(.systemError("open of \(path)")) }
     }
 
-    private static func number(_ count: Int) -> String {
+    private static func zeroPadded(_ count: Int) -> String {
         let digits = "\(count)"
-        return String(repeating: "0", count: Self.digits - digits.count) + digits
+        return String(repeating: "0", count: Self.countWidth - digits.count) + digits
     }
 
     // MARK: Messages
@@ -119,20 +119,20 @@ package final class SyslogTrail: AuditLog {
         // Stores the first cursor even without events: if a later run began at the start, it would
         // not notice that the cluster has dropped events.
         guard !events.isEmpty || self.cursor == startCursor && cursor != startCursor else { return }
-        messages = Array(waiting) + events.map { format.encoded($0, line: chain.line($0)) }
+        messages = Array(unsent) + events.map { format.encoded($0, line: chain.line($0)) }
         sentCount = 0
         self.cursor = cursor
         try save()
     }
 
     /// Messages that the server has not accepted yet.
-    package var waiting: ArraySlice<[UInt8]> { messages[sentCount...] }
+    package var unsent: ArraySlice<[UInt8]> { messages[sentCount...] }
 
     /// Records that the server has accepted the next `count` messages.
-    package func sent(_ count: Int) throws(AuditTrail.Failure) {
+    package func markSent(_ count: Int) throws(AuditTrail.Failure) {
         sentCount += count
-        let digits = Array(Self.number(sentCount).utf8)
-        guard pwrite(file, digits, digits.count, off_t(Self.start.utf8.count)) == digits.count
+        let digits = Array(Self.zeroPadded(sentCount).utf8)
+        guard pwrite(file, digits, digits.count, off_t(Self.countPrefix.utf8.count)) == digits.count
         else {
             throw .file(.systemError("write of \(path)"))
         }

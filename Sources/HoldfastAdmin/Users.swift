@@ -30,7 +30,7 @@ package struct Users: Sendable {
     package init(of cluster: KnownCluster) { self.cluster = cluster }
 
     package func list() async throws(Failure) -> [Listed] {
-        guard case .array(let items) = try await ask(["LIST"]) else {
+        guard case .array(let items) = try await send(["LIST"]) else {
             throw .unavailable("the node sent an unexpected reply: is it holdfastd?")
         }
         return items.compactMap { item in
@@ -40,24 +40,25 @@ package struct Users: Sendable {
         }
     }
 
-    /// Returns `false` if the user exists already.
+    /// Adds a user; `verifier` is the hash of the password. Returns `false` if the user exists
+    /// already.
     package func add(_ name: String, role: String, verifier: String) async throws(Failure) -> Bool {
-        try await ask(["ADD", name, role, verifier]) != .null
+        try await send(["ADD", name, role, verifier]) != .null
     }
 
     /// Returns `false` if the user does not exist. `changes` are pairs of a property and its value.
     package func change(_ name: String, _ changes: [String]) async throws(Failure) -> Bool {
-        try await ask(["CHANGE", name] + changes) != .null
+        try await send(["CHANGE", name] + changes) != .null
     }
 
     /// Returns `false` if the user does not exist.
     package func remove(_ name: String) async throws(Failure) -> Bool {
-        try await ask(["REMOVE", name]) != .null
+        try await send(["REMOVE", name]) != .null
     }
 
     /// Sends the command to the first node that can be reached. A change is never sent to a second
     /// node, because its outcome may be unknown.
-    private func ask(_ arguments: [String]) async throws(Failure) -> RESPValue {
+    private func send(_ arguments: [String]) async throws(Failure) -> RESPValue {
         var problems: [String] = []
         for node in cluster.nodes {
             do {

@@ -61,7 +61,7 @@ struct RestoreTests {
         #expect(list.ids.map(\.wasRotated) == [true, false])
         #expect(problem("\(two) x\n\(one.dropLast())\n") == .noHandle(line: 2, isLast: true))
         #expect(problem("\(one.dropLast())\n\(two)") == .noHandle(line: 1, isLast: false))
-        #expect(problem("\(two)\n\(one) rotate") == .cutWord(line: 2))
+        #expect(problem("\(two)\n\(one) rotate") == .truncatedWord(line: 2))
     }
 
     @Test("two handles on a line are refused, since the second would be ignored")
@@ -84,12 +84,13 @@ struct RestoreTests {
         func hour(_ hour: Int) throws -> CreationTime {
             try #require(CreationTime("2026-12-20T0\(hour):00:00Z"))
         }
-        func remark(_ kind: EndedSessions.Start.Kind, _ time: Int) throws -> String {
-            EndedSessions.remark(cluster: "aa", (kind, try hour(time)))
+        func headerComment(_ kind: EndedSessions.Start.Kind, _ time: Int) throws -> String {
+            EndedSessions.headerComment(cluster: "aa", (kind, try hour(time)))
         }
         let text = try [
-            remark(.new, 1), "\(handles[0])", remark(.continued, 5), remark(.new, 3),
-            "\(handles[1])", remark(.new, 2),
+            headerComment(.new, 1), "\(handles[0])", headerComment(.continued, 5),
+            headerComment(.new, 3),
+            "\(handles[1])", headerComment(.new, 2),
         ].joined(separator: "\n")
         let list = try EndedSessions(text)
         try list.check(cluster: "aa", taken: hour(3))
@@ -99,7 +100,7 @@ struct RestoreTests {
             try list.check(cluster: "bb", taken: hour(4))
         }
         // The lines of the earlier run are in another file.
-        let rest = try EndedSessions("\(remark(.continued, 3))\n\(handles[0])")
+        let rest = try EndedSessions("\(headerComment(.continued, 3))\n\(handles[0])")
         #expect(throws: EndedSessions.Problem.self) {
             try rest.check(cluster: "aa", taken: hour(2))
         }

@@ -79,12 +79,12 @@ struct SyslogTests {
                 // Events that were not added before the crash are read again.
                 written = try #require(Int(trail.cursor))
                 for _ in 0..<random.below(5) {
-                    while !trail.waiting.isEmpty, !random.chance(10) {
-                        let count = 1 + random.below(trail.waiting.count)
-                        sent += trail.waiting.prefix(count).map {
+                    while !trail.unsent.isEmpty, !random.chance(10) {
+                        let count = 1 + random.below(trail.unsent.count)
+                        sent += trail.unsent.prefix(count).map {
                             String(decoding: $0, as: UTF8.self)
                         }
-                        try trail.sent(count)
+                        try trail.markSent(count)
                     }
                     let count = 1 + random.below(9)
                     try trail.add(
@@ -95,7 +95,7 @@ struct SyslogTests {
                 }
             }
             let trail = try SyslogTrail(path, SyslogMessage(from: "h"), from: "0")
-            sent += trail.waiting.map { String(decoding: $0, as: UTF8.self) }
+            sent += trail.unsent.map { String(decoding: $0, as: UTF8.self) }
             let numbers = sent.compactMap {
                 $0.firstMatch(of: /"number":(\d+)/).flatMap { Int($0.1) }
             }
@@ -118,7 +118,7 @@ struct SyslogTests {
     func datagrams() throws {
         try withDirectory { directory in
             let path = directory + "/log"
-            let socket = SyslogSocket(.unix(path), limit: 200)
+            let socket = SyslogSocket(.unix(path), timeoutMilliseconds: 200)
             let failure = #expect(throws: SyslogSocket.Failure.self) {
                 try socket.send(messages(0..<1)[...])
             }

@@ -1,6 +1,6 @@
 // One client of a load test.
 //
-//     greeting -> filling -> ready -> running -> over
+//     greeting -> filling -> ready -> running -> finished
 //
 // It sends a batch of requests, waits for all replies, and sends the next batch. At a fixed rate,
 // latency is measured from the batch's scheduled send time, so a cluster stall shows up in every
@@ -17,7 +17,7 @@ final class LoadConnection: ChannelInboundHandler {
     /// The futures through which the test starts a client and tracks its progress.
     struct Milestones: Sendable {
         /// Completed when the client is connected, logged in, and has had one reply.
-        let served: EventLoopPromise<Void>
+        let connected: EventLoopPromise<Void>
         /// Completed when all its keys have values.
         let filled: EventLoopPromise<Void>
         /// The start time of the test.
@@ -26,7 +26,7 @@ final class LoadConnection: ChannelInboundHandler {
     }
 
     private enum Stage {
-        case greeting, filling, ready, running, over
+        case greeting, filling, ready, running, finished
     }
 
     /// Maximum requests per batch while writing the initial values.
@@ -45,23 +45,23 @@ final class LoadConnection: ChannelInboundHandler {
     private let value: [UInt8]
 
     private var stage = Stage.greeting
-    private var step = Login.Step.sent
+    private var loginStep = Login.Step.sent
     private var parser = ReplyParser()
     private var result = LoadResult()
     /// Keys without an initial value.
     private var unfilled: ArraySlice<[UInt8]>
     /// For each unanswered request, whether it is a write.
-    private var sent = CircularBuffer<Bool>()
+    private var inFlight = CircularBuffer<Bool>()
     /// The time from which the batch's latencies are measured.
-    private var due = NIODeadline.now()
+    private var scheduledAt = NIODeadline.now()
     private var end = NIODeadline.distantFuture
     private var random: UInt64
 
-    /// Creates a client that writes the initial values of the keys `own`.
+    /// Creates a client that writes the initial values of the keys `keysToFill`.
     init(
         _ plan: LoadPlan,
         _ target: LoadTarget,
-        filling own: ArraySlice<[UInt8]>,
+        filling keysToFill: ArraySlice<[UInt8]>,
         _ login: Login,
         seed: Int,
         _ milestones: Milestones,
@@ -72,7 +72,7 @@ final class LoadConnection: ChannelInboundHandler {
         self.login = login
         self.milestones = milestones
         self.reconnect = reconnect
-        unfilled = plan.writes < 100 ? own : []
+        unfilled = plan.writes < 100 ? keysToFill : []
         value = (0..<plan.valueBytes).map { UInt8(ascii: "a") + UInt8($0 % 26) }
         random = UInt64(seed)
     }
@@ -81,6 +81,7 @@ final class LoadConnection: ChannelInboundHandler {
 
     func handlerAdded(context: ChannelHandlerContext) { send(greeting, context) }
 
+    /// The first request. Its reply shows whether the client must log in.
     private let greeting = ["GET", "bench:0"]
 
     private func send(_ arguments: [String], _ context: ChannelHandlerContext) {
@@ -99,12 +100,12 @@ final class LoadConnection: ChannelInboundHandler {
             let keys = target.keys
             guard !keys.isEmpty else { return waitForKeys(context) }
             for _ in 0..<plan.pipeline {
-                let key = keys[draw(keys.count)]
-                if draw(100) < plan.writes {
+                let key = keys[nextRandom(keys.count)]
+                if nextRandom(100) < plan.writes {
                     write(key, into: &bytes)
                 } else {
                     RequestEncoder.encode([Self.get, key], into: &bytes)
-                    sent.append(false)
+                    inFlight.append(false)
                 }
             }
         }
@@ -126,11 +127,11 @@ final class LoadConnection: ChannelInboundHandler {
 
     private func write(_ key: [UInt8], into bytes: inout ByteBuffer) {
         RequestEncoder.encode([Self.set, key, value] + Self.expiry, into: &bytes)
-        sent.append(true)
+        inFlight.append(true)
     }
 
     /// Returns a random number below `bound`, using Knuth's linear congruential generator.
-    private func draw(_ bound: Int) -> Int {
+    private func nextRandom(_ bound: Int) -> Int {
         random = random &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
         return Int((random >> 33) % UInt64(bound))
     }
@@ -149,33 +150,33 @@ final class LoadConnection: ChannelInboundHandler {
 
     private func handleReply(_ reply: RESPValue, _ context: ChannelHandlerContext) {
         if stage == .greeting {
-            if let next = login.next(after: reply, to: greeting, &step) {
+            if let next = login.next(after: reply, to: greeting, &loginStep) {
                 return send(next, context)
             }
             // A group may have no leader at the moment. Any other error is permanent.
             if case .error(let text) = reply,
                 !text.hasPrefix("MOVED"), !text.hasPrefix("UNAVAILABLE")
             {
-                milestones.served.fail(ProbeError(description: text))
+                milestones.connected.fail(ProbeError(description: text))
                 return finish(context)
             }
-            milestones.served.succeed()
+            milestones.connected.succeed()
             stage = .filling
             return proceed(context)
         }
-        guard let isWrite = sent.popFirst() else { return }
-        defer { if sent.isEmpty { proceed(context) } }
+        guard let isWrite = inFlight.popFirst() else { return }
+        defer { if inFlight.isEmpty { proceed(context) } }
         if case .error(let text) = reply {
-            let word = String(text.prefix { $0 != " " })
-            if word == "MOVED" {
+            let errorCode = String(text.prefix { $0 != " " })
+            if errorCode == "MOVED" {
                 result.redirected += 1
             } else {
-                result.errors[word, default: 0] += 1
+                result.errors[errorCode, default: 0] += 1
             }
             return
         }
         if stage == .running {
-            let time = UInt64((NIODeadline.now() - due).nanoseconds) / 1_000
+            let time = UInt64((NIODeadline.now() - scheduledAt).nanoseconds) / 1_000
             if isWrite {
                 result.writes.add(microseconds: time)
             } else {
@@ -198,7 +199,7 @@ final class LoadConnection: ChannelInboundHandler {
                 client.begin(at: start, context)
             }
         case .running: sendNext(context)
-        case .greeting, .ready, .over: return
+        case .greeting, .ready, .finished: return
         }
     }
 
@@ -212,7 +213,9 @@ final class LoadConnection: ChannelInboundHandler {
             client.finish(context)
         }
         // At a fixed rate, stagger the clients' first batches.
-        due = start + TimeAmount.nanoseconds(Int64(draw(1_000)) * (interval.nanoseconds / 1_000))
+        scheduledAt =
+            start
+            + TimeAmount.nanoseconds(Int64(nextRandom(1_000)) * (interval.nanoseconds / 1_000))
         sendWhenDue(context)
     }
 
@@ -223,15 +226,15 @@ final class LoadConnection: ChannelInboundHandler {
     }
 
     private func sendNext(_ context: ChannelHandlerContext) {
-        due = plan.rate == nil ? .now() : due + interval
-        guard due < end else { return finish(context) }
+        scheduledAt = plan.rate == nil ? .now() : scheduledAt + interval
+        guard scheduledAt < end else { return finish(context) }
         sendWhenDue(context)
     }
 
     private func sendWhenDue(_ context: ChannelHandlerContext) {
-        guard due > .now() else { return sendBatch(context) }
+        guard scheduledAt > .now() else { return sendBatch(context) }
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        context.eventLoop.scheduleTask(deadline: due) {
+        context.eventLoop.scheduleTask(deadline: scheduledAt) {
             let (client, context) = bound.value
             if client.stage == .running { client.sendBatch(context) }
         }
@@ -240,24 +243,24 @@ final class LoadConnection: ChannelInboundHandler {
     // MARK: Finishing
 
     private func finish(_ context: ChannelHandlerContext) {
-        guard stage != .over else { return }
-        stage = .over
-        result.unanswered = sent.count
+        guard stage != .finished else { return }
+        stage = .finished
+        result.unanswered = inFlight.count
         milestones.result.succeed(result)
         context.close(promise: nil)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         if stage == .greeting || stage == .filling, let reconnect {
-            stage = .over
+            stage = .finished
             reconnect()
             return context.fireChannelInactive()
         }
         // This has no effect if a promise is already completed.
         let error = ProbeError(description: "a node closed the connection")
-        milestones.served.fail(error)
+        milestones.connected.fail(error)
         milestones.filled.fail(error)
-        if stage != .over {
+        if stage != .finished {
             result.lost = 1
             finish(context)
         }

@@ -83,16 +83,17 @@ package struct LoadTest: Sendable {
         }
     }
 
+    /// Connects all clients, writes the initial values, runs the load, and merges the results.
     package func run() async throws(ProbeError) -> LoadResult {
-        let following = Task { await followLeaders() }
-        defer { following.cancel() }
+        let leaderTracking = Task { await followLeaders() }
+        defer { leaderTracking.cancel() }
         let loops = MultiThreadedEventLoopGroup.singleton
         let start = loops.next().makePromise(of: NIODeadline.self)
-        let began = NIODeadline.now()
+        let connectStart = NIODeadline.now()
         let allMilestones = (0..<plan.clients).map { number in
             let loop = loops.next()
             let milestones = LoadConnection.Milestones(
-                served: loop.makePromise(),
+                connected: loop.makePromise(),
                 filled: loop.makePromise(),
                 start: start.futureResult,
                 result: loop.makePromise()
@@ -101,17 +102,17 @@ package struct LoadTest: Sendable {
             return milestones
         }
         do {
-            for milestones in allMilestones { try await milestones.served.futureResult.get() }
-            let connected = NIODeadline.now() - began
+            for milestones in allMilestones { try await milestones.connected.futureResult.get() }
+            let connectTime = NIODeadline.now() - connectStart
             for milestones in allMilestones { try await milestones.filled.futureResult.get() }
-            let first = NIODeadline.now()
-            start.succeed(first)
+            let loadStart = NIODeadline.now()
+            start.succeed(loadStart)
             var result = LoadResult()
             for milestones in allMilestones {
                 result.add(try await milestones.result.futureResult.get())
             }
-            result.connecting = Duration(connected)
-            result.running = min(Duration(.now() - first), plan.duration)
+            result.connecting = Duration(connectTime)
+            result.running = min(Duration(.now() - loadStart), plan.duration)
             return result
         } catch {
             start.fail(error)
@@ -131,9 +132,12 @@ package struct LoadTest: Sendable {
         let target = targets[number % targets.count]
         // The clients of a node share the work of writing initial values to its keys.
         let index = number / targets.count
-        let sharers = (plan.clients - number % targets.count + targets.count - 1) / targets.count
+        let clientsOfNode =
+            (plan.clients - number % targets.count + targets.count - 1) / targets.count
         let keys = target.keys
-        let own = keys[keys.count * index / sharers..<keys.count * (index + 1) / sharers]
+        let keysToFill = keys[
+            keys.count * index / clientsOfNode..<keys.count * (index + 1) / clientsOfNode
+        ]
         let (plan, login) = (plan, cluster.encryption.login)
         let reconnect: (@Sendable () -> Void)? =
             attempts > 1
@@ -143,7 +147,7 @@ package struct LoadTest: Sendable {
                 LoadConnection(
                     plan,
                     target,
-                    filling: own,
+                    filling: keysToFill,
                     login,
                     seed: number,
                     milestones,
@@ -153,7 +157,7 @@ package struct LoadTest: Sendable {
             .whenFailure { error in
                 if let reconnect { return reconnect() }
                 let error = ProbeError(description: "\(target.node.name): \(error)")
-                milestones.served.fail(error)
+                milestones.connected.fail(error)
                 milestones.filled.fail(error)
                 milestones.result.fail(error)
             }
