@@ -99,7 +99,7 @@ struct AuditFollow: AsyncParsableCommand {
         let startedAt = CreationTime.now.unixSeconds * 1_000
         var printedHour: Int64 = -1
         try await flush()
-        try await options.run(isEndless: true) { client in
+        try await options.run(isStreaming: true) { client in
             while true {
                 let cursor = EventCursor(rawValue: trail.cursor)
                 let page = try await client.retrying(while: { !once }) {
@@ -125,13 +125,13 @@ struct AuditFollow: AsyncParsableCommand {
     private func send(_ trail: SyslogTrail, by socket: SyslogSocket) async throws {
         var nextReport = ContinuousClock.now
         var isWaiting = false
-        while !trail.waiting.isEmpty {
+        while !trail.unsent.isEmpty {
             let count: Int
             do throws(SyslogSocket.Failure) {
-                count = try socket.send(trail.waiting)
+                count = try socket.send(trail.unsent)
             } catch {
                 if ContinuousClock.now >= nextReport {
-                    reportError("syslog: \(error); \(trail.waiting.count) messages wait")
+                    reportError("syslog: \(error); \(trail.unsent.count) messages wait")
                     nextReport = .now + .seconds(60)
                 }
                 isWaiting = true
@@ -139,7 +139,7 @@ struct AuditFollow: AsyncParsableCommand {
                 try await Task.sleep(for: .seconds(1))
                 continue
             }
-            try trail.sent(count)
+            try trail.markSent(count)
         }
         if isWaiting { reportError("syslog: the server has accepted all messages") }
     }
@@ -198,25 +198,27 @@ struct AuditVerify: ParsableCommand {
         for path in AuditCheck.files(of: file) {
             do throws(LogStoreError) {
                 guard let line = try check.firstBreak(in: path) else { continue }
-                refuse(
+                failVerification(
                     "\(path): line \(line) does not match the hash of the previous line: one of "
                         + "the two was changed, or lines were removed, added or moved there"
                 )
             } catch {
-                refuse("\(error)")
+                failVerification("\(error)")
             }
         }
-        if check.lineCount == 0 { refuse("\(file) has no lines") }
+        if check.lineCount == 0 { failVerification("\(file) has no lines") }
         if let head, !check.isFound {
-            refuse("no line has the hash \(head): the trail was truncated, changed or replaced")
+            failVerification(
+                "no line has the hash \(head): the trail was truncated, changed or replaced"
+            )
         }
-        let remarks =
+        let caveats =
             (check.isContinued ? "; older files are missing" : "")
             + (check.isUnfinished ? "; the last line is incomplete" : "")
-        say("intact: \(check.lineCount) lines\(remarks)")
+        say("intact: \(check.lineCount) lines\(caveats)")
     }
 
-    private func refuse(_ text: String) -> Never {
+    private func failVerification(_ text: String) -> Never {
         reportError(text)
         Glibc.exit(65)
     }

@@ -57,16 +57,16 @@ struct Backup: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let found = await cluster.find()
+        let knownCluster = await cluster.find()
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
-        let watch = Task { [file] in
+        let signalHandler = Task { [file] in
             for await signal in signals {
                 BackupRun.abandon(file)
                 // The exit code that shells use for signals.
                 _exit(128 + signal.rawValue)
             }
         }
-        defer { watch.cancel() }
+        defer { signalHandler.cancel() }
         var bar = ProgressBar()
         let started = ContinuousClock.now
         let size: UInt64
@@ -75,7 +75,7 @@ struct Backup: AsyncParsableCommand {
                 size = try await Salvage(cluster.file.load(), from: from) {
                     bar.show($0, $1, of: $2)
                 }.run(to: file)
-            } else if let run = BackupRun(found, progress: { bar.show($0, $1, of: $2) }) {
+            } else if let run = BackupRun(knownCluster, progress: { bar.show($0, $1, of: $2) }) {
                 size = try await run.run(to: file)
             } else {
                 fail(
@@ -94,7 +94,7 @@ struct Backup: AsyncParsableCommand {
             fail(reason)
         }
         bar.clear()
-        let groups = found.groupCount
+        let groups = knownCluster.groupCount
         guard !json else {
             return say("{\"file\":\(file.quoted),\"groups\":\(groups),\"bytes\":\(size)}")
         }
@@ -158,16 +158,16 @@ struct RestoreCommand: ParsableCommand {
 
     func run() throws {
         let configuration = cluster.load()
-        guard let own = configuration.node(named: node) else {
+        guard let nodeConfiguration = configuration.node(named: node) else {
             let names = configuration.nodes.map(\.name).joined(separator: ", ")
             throw ValidationError("the configuration has no node '\(node)'; its nodes are \(names)")
         }
         var bar = ProgressBar()
-        let directory = data ?? own.defaultDirectory
+        let directory = data ?? nodeConfiguration.defaultDirectory
         let restore = Restore(
             file: file,
             configuration: configuration,
-            node: own,
+            node: nodeConfiguration,
             directory: directory,
             ending: ending(),
             progress: { bar.show($0, $1, of: $2) }
@@ -196,7 +196,7 @@ struct RestoreCommand: ParsableCommand {
         do throws(FileText.ReadError) {
             let text = try FileText.read(revoked, bytesMax: Self.revokedBytesMax)
             do throws(EndedSessions.Problem) {
-                return .these(try EndedSessions(text))
+                return .listed(try EndedSessions(text))
             } catch {
                 fail(.usage("\(revoked): \(error)"))
             }

@@ -88,7 +88,7 @@ struct Bench: AsyncParsableCommand {
         } catch {
             fail(.unavailable("\(error)"))
         }
-        say(json ? [text(result)] : lines(result))
+        say(json ? [jsonText(result)] : lines(result))
         let problems = result.problems
         guard problems.isEmpty else {
             reportError(problems.joined(separator: "; "))
@@ -100,8 +100,8 @@ struct Bench: AsyncParsableCommand {
         let start = ContinuousClock.now
         var bar = ProgressBar()
         while !Task.isCancelled {
-            let passed = Int((ContinuousClock.now - start) / .seconds(1))
-            bar.show("load test", min(passed, seconds), of: seconds)
+            let elapsed = Int((ContinuousClock.now - start) / .seconds(1))
+            bar.show("load test", min(elapsed, seconds), of: seconds)
             // This throws when the test ends.
             try? await Task.sleep(for: .milliseconds(200))
         }
@@ -109,14 +109,17 @@ struct Bench: AsyncParsableCommand {
     }
 
     private func lines(_ result: LoadResult) -> [String] {
-        let heads = ["", "requests/s", "median", "99 %", "99.9 %", "longest"]
-        var lines = [heads.map { $0.padded(12) }.joined() + "(milliseconds)"]
-        for (name, times) in [("reads", result.reads), ("writes", result.writes)]
-        where times.count > 0 {
-            let rate = Double(times.count) / (result.running / .seconds(1))
+        let headers = ["", "requests/s", "median", "99 %", "99.9 %", "longest"]
+        var lines = [headers.map { $0.padded(12) }.joined() + "(milliseconds)"]
+        for (name, latencies) in [("reads", result.reads), ("writes", result.writes)]
+        where latencies.count > 0 {
+            let rate = Double(latencies.count) / (result.running / .seconds(1))
             let cells =
                 [name, "\(Int(rate.rounded()))"]
-                + [times.permille(500), times.permille(990), times.permille(999), times.longest]
+                + [
+                    latencies.permille(500), latencies.permille(990), latencies.permille(999),
+                    latencies.longest,
+                ]
                 .map(milliseconds)
             lines.append(cells.map { $0.padded(12) }.joined())
         }
@@ -134,14 +137,14 @@ struct Bench: AsyncParsableCommand {
         return "\(hundredths / 100).\(rest < 10 ? "0" : "")\(rest)"
     }
 
-    private func text(_ result: LoadResult) -> String {
+    private func jsonText(_ result: LoadResult) -> String {
         let seconds = result.running / .seconds(1)
-        let parts = [("reads", result.reads), ("writes", result.writes)].map { name, times in
-            "\"\(name)\":{\"perSecond\":\(Int((Double(times.count) / seconds).rounded()))"
-                + ",\"count\":\(times.count),\"medianMicroseconds\":\(times.permille(500))"
-                + ",\"p99Microseconds\":\(times.permille(990))"
-                + ",\"p999Microseconds\":\(times.permille(999))"
-                + ",\"longestMicroseconds\":\(times.longest)}"
+        let parts = [("reads", result.reads), ("writes", result.writes)].map { name, latencies in
+            "\"\(name)\":{\"perSecond\":\(Int((Double(latencies.count) / seconds).rounded()))"
+                + ",\"count\":\(latencies.count),\"medianMicroseconds\":\(latencies.permille(500))"
+                + ",\"p99Microseconds\":\(latencies.permille(990))"
+                + ",\"p999Microseconds\":\(latencies.permille(999))"
+                + ",\"longestMicroseconds\":\(latencies.longest)}"
         }
         let errors = result.errors.sorted { $0.key < $1.key }
             .map { "\($0.key.quoted):\($0.value)" }

@@ -26,30 +26,30 @@ struct CanStop: AsyncParsableCommand {
     var node: String
 
     func run() async throws {
-        let known = await cluster.find()
-        let view = await MembershipView.ask(known)
-        let reports = await ClusterStatus.ask(known).nodes
+        let knownCluster = await cluster.find()
+        let view = await MembershipView.ask(knownCluster)
+        let reports = await ClusterStatus.ask(knownCluster).nodes
         let unfit = reports.filter { $0.repairing > 0 || ![.ok, .low].contains($0.disk) }
-        guard let found = view.nodes.first(where: { $0.name == node || "\($0.number)" == node })
+        guard let target = view.nodes.first(where: { $0.name == node || "\($0.number)" == node })
         else {
             fail(.usage("no node '\(node)'; 'holdfast members list' lists the nodes"))
         }
         let obstacles = StopCheck.obstacles(
-            to: found.id,
+            to: target.id,
             view,
             unfit: Set(unfit.map { NodeID($0.id) })
         )
         if json {
             let reasons = obstacles.map(\.quoted).joined(separator: ",")
             say(
-                "{\"node\":\(found.name.quoted),\"canStop\":\(obstacles.isEmpty)"
+                "{\"node\":\(target.name.quoted),\"canStop\":\(obstacles.isEmpty)"
                     + ",\"reasons\":[\(reasons)]}"
             )
         } else if obstacles.isEmpty {
-            say("\(found.name) can be stopped")
+            say("\(target.name) can be stopped")
         }
         guard obstacles.isEmpty else {
-            reportError("do not stop \(found.name): \(obstacles.joined(separator: "; "))")
+            reportError("do not stop \(target.name): \(obstacles.joined(separator: "; "))")
             throw ExitCode(1)
         }
     }

@@ -45,7 +45,7 @@ struct MembersAdd: AsyncParsableCommand {
     func run() async throws {
         let configuration = change.cluster.load()
         let added = find(node, in: configuration)
-        try await change.drive(
+        try await change.applyChange(
             configuration,
             to: learner ? .learner(added) : .voter(added),
             "\(node) \(learner ? "is a learner" : "is a voter")"
@@ -71,7 +71,7 @@ struct MembersRemove: AsyncParsableCommand {
     func run() async throws {
         let configuration = change.cluster.load()
         let id = UInt64(node).map { NodeID($0) } ?? find(node, in: configuration).id
-        try await change.drive(configuration, to: .absent(id), "\(node) is not a member")
+        try await change.applyChange(configuration, to: .absent(id), "\(node) is not a member")
     }
 }
 
@@ -97,7 +97,7 @@ struct MembersReplace: AsyncParsableCommand {
         guard old != new.id else {
             fail(.usage("a node cannot replace itself; the new node needs a new id"))
         }
-        try await change.drive(
+        try await change.applyChange(
             configuration,
             to: .replaced(old, by: new),
             "\(by) is a voter instead of \(node)"
@@ -136,7 +136,8 @@ struct ChangeOptions: ParsableArguments {
     private static let checksWithoutWait = 5
     private static let idleMax = Duration.seconds(60)
 
-    fileprivate func drive(
+    /// Polls and advances the change until it ends. `result` is the message for success.
+    fileprivate func applyChange(
         _ configuration: ClusterConfiguration,
         to goal: MembershipGoal,
         _ result: String
@@ -161,11 +162,11 @@ struct ChangeOptions: ParsableArguments {
                 continue
             }
             line.end()
-            return try conclude(verdict, "\(result) in all \(progress.count) groups")
+            return try reportOutcome(verdict, "\(result) in all \(progress.count) groups")
         }
     }
 
-    private func conclude(_ verdict: MembershipWatch.Verdict, _ result: String) throws {
+    private func reportOutcome(_ verdict: MembershipWatch.Verdict, _ result: String) throws {
         switch verdict {
         case .checkAgain: break
         case .done: say("done: \(result)")

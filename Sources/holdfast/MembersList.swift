@@ -33,12 +33,12 @@ extension MembershipView {
         ]
         for node in nodes {
             let roles = roles(of: node.id)
-            let learning = roles.count { $0.isLearner }
+            let learnerCount = roles.count { $0.isLearner }
             let leads = groups.count { $0?.leader == node.number }
             lines.append(
                 "\(node.number)".padded(6) + node.name.padded(12)
                     + "\(node.host):\(node.clusterPort)".padded(24)
-                    + "\(roles.count - learning)".padded(8) + "\(learning)".padded(8)
+                    + "\(roles.count - learnerCount)".padded(8) + "\(learnerCount)".padded(8)
                     + "\(leads)".padded(8) + "\(lag(of: node.id))".padded(8) + state(of: node.id)
             )
         }
@@ -47,10 +47,12 @@ extension MembershipView {
                 lines.append("group \(number): no leader answers")
                 continue
             }
-            let moving = group.members.filter { $0.role != .voter }
-            guard !moving.isEmpty else { continue }
-            let words = moving.map { "\(name(of: $0.id)) is \(describe($0, group))" }
-            lines.append("group \(number): \(words.joined(separator: ", "))")
+            let changingMembers = group.members.filter { $0.role != .voter }
+            guard !changingMembers.isEmpty else { continue }
+            let descriptions = changingMembers.map {
+                "\(name(of: $0.id)) is \(describe($0, group))"
+            }
+            lines.append("group \(number): \(descriptions.joined(separator: ", "))")
         }
         return lines
     }
@@ -58,12 +60,14 @@ extension MembershipView {
     private func name(of id: NodeID) -> String { node(id)?.name ?? "node \(id.rawValue)" }
 
     private func state(of id: NodeID) -> String {
-        let up = isAnswering(id) ? "up" : problems[id] ?? "not asked"
-        if isRemoved(id) { return "removed (\(up))" }
-        guard roles(of: id).isEmpty else { return up }
+        let reachability = isAnswering(id) ? "up" : problems[id] ?? "not asked"
+        if isRemoved(id) { return "removed (\(reachability))" }
+        guard roles(of: id).isEmpty else { return reachability }
         // Only a leader knows the current members.
         let isKnown = !groups.contains { $0 == nil }
-        return isKnown ? "not added (\(up))" : "\(up); membership unknown: no leader answers"
+        return isKnown
+            ? "not added (\(reachability))"
+            : "\(reachability); membership unknown: no leader answers"
     }
 
     private func describe(_ member: ListedMember, _ group: GroupMembers) -> String {

@@ -25,12 +25,13 @@ func fail(_ reason: FatalReason) -> Never {
 }
 
 /// Returns whether the program that reads the output, such as `head`, has ended.
-func isReaderGone() -> Bool {
+func isOutputClosed() -> Bool {
     var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
     return poll(&output, 1, 0) > 0 && output.revents & Int16(POLLERR | POLLNVAL) != 0
 }
 
 extension String {
+    /// Pads the text to a column of `width`, with at least one trailing space.
     func padded(_ width: Int) -> String {
         self + String(repeating: " ", count: max(1, width - count))
     }

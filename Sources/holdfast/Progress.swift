@@ -8,8 +8,8 @@ struct ProgressBar {
     private var text = ProgressText(isTerminal: isatty(STDERR_FILENO) == 1)
 
     /// Shows that `done` of `total` steps are done.
-    mutating func show(_ what: String, _ done: Int, of total: Int) {
-        if let next = text.show(what, done, of: total, after: .now - started) { write(next) }
+    mutating func show(_ label: String, _ done: Int, of total: Int) {
+        if let next = text.show(label, done, of: total, after: .now - started) { write(next) }
     }
 
     /// Removes the bar from the terminal.
@@ -37,22 +37,22 @@ struct ProgressText {
 
     /// Returns the text to write at the elapsed `time`; `nil` if it is too early for an update.
     mutating func show(
-        _ what: String,
+        _ label: String,
         _ done: Int,
         of total: Int,
         after time: Duration
     ) -> String? {
-        let pause = isTerminal ? Duration.milliseconds(200) : .seconds(10)
+        let updateInterval = isTerminal ? Duration.milliseconds(200) : .seconds(10)
         guard time >= Self.delay, total > 0 else { return nil }
-        if let lastShown, time - lastShown < pause { return nil }
+        if let lastShown, time - lastShown < updateInterval { return nil }
         lastShown = time
         let percent = min(100, done * 100 / total)
-        guard isTerminal else { return "\(what): \(percent) % (\(done) of \(total))\n" }
+        guard isTerminal else { return "\(label): \(percent) % (\(done) of \(total))\n" }
         isOnScreen = true
         let filled = percent * Self.width / 100
         let bar = String(repeating: "#", count: filled)
         let rest = String(repeating: " ", count: Self.width - filled)
-        return "\r[\(bar)\(rest)] \(percent) % \(what)\u{1b}[K"
+        return "\r[\(bar)\(rest)] \(percent) % \(label)\u{1b}[K"
     }
 
     /// Returns the text that removes the bar; `nil` if there is none.

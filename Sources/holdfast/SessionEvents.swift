@@ -53,9 +53,9 @@ struct SessionEventsCommand: AsyncParsableCommand {
     func run() async throws {
         var position = try savedCursor() ?? (all ? EventCursor.start : .now)
         var hasStarted = false
-        try await options.run(isEndless: true) { client in
-            while !isReaderGone() {
-                let page = try await client.retrying(while: { !once && !isReaderGone() }) {
+        try await options.run(isStreaming: true) { client in
+            while !isOutputClosed() {
+                let page = try await client.retrying(while: { !once && !isOutputClosed() }) {
                     [position] () async throws(HoldfastError) in
                     try await client.sessions.eventPage(after: position, limit: 1_000)
                 }
@@ -88,7 +88,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
             case .start: try await completeSince(page, client).map { (.new, $0) }
             default: (.continued, .now)
             }
-        return EndedSessions.remark(cluster: cluster, start) + "\n"
+        return EndedSessions.headerComment(cluster: cluster, start) + "\n"
     }
 
     /// Returns the time since which no event is missing; `nil` if the cluster has dropped none.
@@ -132,7 +132,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
             try DurableFile.append(Array(text.utf8), to: STDOUT_FILENO, named: "the output")
         } catch {
             // A reader that closes the pipe, such as `head`, is not an error.
-            if isReaderGone() { throw ExitCode.success }
+            if isOutputClosed() { throw ExitCode.success }
             throw failure(error)
         }
     }

@@ -9,11 +9,11 @@ struct NameAndValue: ExpressibleByArgument {
     let value: String
 
     init?(argument: String) {
-        guard let sign = argument.firstIndex(of: "="), sign > argument.startIndex else {
+        guard let separator = argument.firstIndex(of: "="), separator > argument.startIndex else {
             return nil
         }
-        name = String(argument[..<sign])
-        value = String(argument[argument.index(after: sign)...])
+        name = String(argument[..<separator])
+        value = String(argument[argument.index(after: separator)...])
     }
 }
 
@@ -26,7 +26,7 @@ struct SessionGet: AsyncParsableCommand {
     @OptionGroup var options: SessionOptionsGroup
 
     @Argument(help: "The session's id, or -.")
-    var id: GivenToken
+    var id: TokenArgument
 
     @Argument(help: "The fields to print; default: all.")
     var names: [String] = []
@@ -34,9 +34,9 @@ struct SessionGet: AsyncParsableCommand {
     func run() async throws {
         let token = try id.token()
         try await options.run { client in
-            let wanted = names.isEmpty ? nil : names
-            let fields = try await client.sessions.exactFields(of: token, named: wanted)
-            guard let fields else { throw notValid("not valid", options) }
+            let selection = names.isEmpty ? nil : names
+            let fields = try await client.sessions.exactFields(of: token, named: selection)
+            guard let fields else { throw reportInvalid("not valid", options) }
             options.show(Report(fields: fields))
         }
     }
@@ -51,7 +51,7 @@ struct SessionSet: AsyncParsableCommand {
     @OptionGroup var options: SessionOptionsGroup
 
     @Argument(help: "The session's id, or -.")
-    var id: GivenToken
+    var id: TokenArgument
 
     @Argument(help: "NAME=VALUE ...")
     var fields: [NameAndValue]
@@ -65,7 +65,7 @@ struct SessionSet: AsyncParsableCommand {
         for field in fields { values[field.name] = Array(field.value.utf8) }
         try await options.run { client in
             let version = try await client.sessions.set(values, in: token, ifVersion: ifVersion)
-            guard let version else { throw notValid("not valid", options) }
+            guard let version else { throw reportInvalid("not valid", options) }
             options.show(Report([("version", .number(version))]))
         }
     }
@@ -80,7 +80,7 @@ struct SessionUnset: AsyncParsableCommand {
     @OptionGroup var options: SessionOptionsGroup
 
     @Argument(help: "The session's id, or -.")
-    var id: GivenToken
+    var id: TokenArgument
 
     @Argument(help: "The fields to remove.")
     var names: [String]
@@ -89,7 +89,7 @@ struct SessionUnset: AsyncParsableCommand {
         let token = try id.token()
         try await options.run { client in
             guard let count = try await client.sessions.unset(names, in: token) else {
-                throw notValid("not valid", options)
+                throw reportInvalid("not valid", options)
             }
             options.show(Report([("removed", .number(Int64(count)))]))
         }
@@ -105,7 +105,7 @@ struct SessionTake: AsyncParsableCommand {
     @OptionGroup var options: SessionOptionsGroup
 
     @Argument(help: "The session's id, or -.")
-    var id: GivenToken
+    var id: TokenArgument
 
     @Argument(help: "The field's name.")
     var name: String
@@ -114,7 +114,7 @@ struct SessionTake: AsyncParsableCommand {
         let token = try id.token()
         try await options.run { client in
             guard let value = try await client.sessions.take(name, from: token) else {
-                throw notValid("no such field, or not valid", options)
+                throw reportInvalid("no such field, or not valid", options)
             }
             options.show(Report(fields: SessionFields([name: value])))
         }

@@ -7,6 +7,7 @@ import Glibc
 import HoldfastAdmin
 import HoldfastClient
 
+/// Named values that a command prints as text or JSON.
 struct Report {
     enum Value {
         case text(String)
@@ -118,24 +119,24 @@ struct Report {
         clock_gettime(CLOCK_REALTIME, &clock)
         let now = Timestamp(millisecondsSince1970: Int64(clock.tv_sec) * 1_000)
         let seconds = time.duration(since: now).components.seconds
-        let size = seconds.magnitude
+        let distance = seconds.magnitude
         let units: [(UInt64, String)] = [(86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")]
-        let unit = units.first { size >= 2 * $0.0 } ?? (1, "s")
-        let amount = "\(size / unit.0) \(unit.1)"
+        let unit = units.first { distance >= 2 * $0.0 } ?? (1, "s")
+        let amount = "\(distance / unit.0) \(unit.1)"
         return seconds < 0 ? "\(amount) ago" : "in \(amount)"
     }
 }
 
 /// Prints that a session is not valid, with its status, and returns the exit code.
-func notValid(_ status: String, _ options: SessionOptionsGroup) -> ExitCode {
+func reportInvalid(_ status: String, _ options: SessionOptionsGroup) -> ExitCode {
     options.show(Report([("status", .text(status))]))
     return ExitCode(1)
 }
 
-func notValid(_ answer: Validation, _ options: SessionOptionsGroup) -> ExitCode {
+func reportInvalid(_ answer: Validation, _ options: SessionOptionsGroup) -> ExitCode {
     switch answer {
-    case .valid: return notValid("valid", options)
-    case .expired: return notValid("expired", options)
+    case .valid: return reportInvalid("valid", options)
+    case .expired: return reportInvalid("expired", options)
     case .mismatch(let mismatch):
         options.show(
             Report([
@@ -144,12 +145,12 @@ func notValid(_ answer: Validation, _ options: SessionOptionsGroup) -> ExitCode 
             ])
         )
         return ExitCode(1)
-    case .unknown: return notValid("unknown", options)
-    case .revoked(let how):
+    case .unknown: return reportInvalid("unknown", options)
+    case .revoked(let revocation):
         options.show(
             Report([
-                ("status", .text("revoked")), ("revoked-at", .time(how.at)),
-                ("reason", .text(how.reason)), ("by", .text(how.by)),
+                ("status", .text("revoked")), ("revoked-at", .time(revocation.at)),
+                ("reason", .text(revocation.reason)), ("by", .text(revocation.by)),
             ])
         )
         return ExitCode(1)

@@ -2,6 +2,8 @@
 // is given as `-`, it is read from standard input, which does not appear in process lists.
 //
 // It must never print an id, except a new one from `create` or `rotate`.
+//
+// A session's handle is the non-secret part of its id; its subject is the user that it belongs to.
 
 import ArgumentParser
 import Glibc
@@ -26,6 +28,7 @@ struct SessionCommand: AsyncParsableCommand {
     )
 }
 
+/// Options shared by the commands that use the client library.
 struct SessionOptionsGroup: ParsableArguments {
     @OptionGroup var cluster: ClusterOptions
 
@@ -33,15 +36,15 @@ struct SessionOptionsGroup: ParsableArguments {
     var json = false
 
     /// Runs `body` with a client of the cluster. Prints a waiting notice after three seconds,
-    /// unless `isEndless` is set.
+    /// unless `isStreaming` is set.
     func run(
-        isEndless: Bool = false,
+        isStreaming: Bool = false,
         _ body: (HoldfastClient) async throws -> Void
     ) async throws {
         let waitingNotice = Task {
             // Cancelled if the reply arrives in time.
             try await Task.sleep(for: .seconds(3))
-            if !isEndless { reportError("waiting for the cluster to answer") }
+            if !isStreaming { reportError("waiting for the cluster to answer") }
         }
         defer { waitingNotice.cancel() }
         let logger = Logger(label: "session") { _ in SwiftLogNoOpLogHandler() }
@@ -90,7 +93,7 @@ private func readID() -> String {
 }
 
 /// Options of commands that create an id.
-struct IssuedID: ParsableArguments {
+struct NewIDOptions: ParsableArguments {
     @Flag(name: .shortAndLong, help: "Print only the session's new id, for scripts.")
     var quiet = false
 
@@ -100,14 +103,14 @@ struct IssuedID: ParsableArguments {
 }
 
 /// A session's id on the command line.
-struct GivenToken: ExpressibleByArgument {
+struct TokenArgument: ExpressibleByArgument {
     private let text: String
 
     init?(argument: String) { text = argument }
 
     func token() throws -> SessionToken {
-        let given = text == "-" ? readID() : text
-        guard let token = SessionToken(rawValue: given) else {
+        let input = text == "-" ? readID() : text
+        guard let token = SessionToken(rawValue: input) else {
             throw ValidationError(
                 "not a session id, which has 69 characters with a dot after the 22nd"
             )
@@ -126,7 +129,7 @@ struct SessionCreate: AsyncParsableCommand {
 
     @OptionGroup var options: SessionOptionsGroup
 
-    @OptionGroup var issued: IssuedID
+    @OptionGroup var output: NewIDOptions
 
     @Argument(help: "The session's subject, such as a user id.")
     var subject: String
@@ -168,7 +171,7 @@ struct SessionCreate: AsyncParsableCommand {
         for field in fields { session.fields[field.name] = Array(field.value.utf8) }
         try await options.run { client in
             let created = try await client.sessions.create(for: subject, session)
-            issued.show(created, options)
+            output.show(created, options)
         }
     }
 }
@@ -181,10 +184,10 @@ struct SessionRotate: AsyncParsableCommand {
 
     @OptionGroup var options: SessionOptionsGroup
 
-    @OptionGroup var issued: IssuedID
+    @OptionGroup var output: NewIDOptions
 
     @Argument(help: "The session's id, or -.")
-    var id: GivenToken
+    var id: TokenArgument
 
     @Option(help: "Seconds for which the old id remains valid.")
     var grace: Int?
@@ -197,10 +200,10 @@ struct SessionRotate: AsyncParsableCommand {
         try await options.run { client in
             let grace = grace.map { Duration.seconds($0) }
             switch try await client.sessions.rotate(token, grace: grace, assurance: aal) {
-            case .rotated(let session): issued.show(session, options)
-            case .expired: throw notValid("expired", options)
-            case .revoked: throw notValid("revoked", options)
-            case .unknown: throw notValid("unknown", options)
+            case .rotated(let session): output.show(session, options)
+            case .expired: throw reportInvalid("expired", options)
+            case .revoked: throw reportInvalid("revoked", options)
+            case .unknown: throw reportInvalid("unknown", options)
             }
         }
     }
@@ -224,9 +227,9 @@ struct SessionRevoke: AsyncParsableCommand {
     var by: String?
 
     func run() async throws {
-        let given = name == "-" ? readID() : name
-        let token = SessionToken(rawValue: given)
-        guard let handle = token?.handle ?? SessionHandle(rawValue: given) else {
+        let input = name == "-" ? readID() : name
+        let token = SessionToken(rawValue: input)
+        guard let handle = token?.handle ?? SessionHandle(rawValue: input) else {
             throw ValidationError("neither a session id nor a handle")
         }
         try await options.run { client in
@@ -288,7 +291,7 @@ struct SessionValidate: AsyncParsableCommand {
     @OptionGroup var options: SessionOptionsGroup
 
     @Argument(help: "The session's id, or -.")
-    var id: GivenToken
+    var id: TokenArgument
 
     @Option(help: "The address that presented the id.")
     var ip: String?
@@ -308,7 +311,7 @@ struct SessionValidate: AsyncParsableCommand {
                 touch: !noTouch,
                 fields: .all
             )
-            guard case .valid(let session) = answer else { throw notValid(answer, options) }
+            guard case .valid(let session) = answer else { throw reportInvalid(answer, options) }
             options.show(Report(session))
         }
     }
@@ -323,7 +326,7 @@ struct SessionRenew: AsyncParsableCommand {
     @OptionGroup var options: SessionOptionsGroup
 
     @Argument(help: "The session's id, or -.")
-    var id: GivenToken
+    var id: TokenArgument
 
     @Option(help: "New idle timeout in seconds; 0 for none.")
     var idle: Int?
@@ -341,9 +344,9 @@ struct SessionRenew: AsyncParsableCommand {
             )
             switch renewal {
             case .renewed(let state): options.show(Report(state))
-            case .expired: throw notValid("expired", options)
-            case .revoked: throw notValid("revoked", options)
-            case .unknown: throw notValid("unknown", options)
+            case .expired: throw reportInvalid("expired", options)
+            case .revoked: throw reportInvalid("revoked", options)
+            case .unknown: throw reportInvalid("unknown", options)
             }
         }
     }

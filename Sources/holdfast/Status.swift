@@ -19,8 +19,10 @@ struct Status: AsyncParsableCommand {
     func run() async throws {
         let status = await ClusterStatus.ask(cluster.find())
         say(json ? [status.json.encoded] : status.lines)
-        let isLed = (0..<status.groupCount).allSatisfy { status.leader(of: $0) != nil }
-        if !isLed { throw ExitCode(1) }
+        let allGroupsHaveLeaders = (0..<status.groupCount).allSatisfy {
+            status.leader(of: $0) != nil
+        }
+        if !allGroupsHaveLeaders { throw ExitCode(1) }
     }
 }
 
@@ -48,10 +50,10 @@ extension ClusterStatus {
                 lines.append("\("\(group)".padded(8))none")
                 continue
             }
-            let own = leader.groups[group]
+            let groupStatus = leader.groups[group]
             lines.append(
-                "\(group)".padded(8) + leader.name.padded(12) + "\(own.term)".padded(8)
-                    + "\(own.commit)"
+                "\(group)".padded(8) + leader.name.padded(12) + "\(groupStatus.term)".padded(8)
+                    + "\(groupStatus.commit)"
             )
         }
         return lines

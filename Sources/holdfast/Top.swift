@@ -26,28 +26,28 @@ struct Top: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let known = await cluster.find()
+        let knownCluster = await cluster.find()
         let isTerminal = isatty(STDOUT_FILENO) == 1
-        var previous = await ClusterStatus.ask(known)
-        var asked = ContinuousClock.now
+        var previous = await ClusterStatus.ask(knownCluster)
+        var previousTime = ContinuousClock.now
         repeat {
             // This throws only when the process ends.
             try await Task.sleep(for: .seconds(interval))
-            let status = await ClusterStatus.ask(known)
+            let status = await ClusterStatus.ask(knownCluster)
             if isTerminal { Swift.print("\u{1b}[H\u{1b}[2J", terminator: "") }
             let now = ContinuousClock.now
-            say(lines(status, since: previous, (now - asked) / .seconds(1)))
-            (previous, asked) = (status, now)
+            say(lines(status, since: previous, (now - previousTime) / .seconds(1)))
+            (previous, previousTime) = (status, now)
         } while isTerminal
     }
 
     private func lines(_ status: ClusterStatus, since previous: ClusterStatus, _ seconds: Double)
         -> [String]
     {
-        let heads = [
+        let headers = [
             "node", "reads/s", "writes/s", "read", "write", "sync", "sessions", "clients", "leads",
         ]
-        var lines = [heads.map { $0.padded(10) }.joined() + "state"]
+        var lines = [headers.map { $0.padded(10) }.joined() + "state"]
         for node in status.nodes {
             guard let before = previous.nodes.first(where: { $0.id == node.id }),
                 node.problem == nil, before.problem == nil
@@ -68,14 +68,14 @@ struct Top: AsyncParsableCommand {
         return lines + status.obstacles.map { "not ready: \($0)" }
     }
 
-    private func rate(_ times: Histogram, _ seconds: Double) -> String {
-        "\(Int((Double(times.count) / seconds).rounded()))"
+    private func rate(_ latencies: Histogram, _ seconds: Double) -> String {
+        "\(Int((Double(latencies.count) / seconds).rounded()))"
     }
 
     /// Returns the 99th percentile in milliseconds, to one decimal place.
-    private func percentile(_ times: Histogram) -> String {
-        guard times.count > 0 else { return "-" }
-        let tenths = (times.permille(990) + 99) / 100
+    private func percentile(_ latencies: Histogram) -> String {
+        guard latencies.count > 0 else { return "-" }
+        let tenths = (latencies.permille(990) + 99) / 100
         return "\(tenths / 10).\(tenths % 10)"
     }
 }

@@ -27,7 +27,7 @@ struct Tour: AsyncParsableCommand {
                 configuration: cluster.clientConfiguration(),
                 logger: logger
             ) { client in
-                try await Walk(client: client, script: clusterScript).all()
+                try await TourSteps(client: client, script: clusterScript).run()
             }
         } catch let error as HoldfastError {
             reportError("the cluster did not answer: \(error)")
@@ -41,17 +41,17 @@ struct Tour: AsyncParsableCommand {
 
 private struct BrokenGuarantee: Error { var text: String }
 
-private struct Walk {
+private struct TourSteps {
     let client: HoldfastClient
     let script: String?
 
-    func all() async throws {
+    func run() async throws {
         let session = try await step("alice logs in") {
             try await client.sessions.create(for: "alice")
         }
         say("      her session is \(session.state.handle), her id stays secret")
         try await step("100 requests, each validated by the leader") {
-            for _ in 0..<100 { try await mustBeValid(session.token) }
+            for _ in 0..<100 { try await requireValid(session.token) }
         }
         let renewal = try await step("she stays: the session is renewed") {
             try await client.sessions.renew(session.token, lifetime: .seconds(86_400))
@@ -79,14 +79,14 @@ private struct Walk {
             _ = try shell([script, "crash", leader])
         }
         try await step("her next request is answered by the new leader") {
-            try await mustBeValid(session.token)
+            try await requireValid(session.token)
         }
         try await step("\(leader) is started again") {
             _ = try shell([script, "start", leader])
         }
     }
 
-    private func mustBeValid(_ token: SessionToken) async throws {
+    private func requireValid(_ token: SessionToken) async throws {
         let validation = try await client.sessions.validate(token)
         guard case .valid = validation else {
             throw BrokenGuarantee(text: "a valid session was reported as \(validation)")
@@ -95,7 +95,7 @@ private struct Walk {
 
     @discardableResult
     private func step<Result>(
-        _ what: String,
+        _ title: String,
         _ body: () async throws -> Result
     ) async throws -> Result {
         let start = ContinuousClock.now
@@ -104,13 +104,13 @@ private struct Walk {
         let number = String(Int(time * 10))
         let tenths = number.count < 2 ? "0\(number)" : number
         let text = "\(tenths.dropLast()).\(tenths.suffix(1)) ms"
-        say(String(repeating: " ", count: max(0, 12 - text.count)) + text + "  " + what)
+        say(String(repeating: " ", count: max(0, 12 - text.count)) + text + "  " + title)
         return result
     }
 
     /// Runs a command and returns the first line of its output.
-    private func shell(_ words: [String]) throws -> String {
-        let command = words.map { "'\($0)'" }.joined(separator: " ")
+    private func shell(_ arguments: [String]) throws -> String {
+        let command = arguments.map { "'\($0)'" }.joined(separator: " ")
         guard let pipe = popen(command, "r") else {
             throw BrokenGuarantee(text: "\(command) could not be run")
         }

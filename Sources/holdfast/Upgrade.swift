@@ -1,4 +1,6 @@
 // Implements `holdfast upgrade`: enables the features of a new release after all nodes run it.
+//
+// The cluster level is the version of the features in use.
 
 import ArgumentParser
 import HoldfastAdmin
@@ -23,7 +25,7 @@ struct UpgradeOptions: ParsableArguments {
     var json = false
 
     /// Asks all nodes. Ends the process if none answers.
-    func ask(_ cluster: KnownCluster) async -> (status: UpgradeStatus, target: UInt64) {
+    func fetchStatus(_ cluster: KnownCluster) async -> (status: UpgradeStatus, target: UInt64) {
         let status = await UpgradeStatus.fetch(from: cluster)
         guard let target = status.target else {
             let problems = status.nodes.map { "\($0.name): \($0.problem ?? "no answer")" }
@@ -55,7 +57,7 @@ struct UpgradeStatusCommand: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let (status, target) = await options.ask(options.cluster.find())
+        let (status, target) = await options.fetchStatus(options.cluster.find())
         options.show(status, target)
     }
 }
@@ -74,7 +76,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = await options.cluster.find()
-        let (status, target) = await options.ask(cluster)
+        let (status, target) = await options.fetchStatus(cluster)
         if status.level != target {
             guard status.blockingNodes.isEmpty else {
                 reportError(status.advice(target))
@@ -92,6 +94,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
 }
 
 extension UpgradeStatus {
+    /// Describes the state of the upgrade and the operator's next step.
     fileprivate func advice(_ target: UInt64) -> String {
         let level = level ?? 1
         if level == target { return "The cluster is at level \(target): there is nothing to do." }

@@ -44,19 +44,19 @@ struct UserOptions: ParsableArguments {
     }
 
     /// Changes a user, which must exist.
-    func change(_ name: String, _ changes: [String], _ done: String) async throws {
-        let isKnown = try await run { users throws(Users.Failure) in
+    func change(_ name: String, _ changes: [String], _ successText: String) async throws {
+        let userExists = try await run { users throws(Users.Failure) in
             try await users.change(name, changes)
         }
-        try finish(name, isKnown, done)
+        try reportResult(name, userExists, successText)
     }
 
-    func finish(_ name: String, _ isKnown: Bool, _ done: String) throws {
-        guard isKnown else {
+    func reportResult(_ name: String, _ userExists: Bool, _ successText: String) throws {
+        guard userExists else {
             reportError("no user '\(name)'; see 'holdfast users list'")
             throw ExitCode(1)
         }
-        say(json ? "{\"name\":\(name.quoted)}" : "\(name) \(done)")
+        say(json ? "{\"name\":\(name.quoted)}" : "\(name) \(successText)")
     }
 }
 
@@ -69,7 +69,7 @@ struct PasswordOptions: ParsableArguments {
     var newPasswordFile: String?
 
     /// Returns the password and its verifier. `password` is `nil` if it came from the file.
-    func make() -> (password: String?, verifier: String) {
+    func resolve() -> (password: String?, verifier: String) {
         guard let newPasswordFile else {
             let new = PasswordVerifier.generate()
             return (new.password, new.verifier.text)
@@ -106,7 +106,7 @@ struct UsersAdd: AsyncParsableCommand {
     var role: UserRole
 
     func run() async throws {
-        let secret = password.make()
+        let secret = password.resolve()
         let role = role.word
         let isNew = try await options.run { users throws(Users.Failure) in
             try await users.add(name, role: role, verifier: secret.verifier)
@@ -134,11 +134,11 @@ struct UsersPassword: AsyncParsableCommand {
     var name: String
 
     func run() async throws {
-        let secret = password.make()
-        let isKnown = try await options.run { users throws(Users.Failure) in
+        let secret = password.resolve()
+        let userExists = try await options.run { users throws(Users.Failure) in
             try await users.change(name, ["VERIFIER", secret.verifier])
         }
-        guard isKnown else { return try options.finish(name, false, "") }
+        guard userExists else { return try options.reportResult(name, false, "") }
         PasswordOptions.show(name, secret.password, json: options.json)
     }
 }
@@ -202,10 +202,10 @@ struct UsersRemove: AsyncParsableCommand {
     var name: String
 
     func run() async throws {
-        let isKnown = try await options.run { users throws(Users.Failure) in
+        let userExists = try await options.run { users throws(Users.Failure) in
             try await users.remove(name)
         }
-        try options.finish(name, isKnown, "is removed")
+        try options.reportResult(name, userExists, "is removed")
     }
 }
 

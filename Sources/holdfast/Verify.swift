@@ -76,7 +76,7 @@ extension DataCheck {
     }
 
     private var verdict: String {
-        switch worst {
+        switch worstConsequence {
         case nil: "no damage found"
         case .tolerated: "the node starts with it: the data exists elsewhere in the directory"
         case .repaired:
@@ -88,9 +88,9 @@ extension DataCheck {
     }
 
     /// The most severe consequence; `nil` if there is no damage.
-    private var worst: Consequence? {
+    private var worstConsequence: Consequence? {
         let order: [Consequence] = [.refused, .repaired, .tolerated]
-        return order.first { one in problems.contains { $0.consequence == one } }
+        return order.first { consequence in problems.contains { $0.consequence == consequence } }
     }
 
     fileprivate var json: String {
