@@ -4,12 +4,12 @@
 
 /// The state of one client.
 struct Client {
-    struct Current {
+    struct PendingOperation {
         var work: Work
         /// The number of attempts that were lost or found no leader.
         var tries = 0
         /// The number of consecutive redirects.
-        var hops = 0
+        var redirectCount = 0
         /// When the attempt was sent.
         var called: UInt64 = 0
         /// Whether a request is in flight.
@@ -22,7 +22,7 @@ struct Client {
     var leaderHint = 0
     /// The sequence number of the current attempt. Replies to earlier attempts are ignored.
     var attempt: UInt64 = 0
-    var current: Current?
+    var current: PendingOperation?
     /// The operations left to run before the client stops; `nil` if it draws random operations.
     var script: [Work]?
 

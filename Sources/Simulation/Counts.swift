@@ -1,26 +1,48 @@
 // Counts the events of a run, to show which faults and code paths a passing run exercised.
 
-/// A kind of event to count.
+/// A kind of event to count. The case names are printed, and are the keys of `simulate --json`.
 package enum Counter: Int, CaseIterable, Sendable {
-    case events, turns, messages, frames, dropped, repeated, corrupted, refused, inexpressible
-    case answeredBack, unreachable, posthumous
+    case events, turns, messages, frames, dropped, repeated, corrupted, refused
+    /// Messages that the older peer protocol cannot encode.
+    case inexpressible
+    /// Messages sent on a connection that the receiver had opened.
+    case answeredBack
+    /// Messages dropped because the sender has no route to the receiver.
+    case unreachable
+    /// Packets that arrived after the sending process had crashed.
+    case posthumous
     case elections, leaders, transfers, stepDowns
     case starts, crashes, powerLosses, pauses, stalls, cuts, clogs
     case syncs, lostBatches, tornWrites, slowSyncs, hungSyncs, ioErrors, diskFull
-    case flippedBits, misdirectedWrites, oldImages, damageNoticed, salvages, repairsEnded
+    case flippedBits, misdirectedWrites
+    /// Logs that were replaced by an outdated copy.
+    case oldImages
+    case damageNoticed, salvages, repairsEnded
     case wipedDisks, oldIdsRefused
-    case releasesChanged, tooOld, levelsRaised
+    case releasesChanged
+    /// Nodes whose release was too old for the cluster.
+    case tooOld
+    case levelsRaised
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled
     case snapshotsDamaged, chunks
     case changesBegun, changesRefused, membershipsApplied, jointPhases, learnersPromoted
     case clockJumps, clockChanges, clockStops
-    case aimed, rests, corruptMachines, flippedMemory, divergences
+    /// Faults timed for a critical moment, such as just after an election.
+    case aimed
+    /// Periods in which all clients were idle.
+    case rests
+    case corruptMachines
+    case flippedMemory
+    /// Nodes that stopped because their state machine was corrupted.
+    case divergences
     case entries, commands, expiries, sessionsExpired, evictions
     case operations, attempts, answered, redirects, noLeader, overloaded, outOfSpace, unknown
     case created, validated, renewed, revoked, rotated, fieldWrites
     case keyWrites, keyReads, retriedCreates
     case leaseReads, quorumReads, lapsedLeases
-    case histories, undecided
+    case histories
+    /// Histories on which the linearizability search gave up.
+    case undecided
     /// Always 0. Kept because it is a released key of `simulate --json`.
     case violationsAvoided
 }

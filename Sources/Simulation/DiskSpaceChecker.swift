@@ -10,7 +10,7 @@ import SessionMachine
 enum DiskSpaceChecker {
     /// Checks the `entries` that a leader appended in a turn with at most `space` free. Returns the
     /// violation, or `nil`.
-    static func broken(_ entries: [Entry], with space: SpaceLevel) -> String? {
+    static func check(_ entries: [Entry], with space: SpaceLevel) -> String? {
         guard space != .ample else { return nil }
         for entry in entries {
             guard case .command(let payload) = entry.content else { continue }

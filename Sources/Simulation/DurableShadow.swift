@@ -15,7 +15,7 @@ struct DurableShadow {
     private var last: LogIndex { base.advanced(by: terms.count) }
 
     /// Records that the node lost part of its log and continues with the rest.
-    mutating func salvaged(base: LogIndex, _ entries: [Entry]) {
+    mutating func recordLoss(base: LogIndex, _ entries: [Entry]) {
         losses.append((self.base, terms))
         self.base = base
         terms = entries.map(\.term)
@@ -23,7 +23,7 @@ struct DurableShadow {
 
     /// Records previously truncated entries that reappeared because an outdated disk copy with a
     /// longer log was restored.
-    mutating func regained(_ entries: [Entry]) {
+    mutating func recordReappeared(_ entries: [Entry]) {
         terms.append(contentsOf: entries.drop { $0.index <= last }.map(\.term))
     }
 

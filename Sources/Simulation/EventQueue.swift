@@ -15,14 +15,14 @@ struct EventQueue<Payload> {
 
     private var heap: [Key] = []
     private var payloads: [Payload?] = []
-    private var free: [Int] = []
+    private var freeSlots: [Int] = []
     private var sequence: UInt64 = 0
 
     var count: Int { heap.count }
 
     mutating func schedule(_ payload: Payload, at time: UInt64) {
         let slot: Int
-        if let reused = free.popLast() {
+        if let reused = freeSlots.popLast() {
             slot = reused
             payloads[slot] = payload
         } else {
@@ -31,7 +31,7 @@ struct EventQueue<Payload> {
         }
         sequence += 1
         heap.append(Key(time: time, sequence: sequence, slot: slot))
-        rise(heap.count - 1)
+        siftUp(heap.count - 1)
     }
 
     /// Removes and returns the next event.
@@ -39,17 +39,17 @@ struct EventQueue<Payload> {
         guard let first = heap.first, let last = heap.popLast() else { return nil }
         if !heap.isEmpty {
             heap[0] = last
-            sink()
+            siftDown()
         }
         guard let payload = payloads[first.slot] else {
             preconditionFailure("a key without a payload")
         }
         payloads[first.slot] = nil
-        free.append(first.slot)
+        freeSlots.append(first.slot)
         return (first.time, payload)
     }
 
-    private mutating func rise(_ start: Int) {
+    private mutating func siftUp(_ start: Int) {
         var index = start
         let key = heap[index]
         while index > 0 {
@@ -61,7 +61,7 @@ struct EventQueue<Payload> {
         heap[index] = key
     }
 
-    private mutating func sink() {
+    private mutating func siftDown() {
         var index = 0
         let key = heap[0]
         while true {

@@ -30,7 +30,7 @@ extension GroupChecker {
     /// Compares a snapshot's membership with the one committed at its index. Returns the violation,
     /// or `nil`. An empty membership is allowed: a new node that replays the log from the start
     /// knows no members until it reaches the entry that adds it.
-    func broken(_ mark: SnapshotMark) -> String? {
+    func checkSnapshotMembership(_ mark: SnapshotMark) -> String? {
         guard mark.membership != .none, mark.position.index <= committed else { return nil }
         let known = memberships.last { $0.index <= mark.position.index }
         guard let known, known.membership != mark.membership else { return nil }
@@ -40,7 +40,7 @@ extension GroupChecker {
 }
 
 extension MemberRole {
-    func decides(in half: Half) -> Bool {
+    func isVoter(in half: Half) -> Bool {
         switch (self, half) {
         case (.voter, _), (.incoming, .new), (.outgoing, .old): true
         case (.incoming, .old), (.outgoing, .new), (.learner, _), (.joining, _): false
@@ -52,7 +52,7 @@ extension Membership {
     /// Returns the voters of one half of a joint membership. Outside of a joint phase both halves
     /// are the same.
     func votersOf(_ half: Half) -> [NodeID] {
-        members.filter { $0.role.decides(in: half) }.map(\.id)
+        members.filter { $0.role.isVoter(in: half) }.map(\.id)
     }
 
     var isJointByRole: Bool { votersOf(.old) != votersOf(.new) }

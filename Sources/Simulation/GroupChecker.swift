@@ -26,7 +26,7 @@ struct GroupChecker {
     private var leaders: [Term: NodeID] = [:]
     /// The first entry of each term that had a leader.
     private(set) var firstEntryOfTerm: [Term: LogPosition] = [:]
-    /// The time and term of each election that raised `highestTermLed`.
+    /// The time and term of each election that raised `highestLeaderTerm`.
     private var elections: [(time: UInt64, term: Term)] = []
     /// The granted votes.
     private var votes: [Term: [(candidate: NodeID, voter: NodeID)]] = [:]
@@ -40,7 +40,7 @@ struct GroupChecker {
     /// The membership that was committed last.
     var membership: Membership { memberships[memberships.count - 1].membership }
 
-    var highestTermLed: Term { elections.last?.term ?? .zero }
+    var highestLeaderTerm: Term { elections.last?.term ?? .zero }
 
     /// The highest index that was ever committed.
     var committed: LogIndex { LogIndex(UInt64(committedEntries.count)) }
@@ -87,7 +87,7 @@ struct GroupChecker {
             return "two leaders in term \(raft.term.rawValue)"
         }
         leaders[raft.term] = raft.id
-        if raft.term > highestTermLed {
+        if raft.term > highestLeaderTerm {
             elections.append((time, raft.term))
         }
         guard isNew else { return nil }
@@ -109,7 +109,7 @@ struct GroupChecker {
 
     /// Checks a quorum read requested at `time` (dissertation section 6.4). A majority confirmed
     /// the leader of `term` afterward, so no later term can have had a leader before `time`.
-    func checkQuorumRead(in term: Term, askedAt time: UInt64) -> String? {
+    func checkQuorumRead(in term: Term, submittedAt time: UInt64) -> String? {
         guard let last = elections.last(where: { $0.time < time }), last.term > term else {
             return nil
         }
@@ -119,7 +119,7 @@ struct GroupChecker {
     }
 
     /// Records a granted vote when it is sent.
-    mutating func voted(_ voter: NodeID, for candidate: NodeID, in term: Term) {
+    mutating func recordVote(_ voter: NodeID, for candidate: NodeID, in term: Term) {
         votes[term, default: []].append((candidate, voter))
     }
 

@@ -1,5 +1,6 @@
-// The operations of all clients, by object. Each plain key, and each subject with its sessions, is
-// checked separately (linearizability is local: Herlihy and Wing, 1990).
+// Records the operations of all clients and checks that they are linearizable. Each key, and each
+// subject (user) with its sessions, is checked separately (linearizability is local: Herlihy and
+// Wing, 1990).
 
 import Checkers
 
@@ -8,7 +9,7 @@ struct History {
     private var subjects: [Int: [SessionModel.Attempt]] = [:]
 
     /// Adds an attempt that was answered. Returns `false` if the reply does not match it.
-    mutating func answered(
+    mutating func recordReply(
         _ work: Work,
         _ reply: WorkReply,
         client: Int,
@@ -30,7 +31,7 @@ struct History {
     }
 
     /// Adds an attempt with an unknown outcome.
-    mutating func lost(_ work: Work, client: Int, called: UInt64) {
+    mutating func recordUnknownOutcome(_ work: Work, client: Int, called: UInt64) {
         guard !work.isRead else { return }
         switch work {
         case .key(let key, let call, _):
@@ -50,22 +51,22 @@ struct History {
     mutating func close(_ clients: [Client]) {
         for client in clients {
             guard let current = client.current, current.isInFlight else { continue }
-            lost(current.work, client: client.number, called: current.called)
+            recordUnknownOutcome(current.work, client: client.number, called: current.called)
         }
     }
 
     /// Returns one verdict for each object and checker, in a fixed order.
-    func check(clocks: ClockBounds, rules: SessionRules, claimsReads: Bool) -> [Verdict] {
+    func check(clocks: ClockBounds, rules: SessionRules, checksReads: Bool) -> [Verdict] {
         var verdicts: [Verdict] = []
         for key in keys.keys.sorted() {
             var history = keys[key] ?? []
-            if !claimsReads { history.removeAll { $0.call == .get } }
+            if !checksReads { history.removeAll { $0.call == .get } }
             verdicts.append(named("key \(key)", RegisterModel(clocks: clocks).verdict(on: history)))
             if key >= Workload.firstFloorKey { verdicts.append(FloorOracle.check(history)) }
         }
         for subject in subjects.keys.sorted() {
             var history = subjects[subject] ?? []
-            if !claimsReads { history = history.compactMap(withoutReads) }
+            if !checksReads { history = history.compactMap(withoutReads) }
             let model = SessionModel(clocks: clocks, rules: rules)
             verdicts.append(named("subject \(subject)", model.verdict(on: history)))
             let oracle = SessionOracle(clocks: clocks, rules: rules)

@@ -27,15 +27,15 @@ struct Network {
     private let options: NetworkOptions
     private var random: Stream
     private var links: [Link]
-    /// Indexed by node number. Frames between two calm nodes have normal latency and are never
-    /// dropped, duplicated or corrupted.
-    var isCalm: [Bool]
+    /// Indexed by node number. Frames between two fault-free nodes have normal latency and are
+    /// never dropped, duplicated or corrupted.
+    var isFaultFree: [Bool]
 
     init(options: NetworkOptions, seed: UInt64) {
         self.options = options
         random = Stream(seed: seed, .network)
         links = Array(repeating: Link(), count: Self.nodesMax * Self.nodesMax)
-        isCalm = Array(repeating: false, count: Self.nodesMax)
+        isFaultFree = Array(repeating: false, count: Self.nodesMax)
     }
 
     private func linkIndex(_ from: Int, _ to: Int) -> Int { from * Self.nodesMax + to }
@@ -44,22 +44,24 @@ struct Network {
     mutating func arrivals(from: Int, to: Int, at now: UInt64) -> [UInt64] {
         if isCut(from: from, to: to) { return [] }
         let index = linkIndex(from, to)
-        if isCalm[from], isCalm[to] { return [arrival(index, at: now, isCalm: true)] }
+        if isFaultFree[from], isFaultFree[to] {
+            return [arrival(index, at: now, isFaultFree: true)]
+        }
         let isClogged = links[index].cloggedUntil > now
         if random.chance(permille: isClogged ? options.clogLossPermille : options.dropPermille) {
             return []
         }
-        var arrivals = [arrival(index, at: now, isCalm: false)]
-        while arrivals.count < 4, random.chance(permille: options.repeatPermille) {
-            arrivals.append(arrival(index, at: now, isCalm: false))
+        var arrivals = [arrival(index, at: now, isFaultFree: false)]
+        while arrivals.count < 4, random.chance(permille: options.duplicatePermille) {
+            arrivals.append(arrival(index, at: now, isFaultFree: false))
         }
         return arrivals
     }
 
-    private mutating func arrival(_ index: Int, at now: UInt64, isCalm: Bool) -> UInt64 {
+    private mutating func arrival(_ index: Int, at now: UInt64, isFaultFree: Bool) -> UInt64 {
         var delay = random.between(options.latency)
-        if !isCalm, random.oneIn(options.tailOneIn) {
-            delay += random.magnitude(Time.millisecond...options.tail)
+        if !isFaultFree, random.oneIn(options.tailOneIn) {
+            delay += random.logUniform(Time.millisecond...options.tail)
         }
         var arrival = now + delay
         let isClogged = links[index].cloggedUntil > arrival
@@ -72,7 +74,7 @@ struct Network {
 
     /// Whether to damage the frame's bytes on the way.
     mutating func corrupts(from: Int, to: Int) -> Bool {
-        !(isCalm[from] && isCalm[to]) && random.chance(permille: options.corruptPermille)
+        !(isFaultFree[from] && isFaultFree[to]) && random.chance(permille: options.corruptPermille)
     }
 
     mutating func damage(_ bytes: inout ByteBuffer) {
@@ -85,7 +87,7 @@ struct Network {
 
     /// Returns how long it takes the other side to notice the broken connection; `nil` if it never
     /// does.
-    mutating func notice(from: Int, to: Int) -> UInt64? {
+    mutating func disconnectDelay(from: Int, to: Int) -> UInt64? {
         isCut(from: from, to: to) ? nil : random.between(options.latency)
     }
 
@@ -111,19 +113,32 @@ struct Network {
 
 /// A pattern of cut links.
 enum CutShape: CaseIterable {
-    case isolateOne, muteOne, deafenOne, halves, bridge, chain, random
+    /// One node can neither send nor receive.
+    case isolateOne
+    /// One node cannot send.
+    case muteOne
+    /// One node cannot receive.
+    case deafenOne
+    /// Two halves cannot reach each other.
+    case halves
+    /// Like `halves`, but one node reaches both.
+    case bridge
+    /// The nodes form a line, and each reaches only its neighbors.
+    case chain
+    /// Each link is cut at random.
+    case random
 
     /// Returns the links to cut, as (from, to). The first node of `order` has the special role in
     /// the pattern.
     func links(among order: [Int], _ random: inout Stream) -> [(Int, Int)] {
         let count = order.count
         guard count >= 2 else { return [] }
-        let one = order[0]
+        let first = order[0]
         let others = order.dropFirst()
         switch self {
-        case .isolateOne: return Self.between([one], others)
-        case .muteOne: return others.map { (one, $0) }
-        case .deafenOne: return others.map { ($0, one) }
+        case .isolateOne: return Self.between([first], others)
+        case .muteOne: return others.map { (first, $0) }
+        case .deafenOne: return others.map { ($0, first) }
         case .halves: return Self.between(order.prefix(count / 2), order.dropFirst(count / 2))
         case .bridge:
             // The first node reaches both sides.

@@ -8,7 +8,7 @@ import SessionMachine
 struct NodeClock: Sendable {
     /// The true time and the monotonic reading at the last change of speed. While the clocks are
     /// stopped, `time` is when they will resume.
-    private var since: (time: UInt64, own: UInt64)
+    private var anchor: (time: UInt64, reading: UInt64)
     /// The drift of the monotonic clock in parts per million: positive if fast, negative if slow.
     private(set) var driftPPM: Int64
     /// Nanoseconds by which the wall clock is ahead of true time.
@@ -18,15 +18,15 @@ struct NodeClock: Sendable {
     private static let epoch: UInt64 = 1_700_000_000_000
 
     init(start: UInt64, driftPPM: Int64, wallOffset: Int64) {
-        since = (0, start)
+        anchor = (0, start)
         self.driftPPM = driftPPM
         self.wallOffset = wallOffset
     }
 
     func instant(at time: UInt64) -> Instant {
-        let passed = max(time, since.time) - since.time
-        let elapsed = passed * UInt64(1_000_000 + driftPPM) / 1_000_000
-        return Instant(since.own + elapsed)
+        let trueElapsed = max(time, anchor.time) - anchor.time
+        let elapsed = trueElapsed * UInt64(1_000_000 + driftPPM) / 1_000_000
+        return Instant(anchor.reading + elapsed)
     }
 
     /// Returns the time of a correct wall clock.
@@ -47,23 +47,23 @@ struct NodeClock: Sendable {
     }
 
     mutating func setSpeed(driftPPM: Int64, at time: UInt64) {
-        since = (max(time, since.time), instant(at: time).rawValue)
+        anchor = (max(time, anchor.time), instant(at: time).rawValue)
         self.driftPPM = driftPPM
     }
 
     /// Stops both clocks until `end`, leaving them behind by the length of the stop.
     mutating func stop(at time: UInt64, until end: UInt64) {
-        since = (end, instant(at: time).rawValue)
+        anchor = (end, instant(at: time).rawValue)
         wallOffset -= Int64(end - time)
     }
 
     /// Restarts the clocks at `time`, if they are still stopped.
     mutating func restart(at time: UInt64) {
-        guard since.time > time else { return }
-        wallOffset += Int64(since.time - time)
-        since.time = time
+        guard anchor.time > time else { return }
+        wallOffset += Int64(anchor.time - time)
+        anchor.time = time
     }
 
     /// Resets the monotonic clock, because the host was restarted.
-    mutating func reboot(at time: UInt64, to own: UInt64) { since = (time, own) }
+    mutating func reboot(at time: UInt64, to reading: UInt64) { anchor = (time, reading) }
 }

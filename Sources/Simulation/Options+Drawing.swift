@@ -1,4 +1,5 @@
-// Draws the options of a run from its seed.
+// Generates the random options of a run from its seed. The order of the draws matters: changing it
+// changes the run of every seed, including the regression seeds in `failed-seeds.txt`.
 
 import RaftCore
 import Replica
@@ -42,9 +43,9 @@ extension Options {
             // count, decides when a follower may vote.
             votesWithheldFor = timeout * stream.between(1_000...2_000) / 1_000
         }
-        if stream.chance(permille: 120) { clients.makeImpatient(&stream) }
+        if stream.chance(permille: 120) { clients.useShortTimeouts(&stream) }
         // Vary the fault rate: at high rates the group has no time to recover between faults.
-        faults.hasten(by: stream.pick([1, 1, 1, 3, 8]))
+        faults.accelerate(by: stream.pick([1, 1, 1, 3, 8]))
         if mixesCodecs {
             // The older protocol cannot encode membership changes or snapshots (PeerWire,
             // `Encoding.inexpressible`).
@@ -56,7 +57,7 @@ extension Options {
         }
         joinersKnowOthers = stream.chance(permille: 700)
         clocks.stopWithProcess = stream.chance(permille: 400) && (reads == .quorum || exceedsDrift)
-        goesBack = stream.chance(permille: 400)
+        allowsDowngrades = stream.chance(permille: 400)
         if stream.chance(permille: 300) {
             faults.upgrade = Fault(
                 interval: 200 * Time.millisecond...stream.between(1...6) * Time.second,
@@ -68,26 +69,26 @@ extension Options {
     private static func limits(_ stream: inout Stream) -> RaftCore.Limits {
         var limits = RaftCore.Limits()
         if stream.chance(permille: 500) {
-            limits.appendBytesMax = Int(stream.magnitude(64...65_536))
-            limits.appendEntriesMax = Int(stream.magnitude(1...128))
+            limits.appendBytesMax = Int(stream.logUniform(64...65_536))
+            limits.appendEntriesMax = Int(stream.logUniform(1...128))
         }
         if stream.chance(permille: 500) {
-            limits.inflightMessagesMax = Int(stream.magnitude(1...64))
-            limits.inflightBytesMax = Int(stream.magnitude(64...65_536))
+            limits.inflightMessagesMax = Int(stream.logUniform(1...64))
+            limits.inflightBytesMax = Int(stream.logUniform(64...65_536))
         }
         if stream.chance(permille: 150) {
-            limits.uncommittedBytesMax = Int(stream.magnitude(2_048...32_768))
+            limits.uncommittedBytesMax = Int(stream.logUniform(2_048...32_768))
         }
         if stream.chance(permille: 150) { limits.waitingReadsMax = stream.between(1...8) }
-        limits.snapshotChunkBytesMax = Int(stream.magnitude(512...65_536))
+        limits.snapshotChunkBytesMax = Int(stream.logUniform(512...65_536))
         limits.snapshotBytesPerTickMax =
-            limits.snapshotChunkBytesMax * Int(stream.magnitude(1...32))
+            limits.snapshotChunkBytesMax * Int(stream.logUniform(1...32))
         limits.snapshotStreamsMax = stream.between(1...3)
-        limits.trailingEntries = stream.chance(permille: 300) ? 0 : Int(stream.magnitude(1...200))
+        limits.trailingEntries = stream.chance(permille: 300) ? 0 : Int(stream.logUniform(1...200))
         if stream.chance(permille: 300) {
-            limits.trailingBytesMax = Int(stream.magnitude(64...16_384))
+            limits.trailingBytesMax = Int(stream.logUniform(64...16_384))
         }
-        limits.promotionLagMax = Int(stream.magnitude(1...64))
+        limits.promotionLagMax = Int(stream.logUniform(1...64))
         return limits
     }
 
@@ -96,45 +97,45 @@ extension Options {
         let pending = Int(stream.between(1_500...5_000) * Time.millisecond / tick)
         var tuning = Tuning(parkingTicks: parking, pendingTicks: pending)
         if stream.chance(permille: 850) {
-            tuning.snapshotEntries = Int(stream.magnitude(8...256))
+            tuning.snapshotEntries = Int(stream.logUniform(8...256))
         }
         if stream.chance(permille: 200) {
-            tuning.snapshotBytes = Int(stream.magnitude(4_096...65_536))
+            tuning.snapshotBytes = Int(stream.logUniform(4_096...65_536))
         }
         if stream.chance(permille: 800) {
-            tuning.fingerprintEntries = Int(stream.magnitude(2...64))
+            tuning.fingerprintEntries = Int(stream.logUniform(2...64))
         }
         if stream.chance(permille: 300) {
-            tuning.appliedPerTurnMax = Int(stream.magnitude(1...64))
-            tuning.applyLagMax = Int(stream.magnitude(16...256))
+            tuning.appliedPerTurnMax = Int(stream.logUniform(1...64))
+            tuning.applyLagMax = Int(stream.logUniform(16...256))
         }
         return tuning
     }
 
     private static func network(_ stream: inout Stream, timeout: UInt64) -> NetworkOptions {
-        let fastest = stream.magnitude(30 * Time.microsecond...3 * Time.millisecond)
-        let slowest = fastest + stream.magnitude(10 * Time.microsecond...timeout / 16)
+        let fastest = stream.logUniform(30 * Time.microsecond...3 * Time.millisecond)
+        let slowest = fastest + stream.logUniform(10 * Time.microsecond...timeout / 16)
         let isLossy = stream.chance(permille: 650)
         return NetworkOptions(
             latency: fastest...slowest,
-            tailOneIn: stream.chance(permille: 500) ? stream.magnitude(20...2_000) : 0,
-            tail: stream.magnitude(10 * Time.millisecond...timeout * 2),
-            dropPermille: isLossy ? stream.magnitude(1...150) : 0,
-            repeatPermille: isLossy ? stream.magnitude(1...100) : 0,
-            corruptPermille: stream.chance(permille: 300) ? stream.magnitude(1...10) : 0,
+            tailOneIn: stream.chance(permille: 500) ? stream.logUniform(20...2_000) : 0,
+            tail: stream.logUniform(10 * Time.millisecond...timeout * 2),
+            dropPermille: isLossy ? stream.logUniform(1...150) : 0,
+            duplicatePermille: isLossy ? stream.logUniform(1...100) : 0,
+            corruptPermille: stream.chance(permille: 300) ? stream.logUniform(1...10) : 0,
             isOrdered: stream.chance(permille: 300),
             clogLossPermille: stream.pick([0, 0, 300, 1_000])
         )
     }
 
     private static func disk(_ stream: inout Stream, timeout: UInt64) -> DiskOptions {
-        let fastest = stream.magnitude(50 * Time.microsecond...4 * Time.millisecond)
+        let fastest = stream.logUniform(50 * Time.microsecond...4 * Time.millisecond)
         return DiskOptions(
             sync: fastest...(fastest * stream.between(1...8)),
-            slowOneIn: stream.chance(permille: 500) ? stream.magnitude(20...1_000) : 0,
-            slow: stream.magnitude(10 * Time.millisecond...timeout * 2),
-            errorOneIn: stream.chance(permille: 300) ? stream.magnitude(300...3_000) : 0,
-            snapshot: Time.millisecond...stream.magnitude(2 * Time.millisecond...Time.second)
+            slowOneIn: stream.chance(permille: 500) ? stream.logUniform(20...1_000) : 0,
+            slow: stream.logUniform(10 * Time.millisecond...timeout * 2),
+            errorOneIn: stream.chance(permille: 300) ? stream.logUniform(300...3_000) : 0,
+            snapshot: Time.millisecond...stream.logUniform(2 * Time.millisecond...Time.second)
         )
     }
 
@@ -144,24 +145,24 @@ extension Options {
         _ exceedsDrift: Bool
     ) -> ClockOptions {
         let bound = Int64(drift) * 1_000
-        let beyond = min(bound * 3 + 50_000, 900_000)
+        let excessiveDrift = min(bound * 3 + 50_000, 900_000)
         return ClockOptions(
-            driftPPMMax: exceedsDrift ? beyond : stream.chance(permille: 850) ? bound : 0,
+            driftPPMMax: exceedsDrift ? excessiveDrift : stream.chance(permille: 850) ? bound : 0,
             changesSpeed: stream.chance(permille: 300),
             slowest: nil,
             wallOffsetMax: stream.pick([0, 5, 50, 300]) * Time.millisecond,
             jumpMax: stream.pick([50, 400, 2_000, 3_600_000]) * Time.millisecond,
             rebootsClock: stream.chance(permille: 300),
-            tickDelayMax: stream.magnitude(10 * Time.microsecond...20 * Time.millisecond)
+            tickDelayMax: stream.logUniform(10 * Time.microsecond...20 * Time.millisecond)
         )
     }
 
     private static func stalls(_ stream: inout Stream, timeout: UInt64) -> StallOptions {
         let isOn = stream.chance(permille: 500)
         return StallOptions(
-            oneIn: isOn ? stream.magnitude(300...20_000) : 0,
-            readOneIn: stream.chance(permille: 500) ? stream.magnitude(10...500) : 0,
-            length: Time.millisecond...stream.magnitude(timeout / 2...timeout * 6)
+            oneIn: isOn ? stream.logUniform(300...20_000) : 0,
+            readOneIn: stream.chance(permille: 500) ? stream.logUniform(10...500) : 0,
+            length: Time.millisecond...stream.logUniform(timeout / 2...timeout * 6)
         )
     }
 
@@ -169,8 +170,8 @@ extension Options {
         var faults = FaultOptions()
         func fault(_ permille: UInt64, every seconds: ClosedRange<UInt64>) -> Fault? {
             let mean = stream.between(seconds) * Time.second
-            let short = stream.magnitude(Time.millisecond...Time.second)
-            let long = short + stream.magnitude(Time.millisecond...6 * Time.second)
+            let short = stream.logUniform(Time.millisecond...Time.second)
+            let long = short + stream.logUniform(Time.millisecond...6 * Time.second)
             guard stream.chance(permille: permille) else { return nil }
             return Fault(interval: mean / 8...mean * 2, length: short...long)
         }
@@ -188,15 +189,15 @@ extension Options {
         faults.membership = fault(550, every: 1...8)
         faults.transfer = fault(500, every: 1...10)
         faults.clock = fault(350, every: 3...15)
-        faults.scarceDisk = fault(200, every: 4...15)
+        faults.lowDiskSpace = fault(200, every: 4...15)
         return faults
     }
 
     private static func clients(_ stream: inout Stream) -> ClientOptions {
-        let think = stream.magnitude(40 * Time.millisecond...300 * Time.millisecond)
-        let idle = stream.magnitude(400 * Time.millisecond...2 * Time.second)
-        let life = stream.magnitude(Time.second...6 * Time.second)
-        let keyLife = stream.magnitude(100 * Time.millisecond...2 * Time.second)
+        let thinkTime = stream.logUniform(40 * Time.millisecond...300 * Time.millisecond)
+        let idle = stream.logUniform(400 * Time.millisecond...2 * Time.second)
+        let life = stream.logUniform(Time.second...6 * Time.second)
+        let keyLife = stream.logUniform(100 * Time.millisecond...2 * Time.second)
         var weights: [Int] = []
         for kind in Workload.Kind.allCases {
             let isOff = stream.chance(permille: 120)
@@ -205,17 +206,17 @@ extension Options {
         }
         return ClientOptions(
             count: stream.between(4...8),
-            think: think / 4...think * 2,
+            thinkTime: thinkTime / 4...thinkTime * 2,
             timeout: (300 * Time.millisecond)...stream.between(1...4) * Time.second,
-            latency: (50 * Time.microsecond)...stream.magnitude(
+            latency: (50 * Time.microsecond)...stream.logUniform(
                 Time.millisecond...20 * Time.millisecond
             ),
-            lossPermille: stream.chance(permille: 400) ? stream.magnitude(1...40) : 0,
-            strayPermille: stream.magnitude(10...400),
+            lossPermille: stream.chance(permille: 400) ? stream.logUniform(1...40) : 0,
+            randomTargetPermille: stream.logUniform(10...400),
             triesMax: stream.between(1...5),
             keys: stream.between(2...12),
             subjects: stream.between(2...Work.subjectsMax),
-            valueBytesMax: Int(stream.magnitude(8...2_048)),
+            valueBytesMax: Int(stream.logUniform(8...2_048)),
             idle: idle...idle * stream.between(1...6),
             life: life...life * stream.between(1...6),
             keyLife: keyLife...keyLife * stream.between(1...6),
@@ -226,7 +227,9 @@ extension Options {
 }
 
 extension FaultOptions {
-    mutating func hasten(by factor: UInt64) {
+    /// Makes process, network, leadership and membership faults `factor` times as frequent, and
+    /// shortens them by the same factor.
+    mutating func accelerate(by factor: UInt64) {
         let all: [WritableKeyPath<FaultOptions, Fault?>] = [
             \.crash, \.pause, \.cut, \.clog, \.transfer, \.membership,
         ]
@@ -242,7 +245,7 @@ extension FaultOptions {
 
 extension ClientOptions {
     /// Makes the clients retry so often that they fill the log of a leader without followers.
-    mutating func makeImpatient(_ stream: inout Stream) {
+    mutating func useShortTimeouts(_ stream: inout Stream) {
         count = stream.between(8...16)
         timeout = 60 * Time.millisecond...300 * Time.millisecond
         triesMax = stream.between(3...8)

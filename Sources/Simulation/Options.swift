@@ -13,10 +13,13 @@ package struct Options: Sendable {
     package var tick: UInt64
     package var electionTicks: Int
     package var heartbeatTicks: Int
+    /// How long a node refuses to vote after contact with a leader, in nanoseconds. Leases depend
+    /// on it.
     package var votesWithheldFor: UInt64
     package var reads: ReadRule
     /// Whether clocks drift more than the lease allows. If so, reads are not checked.
     package var exceedsDrift: Bool
+    /// The node with priority in elections, if any.
     package var preferred: NodeID?
     package var diskStallTicks: Int
     package var limits: RaftCore.Limits
@@ -26,7 +29,7 @@ package struct Options: Sendable {
     package var mixesCodecs: Bool
     /// Whether nodes may be downgraded to the first release before the cluster level is raised.
     /// Applies only to runs with upgrades.
-    package var goesBack: Bool
+    package var allowsDowngrades: Bool
     /// Whether the configuration of a node that is added later lists the earlier nodes.
     package var joinersKnowOthers: Bool
     package var network: NetworkOptions
@@ -50,7 +53,7 @@ package struct Options: Sendable {
     package var electionTimeout: UInt64 { tick * UInt64(electionTicks) }
 
     /// Whether reads must be linearizable in this run.
-    package var claimsReads: Bool { !exceedsDrift || sabotage == .claimsBeyondDrift }
+    package var checksReads: Bool { !exceedsDrift || sabotage == .checksReadsBeyondDrift }
 }
 
 /// Deliberate bugs in the driver or the state machine. Each breaks a guarantee that the replica
@@ -64,15 +67,15 @@ package enum Sabotage: CaseIterable, Sendable {
     /// log.
     case snapshotNotSynced
     /// Clocks drift by more than the lease allows, and reads are checked nevertheless.
-    case claimsBeyondDrift
+    case checksReadsBeyondDrift
     /// A read that should wait for a quorum is answered at once.
-    case readsAtOnce
+    case readsWithoutQuorum
     /// A wiped node returns under its old id, and no node refuses it.
     case admitsWipedDisk
     /// Damaged bytes on the disk are accepted as valid.
     case ignoresDamage
     /// A node does not respond to nodes that are neither in its log nor in its configuration.
-    case answersNoStranger
+    case ignoresUnknownPeers
 }
 
 package struct NetworkOptions: Sendable {
@@ -81,7 +84,7 @@ package struct NetworkOptions: Sendable {
     var tailOneIn: UInt64
     var tail: UInt64
     var dropPermille: UInt64
-    var repeatPermille: UInt64
+    var duplicatePermille: UInt64
     var corruptPermille: UInt64
     /// Whether a link delivers its frames in the order in which they were sent.
     var isOrdered: Bool
@@ -108,7 +111,9 @@ package struct ClockOptions: Sendable {
     var slowest: NodeID?
     /// The maximum initial error of a wall clock, in nanoseconds.
     var wallOffsetMax: UInt64
+    /// The maximum error of a wall clock after a jump, in nanoseconds.
     var jumpMax: UInt64
+    /// Whether a restart resets the monotonic clock.
     var rebootsClock: Bool
     /// Whether both clocks stop while the process is paused, as in a suspended virtual machine.
     /// Leases are unsafe in that case.
@@ -136,16 +141,22 @@ package struct FaultOptions: Sendable {
     var crash: Fault?
     var powerLoss: Fault?
     var pause: Fault?
+    /// A network partition.
     var cut: Fault?
+    /// Random links delay their frames.
     var clog: Fault?
+    /// All links of some nodes are clogged, then released node by node.
     var swizzle: Fault?
     var slowDisk: Fault?
     var hungDisk: Fault?
     var fullDisk: Fault?
-    var scarceDisk: Fault?
+    var lowDiskSpace: Fault?
+    /// Stored data is corrupted.
     var damage: Fault?
+    /// A whole disk is lost.
     var wipe: Fault?
     var membership: Fault?
+    /// A leadership transfer.
     var transfer: Fault?
     var clock: Fault?
     /// If set, all nodes start with the first release.
@@ -154,20 +165,23 @@ package struct FaultOptions: Sendable {
 
 package struct ClientOptions: Sendable {
     var count: Int
-    var think: ClosedRange<UInt64>
+    var thinkTime: ClosedRange<UInt64>
     var timeout: ClosedRange<UInt64>
     var latency: ClosedRange<UInt64>
     var lossPermille: UInt64
     /// The probability of sending a request to a random node instead of the last known leader.
-    var strayPermille: UInt64
+    var randomTargetPermille: UInt64
     var triesMax: Int
     var keys: Int
     var subjects: Int
     var valueBytesMax: Int
+    /// The idle timeouts of sessions.
     var idle: ClosedRange<UInt64>
+    /// The absolute timeouts of sessions.
     var life: ClosedRange<UInt64>
     var keyLife: ClosedRange<UInt64>
     /// The relative frequency of each `Workload.Kind`.
     var weights: [Int]
+    /// The probability that a login limits the number of its subject's sessions.
     var capPermille: UInt64
 }

@@ -10,13 +10,15 @@ import RaftCore
 /// The disk of one node.
 struct SimDisk: Sendable {
     /// What happens to the batch that is being written when the process crashes.
-    enum Fate: Sendable { case lost, torn, stored }
+    enum CrashOutcome: Sendable { case lost, torn, stored }
 
+    /// The last durable index and its chain hash (see `StoredRow`). Reveals a lost end of the log.
     struct DurableMark: Hashable, Sendable {
         var last: LogIndex
         var chain: UInt32
     }
 
+    /// The position and chain hash just before the first stored row.
     struct Base: Hashable, Sendable {
         var position: LogPosition
         var chain: UInt32
@@ -31,30 +33,31 @@ struct SimDisk: Sendable {
     }
 
     private(set) var rows: [StoredRow] = []
-    private(set) var hardState: Sealed<HardState>
-    private(set) var base: Sealed<Base>
-    private(set) var mark: Sealed<DurableMark>
+    private(set) var hardState: Checksummed<HardState>
+    private(set) var base: Checksummed<Base>
+    private(set) var mark: Checksummed<DurableMark>
     /// A second copy of term and vote, written before the batch that contains them.
-    private(set) var vote: Sealed<HardState>
-    /// An outdated copy of the log.
-    private var image: (base: Sealed<Base>, rows: [StoredRow])?
-    private var stores = 0
+    private(set) var vote: Checksummed<HardState>
+    /// A copy of the log, taken at every 32nd batch, for `restoreOutdatedCopy()`.
+    private var outdatedCopy: (base: Checksummed<Base>, rows: [StoredRow])?
+    private var batchCount = 0
     /// The end of the log as the writing process sees it, regardless of later disk damage.
     private var head: DurableMark
     /// The two newest snapshots, oldest first.
     private(set) var snapshots: [SnapshotFile]
+    /// A random id of this disk, by which peers detect that the disk was replaced.
     let incarnation: Incarnation
     /// `KnownPeers.encoded`; `nil` before the first peer.
-    var known: [UInt8]?
+    var knownPeers: [UInt8]?
 
     /// Creates a new disk with the initial, empty snapshot of every node.
     init(incarnation: Incarnation, first: SnapshotFile) {
         let origin = Base(position: .origin, chain: StoredRow.chain(from: .origin))
-        hardState = Sealed(HardState())
-        base = Sealed(origin)
+        hardState = Checksummed(HardState())
+        base = Checksummed(origin)
         head = DurableMark(last: .zero, chain: origin.chain)
-        mark = Sealed(head)
-        vote = Sealed(HardState())
+        mark = Checksummed(head)
+        vote = Checksummed(HardState())
         snapshots = [first]
         self.incarnation = incarnation
     }
@@ -66,11 +69,11 @@ struct SimDisk: Sendable {
     // MARK: Writing
 
     /// Whether the batch continues the stored log without a gap.
-    func fits(_ batch: PersistBatch) -> Bool {
+    func canAppend(_ batch: PersistBatch) -> Bool {
         guard let first = batch.entries.first else { return true }
         let base = batch.base ?? base.value.position
-        let isWhole = batch.base.map { !contains($0) } ?? false
-        let last = isWhole ? base.index : lastIndex
+        let replacesLog = batch.base.map { !contains($0) } ?? false
+        let last = replacesLog ? base.index : lastIndex
         return first.index > base.index && first.index <= last.next
     }
 
@@ -86,56 +89,58 @@ struct SimDisk: Sendable {
 
     /// Stores a batch durably, and then the mark; a crash may happen between the two.
     mutating func store(_ batch: PersistBatch, updatesMark: Bool = true) {
-        stores += 1
-        if stores.isMultiple(of: 32) { image = (base, rows) }
-        if let base = batch.base { cut(to: base) }
+        batchCount += 1
+        if batchCount.isMultiple(of: 32) { outdatedCopy = (base, rows) }
+        if let base = batch.base { compact(to: base) }
         if let first = batch.entries.first {
             let kept = first.index.rawValue - base.value.position.index.rawValue - 1
-            precondition(kept <= UInt64(rows.count), "call `fits` first")
+            precondition(kept <= UInt64(rows.count), "call `canAppend` first")
             rows.removeSubrange(Int(kept)...)
             for entry in batch.entries { rows.append(StoredRow(entry, after: lastChain)) }
             head = DurableMark(last: lastIndex, chain: lastChain)
         }
-        hardState = Sealed(batch.hardState)
+        hardState = Checksummed(batch.hardState)
         storeVote(batch.hardState)
         // A truncation always updates the mark, which must not cover entries that were removed.
-        let isShorter = mark.value.last >= (batch.entries.first?.index ?? lastIndex.next)
-        if updatesMark || isShorter || batch.base != nil {
-            mark = Sealed(head)
+        let truncatesMarkedRows = mark.value.last >= (batch.entries.first?.index ?? lastIndex.next)
+        if updatesMark || truncatesMarkedRows || batch.base != nil {
+            mark = Checksummed(head)
         }
     }
 
     /// Writes a mark that does not match the stored log, so that recovery fails. Models a batch
     /// written to a log that has silently lost rows.
     mutating func writeMismatchedMark() {
-        mark = Sealed(DurableMark(last: lastIndex, chain: ~lastChain))
+        mark = Checksummed(DurableMark(last: lastIndex, chain: ~lastChain))
     }
 
     /// Stores the vote, which has its own file and is written first, even if the rest of the batch
     /// is lost.
-    mutating func storeVote(_ state: HardState) { vote = Sealed(state) }
+    mutating func storeVote(_ state: HardState) { vote = Checksummed(state) }
 
     /// The durable hard state. Only term and vote can be newer in the second copy.
     private var durableHardState: HardState {
         var state = hardState.value
-        let other = vote.value
-        let isVoteKept = state.vote == nil || state.vote == other.vote
-        guard vote.isValid, other.term > state.term || (other.term == state.term && isVoteKept)
+        let voteCopy = vote.value
+        let isVoteKept = state.vote == nil || state.vote == voteCopy.vote
+        guard vote.isValid,
+            voteCopy.term > state.term || (voteCopy.term == state.term && isVoteKept)
         else { return state }
-        state.term = other.term
-        state.vote = other.vote
-        state.isRepairing = state.isRepairing || other.isRepairing
+        state.term = voteCopy.term
+        state.vote = voteCopy.vote
+        state.isRepairing = state.isRepairing || voteCopy.isRepairing
         return state
     }
 
-    private mutating func cut(to position: LogPosition) {
+    /// Drops the rows through `position`, or all rows if the log does not contain it.
+    private mutating func compact(to position: LogPosition) {
         let offset = Int(position.index.rawValue) - Int(base.value.position.index.rawValue)
         if offset >= 1, offset <= rows.count, entry(at: offset - 1)?.position == position {
-            base = Sealed(Base(position: position, chain: rows[offset - 1].chain))
+            base = Checksummed(Base(position: position, chain: rows[offset - 1].chain))
             rows.removeFirst(offset)
         } else if offset != 0 || base.value.position != position {
             rows.removeAll()
-            base = Sealed(Base(position: position, chain: StoredRow.chain(from: position)))
+            base = Checksummed(Base(position: position, chain: StoredRow.chain(from: position)))
             head = DurableMark(last: lastIndex, chain: lastChain)
         }
     }
@@ -170,7 +175,7 @@ struct SimDisk: Sendable {
 
     /// Returns the data for a starting process; `nil` if anything is damaged.
     func recover(isTrusted: Bool = false) -> Recovered? {
-        if isTrusted { return trusted() }
+        if isTrusted { return recoverUnverified() }
         guard hardState.isValid, base.isValid, mark.isValid else { return nil }
         var entries: [Entry] = []
         var chain = base.value.chain
@@ -198,7 +203,7 @@ struct SimDisk: Sendable {
 
     /// Returns the data without verifying it. Corrects each entry's index and term, so that only
     /// its content can be wrong.
-    private func trusted() -> Recovered? {
+    private func recoverUnverified() -> Recovered? {
         guard let snapshot = snapshots.last else { return nil }
         var entries: [Entry] = []
         var term = base.value.position.term
@@ -223,7 +228,7 @@ struct SimDisk: Sendable {
     mutating func salvage(origin: SnapshotFile) -> Bool {
         guard vote.isValid else { return false }
         snapshots.removeAll { !$0.isValid }
-        let isUsable = { (file: SnapshotFile, base: Sealed<Base>) in
+        let isUsable = { (file: SnapshotFile, base: Checksummed<Base>) in
             base.isValid && file.mark.position.index >= base.value.position.index
         }
         if let newest = snapshots.last, isUsable(newest, base) {
@@ -231,15 +236,15 @@ struct SimDisk: Sendable {
         } else {
             let start = snapshots.last?.mark.position ?? .origin
             if snapshots.isEmpty { snapshots = [origin] }
-            base = Sealed(Base(position: start, chain: StoredRow.chain(from: start)))
+            base = Checksummed(Base(position: start, chain: StoredRow.chain(from: start)))
             rows = []
         }
-        hardState = Sealed(
+        hardState = Checksummed(
             HardState(term: vote.value.term, vote: vote.value.vote, isRepairing: true)
         )
         vote = hardState
         open()
-        mark = Sealed(head)
+        mark = Checksummed(head)
         return true
     }
 
@@ -267,11 +272,11 @@ struct SimDisk: Sendable {
     /// Restores the outdated copy of the log. Returns `false` if there is no copy, or if it still
     /// matches the durable mark.
     mutating func restoreOutdatedCopy() -> Bool {
-        guard let image else { return false }
-        let last = image.base.value.position.index.advanced(by: image.rows.count)
-        let chain = image.rows.last?.chain ?? image.base.value.chain
+        guard let outdatedCopy else { return false }
+        let last = outdatedCopy.base.value.position.index.advanced(by: outdatedCopy.rows.count)
+        let chain = outdatedCopy.rows.last?.chain ?? outdatedCopy.base.value.chain
         guard last != mark.value.last || chain != mark.value.chain else { return false }
-        (base, rows) = image
+        (base, rows) = outdatedCopy
         return true
     }
 

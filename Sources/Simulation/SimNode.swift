@@ -27,7 +27,7 @@ enum NodeInput {
     case change(MembershipChange, ChangeToken)
     case raiseLevel(ClusterLevel)
     /// Triggers another turn to finish work left over from the last turn.
-    case nothing
+    case continueWork
 }
 
 /// One step of a process.
@@ -42,12 +42,13 @@ enum Step {
     /// The state machine has been read; the reply can be sent if the lease is still valid.
     case reply(ClientRequest, NodeReply, validUntil: Instant?)
     case changed(ChangeToken, ChangeAnswer)
+    /// Starts writing a snapshot of the state machine.
     case cut(SnapshotCut)
     case fetch(SnapshotFetch)
     case storeChunk(ReceivedChunk)
 }
 
-/// The volatile part of a node.
+/// The volatile part of a node. It works in turns: a turn is one iteration of its event loop.
 final class Process {
     var replica: Replica
     var clock: SteadyClock
@@ -64,14 +65,14 @@ final class Process {
     /// The last index whose state was checked.
     var applied = LogIndex.zero
     /// The Raft node at the start of the turn, for the checkers.
-    var before: RaftNode?
+    var raftBeforeTurn: RaftNode?
     /// The free disk space at the start of the turn, as far as the process knew.
     var spaceBefore = SpaceLevel.ample
     /// The term in which the last turn's reads were confirmed; the leadership may have ended in the
     /// same turn.
     var termOfReads = Term.zero
 
-    var known: KnownPeers
+    var knownPeers: KnownPeers
     var versions: PeerVersions
     /// The connection state of each peer: its accepted epoch and the encoder for messages to it.
     var links: [Link] = []
@@ -79,8 +80,10 @@ final class Process {
     var requests: [RequestToken: ClientRequest] = [:]
     var lastToken: UInt64 = 0
     /// The batch that the disk thread is writing.
-    var writing: PersistBatch?
-    var cutting: SnapshotFile?
+    var pendingBatch: PersistBatch?
+    /// The local snapshot that is being written.
+    var pendingSnapshot: SnapshotFile?
+    /// The leader's snapshot, as far as it has been received.
     var incoming: IncomingFile?
     /// Incremented for each incoming snapshot, to detect stale jobs.
     var incomingSerial: UInt64 = 0
@@ -102,10 +105,10 @@ final class Process {
         var bytes: [UInt8]
     }
 
-    init(replica: Replica, clock: SteadyClock, known: KnownPeers, versions: PeerVersions) {
+    init(replica: Replica, clock: SteadyClock, knownPeers: KnownPeers, versions: PeerVersions) {
         self.replica = replica
         self.clock = clock
-        self.known = known
+        self.knownPeers = knownPeers
         self.versions = versions
     }
 
@@ -134,7 +137,7 @@ final class Process {
 }
 
 /// The state of a node.
-enum Life: Equatable {
+enum NodeStatus: Equatable {
     case up
     /// Its process has crashed and can be restarted.
     case down
@@ -143,10 +146,12 @@ enum Life: Equatable {
 }
 
 /// The current faults of one node's disk.
-struct DiskTrouble {
+struct DiskFaultState {
     var slowUntil: UInt64 = 0
     var hungUntil: UInt64 = 0
+    /// Until this time writes fail for lack of space.
     var fullUntil: UInt64 = 0
+    /// Until this time the disk reports `SpaceLevel.low`.
     var lowUntil: UInt64 = 0
     var exhaustedUntil: UInt64 = 0
 
@@ -155,17 +160,18 @@ struct DiskTrouble {
     }
 
     /// When to check again whether a hanging write has finished.
-    var retry: UInt64 { hungUntil == .max ? .max : hungUntil + 1 }
+    var retryTime: UInt64 { hungUntil == .max ? .max : hungUntil + 1 }
 }
 
 /// One node of the simulated cluster.
 final class SimNode {
     let id: NodeID
-    var life = Life.down
+    var status = NodeStatus.down
     /// Identifies the node's current process. Events for earlier epochs are dropped.
     var epoch: UInt64 = 0
     var process: Process?
     var disk: SimDisk
+    /// An undamaged record of the node's durable state, for the checkers.
     var shadow = DurableShadow()
     var clock: NodeClock
     var codec: CodecVersion
@@ -173,8 +179,8 @@ final class SimNode {
     var release: ClusterLevel
     var pausedUntil: UInt64 = 0
     /// Whether steps became due during a pause.
-    var isWaiting = false
-    var trouble = DiskTrouble()
+    var hasDeferredSteps = false
+    var diskFaults = DiskFaultState()
     /// Whether its disk is damaged and no startup has detected it yet.
     var isDamaged = false
     var diskRandom: Stream
@@ -216,16 +222,16 @@ final class SimNode {
     }
 
     /// Whether the node reuses its id with a new, empty disk. All peers must refuse it.
-    var isImpostor = false
+    var isWipedWithOldID = false
 
     /// Whether all of its durable data is gone.
-    var isLost: Bool { life == .lost || isImpostor }
+    var isLost: Bool { status == .lost || isWipedWithOldID }
 
     /// Whether its disk has all data that it ever acknowledged.
     var isIntact: Bool { !isLost && !isDamaged && !disk.hardState.value.isRepairing }
 
     /// The term in which it leads; `nil` if it does not lead.
-    var termLed: Term? {
+    var leaderTerm: Term? {
         guard let raft = process?.replica.raft, raft.isLeader else { return nil }
         return raft.term
     }

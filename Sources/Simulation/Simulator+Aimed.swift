@@ -1,7 +1,8 @@
 // Injects faults aimed at critical moments. Consensus bugs tend to appear in a leader's first
 // milliseconds (Raft figure 8), in a joint phase, or at the end of a lease, and random faults
-// rarely hit those. A plot is a scripted sequence of faults. A rest pauses all clients, because
-// some bugs appear only in an idle group.
+// rarely hit those. A scenario is a scripted sequence of faults. All clients also pause at times,
+// because some bugs appear only in an idle group. A cut link drops messages; a clogged link delays
+// them.
 
 import RaftCore
 import Replica
@@ -12,39 +13,40 @@ package struct AimedOptions: Sendable {
     var leaderPermille: UInt64
     /// The probability of a fault right after a leader changes the membership.
     var memberPermille: UInt64
-    /// The interval between plots; `nil` disables them.
-    var plots: ClosedRange<UInt64>?
-    /// The interval between client rests; `nil` disables them.
-    var rests: ClosedRange<UInt64>?
+    /// The interval between scenarios; `nil` disables them.
+    var scenarioInterval: ClosedRange<UInt64>?
+    /// The interval between idle periods of the clients; `nil` disables them.
+    var idleInterval: ClosedRange<UInt64>?
 }
 
 extension AimedOptions {
     init(_ stream: inout Stream) {
         leaderPermille = stream.chance(permille: 350) ? stream.between(100...700) : 0
         memberPermille = stream.chance(permille: 400) ? stream.between(200...900) : 0
-        let plotEvery = stream.magnitude(Time.second...8 * Time.second)
-        plots = stream.chance(permille: 400) ? plotEvery / 2...plotEvery * 2 : nil
-        let restEvery = stream.magnitude(2 * Time.second...10 * Time.second)
-        rests = stream.chance(permille: 400) ? restEvery / 2...restEvery * 2 : nil
+        let scenarioPeriod = stream.logUniform(Time.second...8 * Time.second)
+        scenarioInterval =
+            stream.chance(permille: 400) ? scenarioPeriod / 2...scenarioPeriod * 2 : nil
+        let idlePeriod = stream.logUniform(2 * Time.second...10 * Time.second)
+        idleInterval = stream.chance(permille: 400) ? idlePeriod / 2...idlePeriod * 2 : nil
     }
 }
 
 /// A future step of an aimed fault.
 enum AimedStep {
-    case plot
-    case rest
+    case scenario
+    case idleClients
     /// Hits the process with a random fault.
-    case hit(Int, epoch: UInt64)
+    case randomFault(Int, epoch: UInt64)
     /// Makes the node the leader.
-    case lead(Int)
+    case makeLeader(Int)
     /// Cuts links.
     case cut([(from: Int, to: Int)], for: UInt64)
     /// Restarts a node so quickly that its votes are still withheld, and blocks messages from the
     /// leader to it.
-    case restart(Int, deafTo: Int)
+    case restart(Int, blockingLeader: Int)
 }
 
-private enum Plot: CaseIterable {
+private enum Scenario: CaseIterable {
     /// The leader's messages are blocked, and responses to its heartbeats arrive when other nodes
     /// may already lead.
     case lateAnswers
@@ -65,17 +67,17 @@ private enum Plot: CaseIterable {
 struct AimedState {
     var random: Stream
     /// Clients start no operations before this time.
-    var quietUntil: UInt64 = 0
+    var clientsIdleUntil: UInt64 = 0
     /// The leader that will transfer its leadership as soon as a read is waiting for heartbeats.
-    var armed: Int?
+    var leaderAwaitingRead: Int?
 
     init(seed: UInt64) { random = Stream(seed: seed, .aimed) }
 }
 
 extension Simulator {
     func scheduleAimed() {
-        schedule(.plot, options.aimed.plots)
-        schedule(.rest, options.aimed.rests)
+        schedule(.scenario, options.aimed.scenarioInterval)
+        schedule(.idleClients, options.aimed.idleInterval)
     }
 
     private func schedule(_ step: AimedStep, _ interval: ClosedRange<UInt64>?) {
@@ -86,15 +88,17 @@ extension Simulator {
     func perform(_ step: AimedStep) {
         guard phase == .safety else { return }
         switch step {
-        case .plot:
-            schedule(.plot, options.aimed.plots)
-            plot()
-        case .rest:
-            schedule(.rest, options.aimed.rests)
-            rest(for: aimed.random.between(options.electionTimeout...8 * options.electionTimeout))
-        case .hit(let number, let epoch):
-            if process(number, epoch) != nil { hit(nodes[number - 1]) }
-        case .lead(let number):
+        case .scenario:
+            schedule(.scenario, options.aimed.scenarioInterval)
+            runScenario()
+        case .idleClients:
+            schedule(.idleClients, options.aimed.idleInterval)
+            idleClients(
+                for: aimed.random.between(options.electionTimeout...8 * options.electionTimeout)
+            )
+        case .randomFault(let number, let epoch):
+            if process(number, epoch) != nil { injectRandomFault(nodes[number - 1]) }
+        case .makeLeader(let number):
             guard let leader = nodes.last(where: { $0.process?.replica.isLeader == true }) else {
                 return
             }
@@ -103,17 +107,19 @@ extension Simulator {
         case .restart(let number, let leader):
             crash(
                 nodes[number - 1],
-                restartAfter: aimed.random.magnitude(Time.millisecond...30 * Time.millisecond)
+                restartAfter: aimed.random.logUniform(Time.millisecond...30 * Time.millisecond)
             )
-            let deaf = aimed.random.between(options.electionTimeout...2 * options.electionTimeout)
-            network.clog(from: leader, to: number, until: now + deaf)
+            let blockedTime = aimed.random.between(
+                options.electionTimeout...2 * options.electionTimeout
+            )
+            network.clog(from: leader, to: number, until: now + blockedTime)
         }
     }
 
-    private func rest(for length: UInt64) {
+    private func idleClients(for length: UInt64) {
         counts[.rests] += 1
-        aimed.quietUntil = max(aimed.quietUntil, now + length)
-        note("clients rest")
+        aimed.clientsIdleUntil = max(aimed.clientsIdleUntil, now + length)
+        logTrace("clients rest")
     }
 
     // MARK: Leaders and joint phases
@@ -123,7 +129,7 @@ extension Simulator {
         guard phase == .safety, aimed.random.chance(permille: options.aimed.leaderPermille) else {
             return
         }
-        scheduleHit(node)
+        scheduleRandomFault(node)
     }
 
     /// Called when a leader starts or ends a joint phase.
@@ -131,12 +137,12 @@ extension Simulator {
         guard phase == .safety, aimed.random.chance(permille: options.aimed.memberPermille) else {
             return
         }
-        scheduleHit(node)
+        scheduleRandomFault(node)
         let side = drawSide(of: node)
-        let rest = (1...nodes.count).filter { !side.contains($0) }
+        let otherSide = (1...nodes.count).filter { !side.contains($0) }
         let timeout = options.electionTimeout
-        let length = aimed.random.magnitude(timeout...30 * timeout)
-        cut(CutShape.between(side, rest), for: length)
+        let length = aimed.random.logUniform(timeout...30 * timeout)
+        cut(CutShape.between(side, otherSide), for: length)
     }
 
     /// Returns the leader and some other nodes, to be separated from the rest: the new members and
@@ -151,24 +157,24 @@ extension Simulator {
             let new = others.filter(isNew)
             others.removeAll(where: isNew)
             aimed.random.shuffle(&others)
-            let few = others.prefix(max(0, (others.count + 1) / 2 - 1))
-            return [leader.number] + (new + few).map { Int($0.id.rawValue) }
+            let minority = others.prefix(max(0, (others.count + 1) / 2 - 1))
+            return [leader.number] + (new + minority).map { Int($0.id.rawValue) }
         default:
             others.removeAll { _ in aimed.random.chance(permille: 500) }
             return [leader.number] + others.map { Int($0.id.rawValue) }
         }
     }
 
-    private func scheduleHit(_ node: SimNode) {
-        let soon = 2 * options.tick * UInt64(options.heartbeatTicks)
-        let wait = aimed.random.magnitude(10 * Time.microsecond...soon)
-        queue.schedule(.aimed(.hit(node.number, epoch: node.epoch)), at: now + wait)
+    private func scheduleRandomFault(_ node: SimNode) {
+        let waitMax = 2 * options.tick * UInt64(options.heartbeatTicks)
+        let wait = aimed.random.logUniform(10 * Time.microsecond...waitMax)
+        queue.schedule(.aimed(.randomFault(node.number, epoch: node.epoch)), at: now + wait)
     }
 
-    private func hit(_ node: SimNode) {
+    private func injectRandomFault(_ node: SimNode) {
         counts[.aimed] += 1
         let timeout = options.electionTimeout
-        let length = aimed.random.magnitude(20 * Time.millisecond...5 * timeout)
+        let length = aimed.random.logUniform(20 * Time.millisecond...5 * timeout)
         let others = (1...nodes.count).filter { $0 != node.number }
         switch aimed.random.below(6) {
         case 0, 1: crash(node, restartAfter: length)
@@ -179,69 +185,72 @@ extension Simulator {
         }
     }
 
-    // MARK: Plots
+    // MARK: Scenarios
 
-    private func plot() {
+    private func runScenario() {
         guard let leader = leadingNode else { return }
         let voters = leader.membership.voters.map { Int($0.rawValue) }
-        var others = voters.filter { $0 != leader.number && nodes[$0 - 1].life == .up }
+        var others = voters.filter { $0 != leader.number && nodes[$0 - 1].status == .up }
         guard others.count >= 2, voters.contains(leader.number) else { return }
         aimed.random.shuffle(&others)
         counts[.aimed] += 1
-        let plot = aimed.random.pick(Plot.allCases)
-        note("\(plot) of \(leader.number)")
+        let scenario = aimed.random.pick(Scenario.allCases)
+        logTrace("\(scenario) of \(leader.number)")
         let timeout = options.electionTimeout
-        switch plot {
+        switch scenario {
         case .lateAnswers:
             for other in others {
-                let late = aimed.random.between(timeout / 2...timeout * 9 / 8)
-                network.clog(from: other, to: leader.number, until: now + late)
+                let delay = aimed.random.between(timeout / 2...timeout * 9 / 8)
+                network.clog(from: other, to: leader.number, until: now + delay)
             }
             cut(others.map { (leader.number, $0) }, for: 4 * timeout)
         case .restartWithWithheldVote:
             // The nodes that stay with the leader are just enough for a majority.
-            let near = others.prefix((voters.count / 2 + 1) - 1)
-            let far = others.dropFirst(near.count)
-            guard let restarting = near.first, !far.isEmpty else { return }
-            cut(CutShape.between(far, [leader.number]), for: 6 * timeout)
+            let connected = others.prefix((voters.count / 2 + 1) - 1)
+            let partitioned = others.dropFirst(connected.count)
+            guard let restarting = connected.first, !partitioned.isEmpty else { return }
+            cut(CutShape.between(partitioned, [leader.number]), for: 6 * timeout)
             let wait = aimed.random.between(timeout...3 * timeout)
-            let step = AimedStep.restart(restarting, deafTo: leader.number)
+            let step = AimedStep.restart(restarting, blockingLeader: leader.number)
             queue.schedule(.aimed(step), at: now + wait)
         case .lateTransfer:
             let target = others[0]
-            rest(for: 3 * timeout)
-            let late = aimed.random.between(timeout...timeout * 3 / 2)
-            network.clog(from: leader.number, to: target, until: now + late)
+            idleClients(for: 3 * timeout)
+            let delay = aimed.random.between(timeout...timeout * 3 / 2)
+            network.clog(from: leader.number, to: target, until: now + delay)
             cut([(target, leader.number)], for: 4 * timeout)
             deliver(.transfer(NodeID(UInt64(target))), to: leader.number, leader.epoch)
         case .transferBetweenReads:
-            aimed.armed = leader.number
+            aimed.leaderAwaitingRead = leader.number
         case .lateAcknowledgement:
             delayAcknowledgement(of: others, to: leader.number)
         case .lateSnapshot:
             let length = aimed.random.between(2 * timeout...4 * timeout)
             cut(others.map { ($0, leader.number) }, for: length)
-            let mute = AimedStep.cut(others.map { (leader.number, $0) }, for: length - timeout / 2)
-            queue.schedule(.aimed(mute), at: now + timeout / 2)
+            let cutOutgoing = AimedStep.cut(
+                others.map { (leader.number, $0) },
+                for: length - timeout / 2
+            )
+            queue.schedule(.aimed(cutOutgoing), at: now + timeout / 2)
         }
     }
 
     /// Called when a heartbeat is sent. If `transferBetweenReads` is armed for this node and a read
     /// is pending, delays the heartbeat responses and transfers the leadership.
     func aimAtRead(_ node: SimNode, _ process: Process) {
-        guard aimed.armed == node.number, phase == .safety,
+        guard aimed.leaderAwaitingRead == node.number, phase == .safety,
             process.requests.values.contains(where: { $0.work.isRead || $0.work.isValidate })
         else { return }
-        aimed.armed = nil
+        aimed.leaderAwaitingRead = nil
         let voters = node.membership.voters.map { Int($0.rawValue) }
-        guard let target = voters.first(where: { $0 != node.number && nodes[$0 - 1].life == .up })
+        guard let target = voters.first(where: { $0 != node.number && nodes[$0 - 1].status == .up })
         else { return }
         let timeout = options.electionTimeout
-        let late = now + aimed.random.between(timeout / 4...timeout)
+        let cloggedUntil = now + aimed.random.between(timeout / 4...timeout)
         for other in voters where other != node.number {
-            network.clog(from: other, to: node.number, until: late)
+            network.clog(from: other, to: node.number, until: cloggedUntil)
         }
-        note("\(node.number) is to transfer its leadership during a read")
+        logTrace("\(node.number) is to transfer its leadership during a read")
         deliver(.transfer(NodeID(UInt64(target))), to: node.number, node.epoch)
     }
 
@@ -249,17 +258,17 @@ extension Simulator {
     /// leader then rejoins, catches up and leads again, while the follower's messages to it are
     /// still delayed.
     private func delayAcknowledgement(of others: [Int], to leader: Int) {
-        guard let one = others.first, others.count >= 3 else { return }
+        guard let follower = others.first, others.count >= 3 else { return }
         let timeout = options.electionTimeout
-        let rest = (1...nodes.count).filter { $0 != leader && $0 != one }
-        let back = 5 * timeout
-        let end = back + aimed.random.between(3 * timeout...8 * timeout)
-        cut(CutShape.between(rest, [leader]), for: back)
-        cut(CutShape.between(rest, [one]), for: end + timeout)
-        network.clog(from: one, to: leader, until: now + end)
-        let deaf = AimedStep.cut([(leader, one)], for: end - timeout)
-        queue.schedule(.aimed(deaf), at: now + 2 * timeout)
-        queue.schedule(.aimed(.lead(leader)), at: now + back + timeout)
-        queue.schedule(.aimed(.lead(leader)), at: now + back + 2 * timeout)
+        let otherSide = (1...nodes.count).filter { $0 != leader && $0 != follower }
+        let rejoinAfter = 5 * timeout
+        let end = rejoinAfter + aimed.random.between(3 * timeout...8 * timeout)
+        cut(CutShape.between(otherSide, [leader]), for: rejoinAfter)
+        cut(CutShape.between(otherSide, [follower]), for: end + timeout)
+        network.clog(from: follower, to: leader, until: now + end)
+        let cutToFollower = AimedStep.cut([(leader, follower)], for: end - timeout)
+        queue.schedule(.aimed(cutToFollower), at: now + 2 * timeout)
+        queue.schedule(.aimed(.makeLeader(leader)), at: now + rejoinAfter + timeout)
+        queue.schedule(.aimed(.makeLeader(leader)), at: now + rejoinAfter + 2 * timeout)
     }
 }

@@ -1,4 +1,5 @@
-// Checks invariants after each turn, and the client history at the end of the run.
+// Checks invariants after each turn (one iteration of a node's event loop), and the linearizability
+// of the client history at the end of the run.
 
 import Bytes
 import Checkers
@@ -11,47 +12,54 @@ extension Simulator {
     /// Checks a node after a turn.
     func checkTurn(_ node: SimNode, _ process: Process) {
         let raft = process.replica.raft
-        guard let before = process.before else { preconditionFailure("every turn has a start") }
-        process.before = nil
-        process.termOfReads = before.isLeader ? before.term : raft.term
-        if node.isImpostor { return }
-        if before.isLeader, !raft.isLeader { counts[.stepDowns] += 1 }
-        if let broken = raft.brokenInvariant() { return fail("\(node.number): \(broken)") }
-        if let broken = raft.brokenTransition(from: before) {
-            return fail("\(node.number): \(broken)")
+        guard let before = process.raftBeforeTurn else {
+            preconditionFailure("every turn has a start")
         }
-        let ownFault =
+        process.raftBeforeTurn = nil
+        process.termOfReads = before.isLeader ? before.term : raft.term
+        if node.isWipedWithOldID { return }
+        if before.isLeader, !raft.isLeader { counts[.stepDowns] += 1 }
+        if let violation = raft.brokenInvariant() { return fail("\(node.number): \(violation)") }
+        if let violation = raft.brokenTransition(from: before) {
+            return fail("\(node.number): \(violation)")
+        }
+        let localViolation =
             checkRepair(of: raft, before: before, node)
-            ?? brokenDiskSpace(of: raft, before: before, process)
-        if let ownFault { return fail("\(node.number): \(ownFault)") }
-        mix(raft.term.rawValue << 32 ^ raft.log.last.index.rawValue << 8 ^ node.id.rawValue)
-        let broken =
+            ?? checkDiskSpace(of: raft, before: before, process)
+        if let localViolation { return fail("\(node.number): \(localViolation)") }
+        addToFingerprint(
+            raft.term.rawValue << 32 ^ raft.log.last.index.rawValue << 8 ^ node.id.rawValue
+        )
+        let violation =
             GroupChecker.checkTruncation(of: raft, before: before)
             ?? GroupChecker.checkCommitTerm(of: raft, before: before)
-            ?? (raft.isLeader ? brokenLeader(raft, before, node) : nil)
-        if let broken { return fail("\(node.number): \(broken)") }
+            ?? (raft.isLeader ? checkLeader(raft, before, node) : nil)
+        if let violation { return fail("\(node.number): \(violation)") }
         if raft.log.base != before.log.base {
-            let broken = checker.broken(raft.snapshot) ?? checker.checkLogBase(of: raft.log)
-            if let broken { return fail("\(node.number): \(broken)") }
+            let violation =
+                checker.checkSnapshotMembership(raft.snapshot) ?? checker.checkLogBase(of: raft.log)
+            if let violation { return fail("\(node.number): \(violation)") }
         }
         if raft.commit > node.checkedCommit {
             let isOnMajority = { (entry: Entry) in
                 self.isOnMajority(entry, of: raft.membership)
                     || self.isOnMajority(entry, of: before.membership)
             }
-            let broken = checker.checkCommits(
+            let violation = checker.checkCommits(
                 raft,
                 after: &node.checkedCommit,
                 isLeading: raft.isLeader || before.isLeader,
                 isOnMajority: isOnMajority
             )
-            if let broken { return fail("\(node.number): \(broken)") }
+            if let violation { return fail("\(node.number): \(violation)") }
         }
         checkMachine(node, process)
         node.membership = raft.membership
         if raft.membership[node.id] != nil { node.wasMember = true }
     }
 
+    /// Checks that a node whose log repair ended in this turn has all required entries again.
+    /// Returns the violation, or `nil`.
     private func checkRepair(
         of raft: RaftNode,
         before: RaftNode,
@@ -67,7 +75,7 @@ extension Simulator {
         }
     }
 
-    private func brokenDiskSpace(
+    private func checkDiskSpace(
         of raft: RaftNode,
         before: RaftNode,
         _ process: Process
@@ -75,27 +83,30 @@ extension Simulator {
         guard before.isLeader, raft.isLeader, before.term == raft.term else { return nil }
         // The space level may have changed during the turn, so use the more permissive level.
         let levels = [process.spaceBefore, process.replica.space]
-        let most = [SpaceLevel.ample, .low].first { levels.contains($0) } ?? .exhausted
-        return DiskSpaceChecker.broken(
+        let space = [SpaceLevel.ample, .low].first { levels.contains($0) } ?? .exhausted
+        return DiskSpaceChecker.check(
             raft.log.slice(after: before.log.last.index, through: raft.log.last.index),
-            with: most
+            with: space
         )
     }
 
     /// Checks that the node's decision on a hello agrees with the peer incarnations it has stored.
     func check(_ admission: Admission, of hello: Hello, at node: SimNode) {
         // With this sabotage or a wiped disk, a wrong decision is not the node's fault.
-        if options.sabotage == .admitsWipedDisk || node.isImpostor { return }
+        if options.sabotage == .admitsWipedDisk || node.isWipedWithOldID { return }
         if case .refused(.firstLevelOnly) = admission, hello.level == .first { return }
         let isRefused = if case .refused = admission { true } else { false }
         switch (node.peerIncarnations[hello.node], hello.incarnation) {
         case (nil, nil): if admission == .known { return }
         case (nil, _?): if admission == .new { return }
-        case (let was?, let now): if was == now ? admission == .known : isRefused { return }
+        case (let storedIncarnation?, let presented):
+            if storedIncarnation == presented ? admission == .known : isRefused { return }
         }
         fail("\(node.number) treats the hello of \(hello.node.rawValue) as \(admission)")
     }
 
+    /// Checks that the node applied only committed entries, and that its state matches the other
+    /// replicas' state at the same index.
     private func checkMachine(_ node: SimNode, _ process: Process) {
         let replica = process.replica
         if replica.applied > replica.raft.commit {
@@ -107,17 +118,17 @@ extension Simulator {
             // A leader's snapshot may have replaced the corrupted state machine, while a report of
             // the divergence is still pending.
             node.wasCorrupt = true
-            let isState = checker.matchesState(
+            let matchesGroup = checker.matchesState(
                 replica.applied,
                 digest: replica.machine.digest.rawValue
             )
-            node.isCorrupt = !isState || !replica.machine.isAsWritten
+            node.isCorrupt = !matchesGroup || !replica.machine.isAsWritten
             return
         }
-        mix(replica.machine.digest.rawValue)
+        addToFingerprint(replica.machine.digest.rawValue)
         let digest = replica.machine.digest.rawValue
-        if let broken = checker.checkAppliedState(replica.applied, digest: digest) {
-            fail("\(node.number): \(broken)")
+        if let violation = checker.checkAppliedState(replica.applied, digest: digest) {
+            fail("\(node.number): \(violation)")
         }
     }
 
@@ -133,10 +144,11 @@ extension Simulator {
 
     // MARK: The history
 
+    /// Checks all client operations against the models of keys and sessions.
     func checkHistory() {
         // Time stamps and durations are in whole milliseconds.
         let clocks = ClockBounds(
-            spread: stampSpread + 2 * Time.millisecond,
+            spread: stampErrorMax + 2 * Time.millisecond,
             settled: phases.settledAt,
             lateBy: PhaseState.lateBy
         )
@@ -150,7 +162,7 @@ extension Simulator {
         let verdicts = history.check(
             clocks: clocks,
             rules: rules,
-            claimsReads: options.claimsReads
+            checksReads: options.checksReads
         )
         for verdict in verdicts {
             counts[.histories] += 1
@@ -160,9 +172,11 @@ extension Simulator {
             case .undecided: counts[.undecided] += 1
             }
         }
-        if let first = nodes.compactMap({ $0.process?.replica }).max(by: { $0.applied < $1.applied }
+        if let newest = nodes.compactMap({ $0.process?.replica }).max(by: {
+            $0.applied < $1.applied
+        }
         ) {
-            let counters = first.machine.counters
+            let counters = newest.machine.counters
             counts[.commands] += counters.commands
             counts[.expiries] += counters.valuesExpired
             counts[.sessionsExpired] += counters.sessionsExpired

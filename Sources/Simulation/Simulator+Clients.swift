@@ -1,4 +1,5 @@
-// The clients, and the connections between them and the nodes.
+// Drives the simulated clients: sends their requests over a lossy network, handles replies,
+// redirects and timeouts, and records each attempt in the `History` for the linearizability check.
 
 import Checkers
 import RaftCore
@@ -6,20 +7,22 @@ import Replica
 import SessionMachine
 
 extension Simulator {
+    /// The index of the probe: a scripted client that tests for progress once faults have stopped.
     private var probe: Int { clients.count - 1 }
 
     // MARK: Requests
 
+    /// Retries the client's pending operation, or starts its next one.
     func wake(_ number: Int) {
         if clients[number].current == nil {
             if phase >= .whole, number != probe { return }
-            if phase == .safety, now < aimed.quietUntil {
+            if phase == .safety, now < aimed.clientsIdleUntil {
                 // Stagger the clients, so that they do not all resume at once.
-                let wait = clients[number].random.between(options.clients.think)
-                return queue.schedule(.wake(client: number), at: aimed.quietUntil + wait)
+                let wait = clients[number].random.between(options.clients.thinkTime)
+                return queue.schedule(.wake(client: number), at: aimed.clientsIdleUntil + wait)
             }
             guard let work = nextWork(number) else { return }
-            clients[number].current = Client.Current(work: work)
+            clients[number].current = Client.PendingOperation(work: work)
         }
         sendAttempt(number)
     }
@@ -58,16 +61,18 @@ extension Simulator {
     /// Returns the timeout of a client's attempt. Ordinary clients may give up early and retry, but
     /// the probe waits for the slowest possible reply.
     private func timeout(of number: Int) -> UInt64 {
-        let drawn = clients[number].random.between(options.clients.timeout)
-        guard number == probe else { return drawn }
+        let randomTimeout = clients[number].random.between(options.clients.timeout)
+        guard number == probe else { return randomTimeout }
         // A request first waits for a leader (parked), then for its result (pending).
         let longest = options.tuning.parkingTicks + options.tuning.pendingTicks
-        return max(drawn, UInt64(longest) * options.tick + Time.second)
+        return max(randomTimeout, UInt64(longest) * options.tick + Time.second)
     }
 
     private func target(of number: Int) -> Int {
-        let isStray = clients[number].random.chance(permille: options.clients.strayPermille)
-        if clients[number].leaderHint == 0 || isStray { return anyNode(for: number) }
+        let ignoresHint = clients[number].random.chance(
+            permille: options.clients.randomTargetPermille
+        )
+        if clients[number].leaderHint == 0 || ignoresHint { return anyNode(for: number) }
         return clients[number].leaderHint
     }
 
@@ -87,11 +92,11 @@ extension Simulator {
 
     /// Delivers a request to a node.
     func receive(_ request: ClientRequest, at node: SimNode) {
-        guard node.life == .up, let process = node.process else {
+        guard node.status == .up, let process = node.process else {
             return sendReply(.unreachable, to: request)
         }
         var request = request
-        request.floor = checker.committed
+        request.committedAtArrival = checker.committed
         process.inbox.append(.request(request))
         scheduleTurn(node, process)
     }
@@ -107,19 +112,19 @@ extension Simulator {
 
     // MARK: Replies
 
-    func answered(_ number: Int, _ attempt: UInt64, _ reply: NodeReply) {
+    func handleReply(_ number: Int, _ attempt: UInt64, _ reply: NodeReply) {
         guard clients[number].attempt == attempt, let current = clients[number].current,
             current.isInFlight
         else { return }
         clients[number].current?.isInFlight = false
         switch reply {
-        case .done(let reply): done(number, current, reply)
+        case .done(let reply): handleSuccess(number, current, reply)
         case .redirect(let leader):
             counts[.redirects] += 1
             clients[number].leaderHint = Int(leader.rawValue)
-            clients[number].current?.hops += 1
+            clients[number].current?.redirectCount += 1
             let wait =
-                current.hops < 4
+                current.redirectCount < 4
                 ? 0
                 : clients[number].random.between(
                     20 * Time.millisecond...200 * Time.millisecond
@@ -127,38 +132,38 @@ extension Simulator {
             queue.schedule(.wake(client: number), at: now + wait)
         case .noLeader:
             counts[.noLeader] += 1
-            tryElsewhere(number, current)
+            retryOnAnotherNode(number, current)
         case .overloaded:
             counts[.overloaded] += 1
-            tryElsewhere(number, current)
+            retryOnAnotherNode(number, current)
         case .outOfSpace:
             counts[.outOfSpace] += 1
-            tryElsewhere(number, current)
-        case .unreachable: tryElsewhere(number, current)
+            retryOnAnotherNode(number, current)
+        case .unreachable: retryOnAnotherNode(number, current)
         case .unknown, .broken:
             counts[.unknown] += 1
-            lost(number, current)
+            recordUnknownOutcome(number, current)
         }
     }
 
-    private func lost(_ number: Int, _ current: Client.Current) {
-        note("client \(number): \(current.work) of \(current.called) -> ?")
-        history.lost(current.work, client: number, called: current.called)
-        workload.lost(current.work)
-        tryElsewhere(number, current)
+    private func recordUnknownOutcome(_ number: Int, _ current: Client.PendingOperation) {
+        logTrace("client \(number): \(current.work) of \(current.called) -> ?")
+        history.recordUnknownOutcome(current.work, client: number, called: current.called)
+        workload.recordUnknownOutcome(current.work)
+        retryOnAnotherNode(number, current)
     }
 
-    func timedOut(_ number: Int, _ attempt: UInt64) {
+    func handleTimeout(_ number: Int, _ attempt: UInt64) {
         guard clients[number].attempt == attempt, let current = clients[number].current,
             current.isInFlight
         else { return }
         counts[.unknown] += 1
         clients[number].current?.isInFlight = false
-        lost(number, current)
+        recordUnknownOutcome(number, current)
     }
 
     /// Sends the same command to another node, or gives up after enough tries.
-    private func tryElsewhere(_ number: Int, _ current: Client.Current) {
+    private func retryOnAnotherNode(_ number: Int, _ current: Client.PendingOperation) {
         clients[number].leaderHint = 0
         clients[number].current?.tries += 1
         let isProbe = number == probe
@@ -168,27 +173,31 @@ extension Simulator {
         queue.schedule(.wake(client: number), at: now + wait)
     }
 
-    private func done(_ number: Int, _ current: Client.Current, _ reply: WorkReply) {
+    private func handleSuccess(
+        _ number: Int,
+        _ current: Client.PendingOperation,
+        _ reply: WorkReply
+    ) {
         counts[.answered] += 1
         count(current.work)
-        note("client \(number): \(current.work) -> \(reply)")
-        let fits = history.answered(
+        logTrace("client \(number): \(current.work) -> \(reply)")
+        let isValidReply = history.recordReply(
             current.work,
             reply,
             client: number,
             called: current.called,
             at: now
         )
-        if !fits { return fail("\(current.work) was answered \(reply)") }
+        if !isValidReply { return fail("\(current.work) was answered \(reply)") }
         endOperation(number)
-        if number == probe { probed() }
+        if number == probe { handleProbeReply() }
     }
 
     private func endOperation(_ number: Int) {
         operations += 1
         counts[.operations] += 1
         clients[number].current = nil
-        let wait = number == probe ? 0 : clients[number].random.between(options.clients.think)
+        let wait = number == probe ? 0 : clients[number].random.between(options.clients.thinkTime)
         queue.schedule(.wake(client: number), at: now + wait)
     }
 

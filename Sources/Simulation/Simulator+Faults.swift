@@ -6,9 +6,10 @@ import PeerWire
 import RaftCore
 import Replica
 
+/// The classes of random faults; `FaultOptions` describes them.
 enum FaultKind: Int, CaseIterable {
     case crash, powerLoss, pause, cut, clog, swizzle, slowDisk, hungDisk, fullDisk
-    case damage, wipe, membership, transfer, clock, scarceDisk, upgrade
+    case damage, wipe, membership, transfer, clock, lowDiskSpace, upgrade
 }
 
 struct FaultState {
@@ -38,7 +39,7 @@ extension Simulator {
         case .membership: return faults.membership
         case .transfer: return faults.transfer
         case .clock: return faults.clock
-        case .scarceDisk: return faults.scarceDisk
+        case .lowDiskSpace: return faults.lowDiskSpace
         case .upgrade: return faults.upgrade
         }
     }
@@ -54,10 +55,11 @@ extension Simulator {
         queue.schedule(.fault(kind), at: now + wait)
     }
 
+    /// Injects one fault of this kind, and schedules the next one.
     func inject(_ kind: FaultKind) {
         guard phase == .safety, let fault = fault(kind) else { return }
         scheduleFault(kind)
-        let length = faults.random.magnitude(fault.length)
+        let length = faults.random.logUniform(fault.length)
         switch kind {
         case .crash: withRandomNode { crash($0, restartAfter: length) }
         case .pause: withRandomNode { pause($0, for: length) }
@@ -69,22 +71,22 @@ extension Simulator {
         case .cut: cut(for: length)
         case .clog: clog(for: length)
         case .swizzle: swizzle(for: length)
-        case .slowDisk: withRandomNode { $0.trouble.slowUntil = now + length }
-        case .hungDisk: withRandomNode { $0.trouble.hungUntil = now + length }
-        case .fullDisk: withRandomNode { $0.trouble.fullUntil = now + length }
+        case .slowDisk: withRandomNode { $0.diskFaults.slowUntil = now + length }
+        case .hungDisk: withRandomNode { $0.diskFaults.hungUntil = now + length }
+        case .fullDisk: withRandomNode { $0.diskFaults.fullUntil = now + length }
         case .damage: withRandomNode { damage($0, restartAfter: length) }
         case .wipe: withRandomNode { wipe($0) }
         case .membership: requestChange()
         case .transfer: transfer()
         case .clock: withRandomNode { disturbClock($0) }
-        case .scarceDisk: withRandomNode { fill($0, until: now + length) }
+        case .lowDiskSpace: withRandomNode { exhaustDiskSpace($0, until: now + length) }
         case .upgrade: upgrade(restartAfter: length)
         }
     }
 
     /// Applies a fault to a random running node, with a bias toward the leader.
     private func withRandomNode(_ action: (SimNode) -> Void) {
-        let running = nodes.filter { $0.life == .up }
+        let running = nodes.filter { $0.status == .up }
         guard !running.isEmpty else { return }
         let leader = running.first { $0.process?.replica.isLeader == true }
         if let leader, faults.random.chance(permille: 350) { return action(leader) }
@@ -93,9 +95,10 @@ extension Simulator {
 
     // MARK: Network
 
+    /// Partitions the network in a random shape.
     private func cut(for length: UInt64) {
         let shape = faults.random.pick(CutShape.allCases)
-        note("the network is cut: \(shape)")
+        logTrace("the network is cut: \(shape)")
         cut(shape.links(among: cutOrder(), &faults.random), for: length)
     }
 
@@ -122,6 +125,7 @@ extension Simulator {
         queue.schedule(.heal(serial: faults.serial), at: now + length)
     }
 
+    /// Restores the links that the fault `serial` cut, unless another fault has cut them too.
     func heal(_ serial: UInt64) {
         guard phase == .safety else { return }
         let healed = faults.cuts.filter { $0.serial == serial }
@@ -130,7 +134,7 @@ extension Simulator {
         where !faults.cuts.contains(where: { $0.from == cut.from && $0.to == cut.to }) {
             network.heal(from: cut.from, to: cut.to)
         }
-        note("a cut is healed")
+        logTrace("a cut is healed")
     }
 
     /// Makes some links hold back their frames.
@@ -141,7 +145,7 @@ extension Simulator {
                 network.clog(from: from, to: to, until: now + length)
             }
         }
-        note("links are clogged")
+        logTrace("links are clogged")
     }
 
     /// Clogs all links of some nodes, then unclogs the nodes one by one in random order.
@@ -154,20 +158,20 @@ extension Simulator {
                 network.clog(from: other, to: number, until: end)
             }
         }
-        note("links are swizzled")
+        logTrace("links are swizzled")
     }
 
     // MARK: Disks
 
     /// Whether the node's disk can be lost without the group losing acknowledged data.
-    func mayLose(_ node: SimNode) -> Bool {
+    func canLoseDisk(_ node: SimNode) -> Bool {
         let intact = nodes.filter { $0.isIntact && $0.id != node.id }.map(\.number)
         return currentMemberships().allSatisfy { hasMajority(intact, of: $0) }
     }
 
     /// Damages the disk and usually restarts the node, which detects the damage at startup.
     private func damage(_ node: SimNode, restartAfter delay: UInt64) {
-        guard !node.isDamaged, !node.isImpostor, mayLose(node) else { return }
+        guard !node.isDamaged, !node.isWipedWithOldID, canLoseDisk(node) else { return }
         node.isDamaged = true
         switch faults.random.below(5) {
         case 4:
@@ -182,38 +186,38 @@ extension Simulator {
             node.disk.flipBit(&faults.random)
             counts[.flippedBits] += 1
         }
-        note("the disk of \(node.number) is damaged")
+        logTrace("the disk of \(node.number) is damaged")
         if faults.random.chance(permille: 700) { crash(node, restartAfter: delay) }
     }
 
     /// Makes the disk nearly or completely full. Writes to a full disk block until `end`.
-    private func fill(_ node: SimNode, until end: UInt64) {
-        node.trouble.lowUntil = end
-        note("\(node.number) has a nearly full disk")
+    private func exhaustDiskSpace(_ node: SimNode, until end: UInt64) {
+        node.diskFaults.lowUntil = end
+        logTrace("\(node.number) has a nearly full disk")
         guard faults.random.chance(permille: 400) else { return }
-        node.trouble.exhaustedUntil = end
-        node.trouble.hungUntil = max(node.trouble.hungUntil, end)
+        node.diskFaults.exhaustedUntil = end
+        node.diskFaults.hungUntil = max(node.diskFaults.hungUntil, end)
     }
 
     /// Replaces the disk with an empty one. Sometimes restarts the node under its old id; peers
     /// that knew its old disk refuse it. A node that bootstrapped its group alone is never
     /// restarted: it needs no peer, so it would start a second group.
     private func wipe(_ node: SimNode) {
-        guard !node.isImpostor, mayLose(node) else { return }
+        guard !node.isWipedWithOldID, canLoseDisk(node) else { return }
         counts[.wipedDisks] += 1
-        note("the disk of \(node.number) is lost")
+        logTrace("the disk of \(node.number) is lost")
         crash(node, restartAfter: nil)
         let old = node.disk.incarnation
         let isKnown = nodes.allSatisfy { other in
-            other.id == node.id || other.life != .up || other.peerIncarnations[node.id] == old
+            other.id == node.id || other.status != .up || other.peerIncarnations[node.id] == old
         }
-        node.life = .lost
-        guard isKnown, founders(of: node).voters != [node.id],
-            faults.random.chance(permille: 500), nodes.allSatisfy({ $0.life != .down })
+        node.status = .lost
+        guard isKnown, bootstrapMembership(of: node).voters != [node.id],
+            faults.random.chance(permille: 500), nodes.allSatisfy({ $0.status != .down })
         else { return }
         node.disk = Self.newDisk(
             node.id,
-            membership: founders(of: node),
+            membership: bootstrapMembership(of: node),
             salt: faults.random.next()
         )
         startWiped(node)
@@ -221,18 +225,19 @@ extension Simulator {
 
     // MARK: Clocks
 
+    /// Changes the speed of the node's monotonic clock, or makes its wall clock jump.
     private func disturbClock(_ node: SimNode) {
         guard faults.random.chance(permille: 600) || !options.clocks.changesSpeed else {
             counts[.clockChanges] += 1
             node.clock.setSpeed(driftPPM: drawDrift(node.id, &faults.random), at: now)
-            note("the clock of \(node.number) runs at another speed")
+            logTrace("the clock of \(node.number) runs at another speed")
             return
         }
         counts[.clockJumps] += 1
-        let jump = Int64(faults.random.magnitude(Time.millisecond...options.clocks.jumpMax))
+        let jump = Int64(faults.random.logUniform(Time.millisecond...options.clocks.jumpMax))
         node.clock.wallOffset = faults.random.chance(permille: 500) ? jump : -jump
         recordWallOffset(of: node)
-        note("the wall clock of \(node.number) jumps")
+        logTrace("the wall clock of \(node.number) jumps")
     }
 
     // MARK: Leadership
@@ -244,7 +249,7 @@ extension Simulator {
         guard !members.isEmpty else { return }
         let target = faults.random.pick(members).id
         counts[.transfers] += 1
-        note("\(leader.number) is to transfer its leadership to \(target.rawValue)")
+        logTrace("\(leader.number) is to transfer its leadership to \(target.rawValue)")
         deliver(.transfer(target), to: leader.number, leader.epoch)
     }
 

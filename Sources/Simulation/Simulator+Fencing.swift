@@ -14,7 +14,7 @@ struct FencingState {
     /// The number of state machines corrupted so far.
     var count = 0
     /// Whether writes are being sent so that the group reaches checkpoints.
-    var isDriving = false
+    var isAwaitingDetection = false
     /// The time by which the corrupted node must have stopped.
     var deadline = UInt64.max
 }
@@ -22,7 +22,7 @@ struct FencingState {
 extension Simulator {
     private static let corruptedMax = 2
     /// Twice as long as a leader waits for the digest of a node that is down.
-    private static let attestTicks: UInt64 = 80
+    private static let digestWaitTicks: UInt64 = 80
 
     /// Whether state machines are corrupted in this run: digests must be compared often enough.
     var corruptsMachines: Bool {
@@ -30,12 +30,12 @@ extension Simulator {
     }
 
     /// Returns the state machine with which `node` continues, possibly corrupted.
-    func corrupted(_ machine: SessionMachine, of node: SimNode) -> SessionMachine {
-        guard mayCorrupt(node) else { return machine }
+    func maybeCorrupt(_ machine: SessionMachine, of node: SimNode) -> SessionMachine {
+        guard canCorrupt(node) else { return machine }
         fencing.count += 1
         node.isCorrupt = true
         counts[.corruptMachines] += 1
-        note("the state machine of \(node.number) is corrupted")
+        logTrace("the state machine of \(node.number) is corrupted")
         var changed = machine
         if fencing.count % 2 == 0, changed.flipBit() {
             counts[.flippedMemory] += 1
@@ -46,7 +46,7 @@ extension Simulator {
         return changed
     }
 
-    private func mayCorrupt(_ node: SimNode) -> Bool {
+    private func canCorrupt(_ node: SimNode) -> Bool {
         guard corruptsMachines, phase == .whole, fencing.count < Self.corruptedMax,
             !node.isLost, !nodes.contains(where: \.isCorrupt)
         else { return false }
@@ -56,23 +56,23 @@ extension Simulator {
         let voters = leader.membership.voters
         let healthy = voters.count { id in
             let voter = nodes[Int(id.rawValue) - 1]
-            return id != node.id && voter.life == .up && !voter.isLost
+            return id != node.id && voter.status == .up && !voter.isLost
         }
         return !leader.membership.isJoint && voters.contains(node.id) && healthy * 2 > voters.count
     }
 
     /// Advances the corruption test once all uncorrupted nodes have converged. Returns `true` when
     /// the test is complete.
-    func fence() -> Bool {
+    func advanceFencingTest() -> Bool {
         guard corruptsMachines else { return true }
         for node in nodes where node.isCorrupt && !checker.membership.isVoter(node.id) {
-            // The node has since been removed, so it receives no more attestations.
+            // The node has since been removed, so it receives no more digests to compare.
             node.isCorrupt = false
             crash(node, restartAfter: nil)
         }
-        if fencing.isDriving {
+        if fencing.isAwaitingDetection {
             if !nodes.contains(where: \.isCorrupt) {
-                fencing.isDriving = false
+                fencing.isAwaitingDetection = false
                 return fencing.count >= Self.corruptedMax
             }
             if now > fencing.deadline { fail("a corrupted state machine was not detected") }
@@ -80,21 +80,22 @@ extension Simulator {
         }
         if !nodes.contains(where: \.isCorrupt) {
             guard leadingNode != nil else { return false }
-            let others = nodes.filter { $0.life == .up && mayCorrupt($0) }
+            let others = nodes.filter { $0.status == .up && canCorrupt($0) }
             guard !others.isEmpty else { return true }
             // Restart a node; `start` corrupts its state machine.
             let victim = phases.random.pick(others)
             crash(victim, restartAfter: Time.millisecond)
             return false
         }
-        drive()
+        sendCheckpointWrites()
         return false
     }
 
-    /// Sends enough writes to reach several checkpoints.
-    private func drive() {
-        fencing.isDriving = true
-        fencing.deadline = now + 20 * Time.second + Self.attestTicks * options.tick
+    /// Sends enough writes to reach several checkpoints, the log indexes at which replicas compare
+    /// their state digests.
+    private func sendCheckpointWrites() {
+        fencing.isAwaitingDetection = true
+        fencing.deadline = now + 20 * Time.second + Self.digestWaitTicks * options.tick
         let probe = clients.count - 1
         let writes = 4 * options.tuning.fingerprintEntries
         clients[probe].script = (0..<writes).map { _ in
@@ -104,7 +105,7 @@ extension Simulator {
     }
 
     /// Handles a node that stops itself.
-    func stopped(_ node: SimNode, _ reason: StopReason) {
+    func handleSelfStop(_ node: SimNode, _ reason: StopReason) {
         switch reason {
         case .diverged where node.isCorrupt || node.wasCorrupt: break
         case .memoryChanged where node.isCorrupt: break
@@ -113,7 +114,7 @@ extension Simulator {
             return fail("\(node.number) stops: \(reason)")
         }
         counts[.divergences] += 1
-        note("\(node.number) detects that its state machine is corrupted, and stops")
+        logTrace("\(node.number) detects that its state machine is corrupted, and stops")
         node.isCorrupt = false
         crash(node, restartAfter: 10 * Time.millisecond)
     }

@@ -8,25 +8,25 @@ import SessionMachine
 
 extension Simulator {
     /// Checks a leader after a turn. Returns the violation, or `nil`.
-    func brokenLeader(_ raft: RaftNode, _ before: RaftNode, _ node: SimNode) -> String? {
+    func checkLeader(_ raft: RaftNode, _ before: RaftNode, _ node: SimNode) -> String? {
         let isNew = !before.isLeader || before.term != raft.term
         return checker.checkLeader(raft, isNew: isNew, at: now)
-            ?? (isNew ? brokenElection(of: raft, before) : nil)
-            ?? brokenLease(of: raft, node)
-            ?? brokenMatch(of: raft)
+            ?? (isNew ? checkElection(of: raft, before) : nil)
+            ?? checkLease(of: raft, node)
+            ?? checkMatchIndexes(of: raft)
     }
 
     /// Checks that a majority voted for the new leader and that all earlier leases have expired.
     /// Each lease is measured on its holder's clock, which a paused holder may not have read yet.
-    private func brokenElection(of raft: RaftNode, _ before: RaftNode) -> String? {
+    private func checkElection(of raft: RaftNode, _ before: RaftNode) -> String? {
         let term = raft.term.rawValue
         let voters = checker.voters(for: raft.id, in: raft.term)
         let isElected = [raft.membership, before.membership].contains { membership in
             isMajority(of: membership) { voters.contains($0) }
         }
         if !isElected { return "leads term \(term) by the votes of \(voters.map(\.rawValue)) only" }
-        guard options.claimsReads else { return nil }
-        for other in nodes where other.id != raft.id && !other.isImpostor {
+        guard options.checksReads else { return nil }
+        for other in nodes where other.id != raft.id && !other.isWipedWithOldID {
             guard let holder = other.process?.replica.raft, holder.isLeader,
                 holder.term < raft.term, let end = holder.leaseEnd,
                 other.clock.instant(at: now) < end
@@ -38,11 +38,11 @@ extension Simulator {
 
     /// Checks that a lease ends before another node leads, and starts only after a commit in its
     /// term.
-    private func brokenLease(of raft: RaftNode, _ node: SimNode) -> String? {
-        guard options.claimsReads, let end = raft.leaseEnd, node.clock.instant(at: now) < end else {
+    private func checkLease(of raft: RaftNode, _ node: SimNode) -> String? {
+        guard options.checksReads, let end = raft.leaseEnd, node.clock.instant(at: now) < end else {
             return nil
         }
-        if checker.highestTermLed > raft.term {
+        if checker.highestLeaderTerm > raft.term {
             return "holds a lease of term \(raft.term.rawValue) after another was elected"
         }
         if raft.log.term(at: raft.commit) != raft.term {
@@ -52,7 +52,7 @@ extension Simulator {
     }
 
     /// Checks that followers of this term have all acknowledged entries on their disks.
-    private func brokenMatch(of raft: RaftNode) -> String? {
+    private func checkMatchIndexes(of raft: RaftNode) -> String? {
         for follower in raft.progress where follower.match > raft.log.base.index {
             let other = nodes[Int(follower.id.rawValue) - 1]
             // A follower in a later term may have replaced the entry.
@@ -66,7 +66,7 @@ extension Simulator {
 
     /// Checks that an entry that `raft` acknowledges matches its current leader's entry at the same
     /// index. Returns the violation, or `nil`.
-    func brokenAcknowledgement(in message: Message, of raft: RaftNode) -> String? {
+    func checkAcknowledgement(in message: Message, of raft: RaftNode) -> String? {
         guard case .appendResponse(.accepted(let match)) = message.body, message.term == raft.term,
             let leader = nodes[Int(message.to.rawValue) - 1].process?.replica.raft,
             leader.isLeader, leader.term == raft.term, match > leader.log.base.index,
@@ -76,11 +76,11 @@ extension Simulator {
         return "acknowledges entry \(match.rawValue), which is not its leader's"
     }
 
-    /// Whether a majority of the voters satisfies `passes` (both majorities in a joint phase).
-    func isMajority(of membership: Membership, _ passes: (NodeID) -> Bool) -> Bool {
+    /// Whether a majority of the voters satisfies `predicate` (both majorities in a joint phase).
+    func isMajority(of membership: Membership, _ predicate: (NodeID) -> Bool) -> Bool {
         [Half.new, .old].allSatisfy { half in
             let voters = membership.votersOf(half)
-            return voters.isEmpty || voters.count(where: passes) * 2 > voters.count
+            return voters.isEmpty || voters.count(where: predicate) * 2 > voters.count
         }
     }
 
@@ -89,7 +89,7 @@ extension Simulator {
 
     func recordWallOffset(of node: SimNode) {
         let offset = node.clock.wallOffset.magnitude
-        wallSpread = max(wallSpread, offset)
+        wallClockErrorMax = max(wallClockErrorMax, offset)
         if offset > Self.clockTolerance { wrongClocks.insert(node.id) }
     }
 
@@ -97,24 +97,25 @@ extension Simulator {
     /// clock error so far. While a majority of the clocks is correct, the stamp may be ahead by at
     /// most the startup tolerance plus the elapsed time.
     func checkStamp(_ time: MachineTime, of node: SimNode) {
-        let right = NodeClock.correctTime(at: now)
-        let off = time.difference(from: right).count * Time.millisecond
-        stampSpread = max(stampSpread, off)
+        let trueTime = NodeClock.correctTime(at: now)
+        let stampError = time.difference(from: trueTime).count * Time.millisecond
+        stampErrorMax = max(stampErrorMax, stampError)
         // The error accumulated so far by a clock with the maximum drift.
         let drift = now / 1_000_000 * options.clocks.driftPPMMax.magnitude
         // Allow 3 ms for rounding: a clock set from a peer rounds down the peer's time once and the
         // elapsed time twice.
-        if off > wallSpread + clockStopTime + drift + 3 * Time.millisecond {
+        if stampError > wallClockErrorMax + clockStopTime + drift + 3 * Time.millisecond {
             return fail(
-                "\(node.number) stamps a time with an error of \(off / Time.millisecond) ms"
+                "\(node.number) stamps a time with an error of \(stampError / Time.millisecond) ms"
             )
         }
         hasCorrectClockMajority =
             hasCorrectClockMajority && isMajority(of: node.membership) { !wrongClocks.contains($0) }
-        let ahead = time.duration(since: right).count * Time.millisecond
-        let gain = now + 2 * drift
-        let most = SteadyClock.differenceMax.count * Time.millisecond + Self.clockTolerance + gain
-        guard hasCorrectClockMajority, ahead > most else { return }
+        let ahead = time.duration(since: trueTime).count * Time.millisecond
+        let elapsedMax = now + 2 * drift
+        let aheadMax =
+            SteadyClock.differenceMax.count * Time.millisecond + Self.clockTolerance + elapsedMax
+        guard hasCorrectClockMajority, ahead > aheadMax else { return }
         fail("\(node.number) stamps a time that is \(ahead / Time.second) s ahead")
     }
 }

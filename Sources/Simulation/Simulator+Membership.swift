@@ -4,33 +4,33 @@
 import RaftCore
 import Replica
 
-struct Administration {
+struct OperatorState {
     var random: Stream
     /// The number of changes that the membership fault has requested.
-    var wanted = 0
+    var pendingChanges = 0
     var lastToken: UInt64 = 0
 
     init(seed: UInt64) { random = Stream(seed: seed, .membership) }
 }
 
 extension Simulator {
-    func requestChange() { administration.wanted += 1 }
+    func requestChange() { operatorState.pendingChanges += 1 }
 
     /// Called regularly: replaces lost nodes, and makes requested changes.
     func administer() {
         guard phase < .settled else { return }
         queue.schedule(
             .administer,
-            at: now + administration.random.between(200 * Time.millisecond...Time.second)
+            at: now + operatorState.random.between(200 * Time.millisecond...Time.second)
         )
-        guard phase == .safety, options.faults.membership != nil || hasLost else { return }
+        guard phase == .safety, options.faults.membership != nil || hasLostNode else { return }
         let leaders = nodes.filter { $0.process?.replica.isLeader == true }
         guard let leader = leaders.last, let change = nextChange(leader.membership),
             isSafe(change, leader.membership)
         else { return }
         if case .add(let id, _, _) = change { addIfNew(id) }
-        administration.lastToken += 1
-        let token = ChangeToken(rawValue: administration.lastToken)
+        operatorState.lastToken += 1
+        let token = ChangeToken(rawValue: operatorState.lastToken)
         deliver(.change(change, token), to: leader.number, leader.epoch)
     }
 
@@ -38,16 +38,16 @@ extension Simulator {
     /// undetected damage is not intact, because the group could not recover from it either.
     private func isSafe(_ change: MembershipChange, _ membership: Membership) -> Bool {
         var leaving: NodeID?
-        var coming: NodeID?
+        var newVoter: NodeID?
         switch change {
         case .remove(let id): leaving = id
-        case .add(let id, _, .whenCaughtUp(let replaced)): (coming, leaving) = (id, replaced)
-        case .promote(let id): coming = id
+        case .add(let id, _, .whenCaughtUp(let replaced)): (newVoter, leaving) = (id, replaced)
+        case .promote(let id): newVoter = id
         case .add: break
         }
         var voters = membership.members.filter { !$0.role.isLearner }.map(\.id)
-        voters.removeAll { $0 == leaving || $0 == coming }
-        if let coming { voters.append(coming) }
+        voters.removeAll { $0 == leaving || $0 == newVoter }
+        if let newVoter { voters.append(newVoter) }
         // A node that has not been started yet has nothing to lose.
         let intact = voters.count { voter in
             let index = Int(voter.rawValue) - 1
@@ -57,8 +57,10 @@ extension Simulator {
         return voters.isEmpty || intact * 2 > voters.count
     }
 
-    private var hasLost: Bool { nodes.contains(where: \.isLost) }
+    private var hasLostNode: Bool { nodes.contains(where: \.isLost) }
 
+    /// Returns the next change to request. Replacing a lost node takes priority over random
+    /// changes.
     private func nextChange(_ membership: Membership) -> MembershipChange? {
         if membership.isJoint { return nil }
         let lost = membership.members.first { nodes[Int($0.id.rawValue) - 1].isLost }
@@ -68,41 +70,41 @@ extension Simulator {
             if isJoining { return nil }
             return newMember(membership, replacing: lost.id)
         }
-        guard administration.wanted > 0 else { return nil }
-        administration.wanted -= 1
+        guard operatorState.pendingChanges > 0 else { return nil }
+        operatorState.pendingChanges -= 1
         return drawChange(membership)
     }
 
     private func drawChange(_ membership: Membership) -> MembershipChange? {
         let voters = membership.members.filter { !$0.role.isLearner }
         let learners = membership.members.filter { $0.role == .learner }
-        switch administration.random.below(6) {
+        switch operatorState.random.below(6) {
         case 0, 1:
-            guard voters.count < 7 else { return .remove(administration.random.pick(voters).id) }
+            guard voters.count < 7 else { return .remove(operatorState.random.pick(voters).id) }
             return newMember(membership, replacing: nil)
         case 2:
-            let replaced = administration.random.pick(voters).id
+            let replaced = operatorState.random.pick(voters).id
             return newMember(membership, replacing: replaced)
         case 3:
             guard !learners.isEmpty else { return nil }
-            return .promote(administration.random.pick(learners).id)
+            return .promote(operatorState.random.pick(learners).id)
         default:
-            let leaving = administration.random.pick(membership.members)
+            let leaving = operatorState.random.pick(membership.members)
             // Small groups are allowed, but rare.
             let isLarge = leaving.role.isLearner || voters.count > 3
-            guard isLarge || administration.random.chance(permille: 150) else { return nil }
+            guard isLarge || operatorState.random.chance(permille: 150) else { return nil }
             return .remove(leaving.id)
         }
     }
 
     /// Returns a change that adds a member. Reuses the id from an earlier failed addition, if any.
     private func newMember(_ membership: Membership, replacing: NodeID?) -> MembershipChange? {
-        let fresh = nodes.first { node in
+        let unusedNode = nodes.first { node in
             !node.isLost && node.id > membership.highestID && !node.wasMember
         }
-        guard fresh != nil || nodes.count < Network.nodesMax - 1 else { return nil }
-        let id = fresh?.id ?? NodeID(UInt64(nodes.count + 1))
-        let isManual = replacing == nil && administration.random.chance(permille: 300)
+        guard unusedNode != nil || nodes.count < Network.nodesMax - 1 else { return nil }
+        let id = unusedNode?.id ?? NodeID(UInt64(nodes.count + 1))
+        let isManual = replacing == nil && operatorState.random.chance(permille: 300)
         return .add(
             id,
             contact: Array("node-\(id.rawValue)".utf8),
@@ -113,35 +115,35 @@ extension Simulator {
     private func addIfNew(_ id: NodeID) {
         guard Int(id.rawValue) > nodes.count else { return }
         // A new node knows no peer incarnations, so it could not detect an old id on a new disk.
-        for node in nodes where node.isImpostor { retire(node) }
+        for node in nodes where node.isWipedWithOldID { retire(node) }
         addNode(id, membership: .none)
         queue.schedule(
             .start(Int(id.rawValue), epoch: 0),
-            at: now + administration.random.between(Time.millisecond...2 * Time.second)
+            at: now + operatorState.random.between(Time.millisecond...2 * Time.second)
         )
     }
 
-    func changed(_ token: ChangeToken, _ answer: ChangeAnswer, _ node: SimNode) {
+    func handleChangeAnswer(_ token: ChangeToken, _ answer: ChangeAnswer, _ node: SimNode) {
         switch answer {
         case .begun(let position):
             counts[.changesBegun] += 1
-            note("\(node.number) begins change \(token.rawValue) at \(position.text)")
+            logTrace("\(node.number) begins change \(token.rawValue) at \(position.text)")
         case .refused(let refusal):
             counts[.changesRefused] += 1
-            note("\(node.number) refuses change \(token.rawValue): \(refusal)")
+            logTrace("\(node.number) refuses change \(token.rawValue): \(refusal)")
         }
     }
 
     /// Starts a node on an empty disk under its old id.
     func startWiped(_ node: SimNode) {
-        node.life = .down
-        node.isImpostor = true
-        note("\(node.number) returns with an empty disk")
+        node.status = .down
+        node.isWipedWithOldID = true
+        logTrace("\(node.number) returns with an empty disk")
         start(node)
     }
 
     private func retire(_ node: SimNode) {
         crash(node, restartAfter: nil)
-        node.life = .lost
+        node.status = .lost
     }
 }

@@ -13,30 +13,33 @@ import Replica
 extension Simulator {
     // MARK: Sending
 
+    /// Checks an outgoing message against the invariants, then encodes and transmits it.
     func send(_ message: Message, _ node: SimNode, _ process: Process) {
         counts[.messages] += 1
         let raft = process.replica.raft
-        if !node.isImpostor, let broken = node.shadow.checkDurability(in: message, of: raft) {
-            return fail("\(node.number) \(broken): \(message.text)")
+        if !node.isWipedWithOldID,
+            let violation = node.shadow.checkDurability(in: message, of: raft)
+        {
+            return fail("\(node.number) \(violation): \(message.text)")
         }
-        note(message.text)
+        logTrace(message.text)
         let to = Int(message.to.rawValue)
         guard to >= 1, to <= nodes.count, to != node.number else {
             return fail("\(node.number) writes to node \(to), which does not exist")
         }
-        if !node.isImpostor {
-            if let broken = brokenAcknowledgement(in: message, of: raft) {
-                return fail("\(node.number) \(broken): \(message.text)")
+        if !node.isWipedWithOldID {
+            if let violation = checkAcknowledgement(in: message, of: raft) {
+                return fail("\(node.number) \(violation): \(message.text)")
             }
             if case .voteResponse(let response) = message.body, response.granted {
-                checker.voted(node.id, for: message.to, in: message.term)
+                checker.recordVote(node.id, for: message.to, in: message.term)
             }
         }
         if case .heartbeat = message.body { aimAtRead(node, process) }
         growLinks(process, to: to)
         switch route(to, from: node, process) {
         case .address: break
-        case .back: counts[.answeredBack] += 1
+        case .inboundConnection: counts[.answeredBack] += 1
         case .none:
             counts[.unreachable] += 1
             return
@@ -57,29 +60,30 @@ extension Simulator {
 
     /// How a message reaches another node.
     private enum Route {
+        /// On a connection that the sender opens to a known address.
         case address
         /// On a connection that the other node has opened.
-        case back
+        case inboundConnection
     }
 
     private func route(_ to: Int, from node: SimNode, _ process: Process) -> Route? {
         let other = nodes[to - 1]
-        let isFounder = node.number <= options.nodes
+        let isInitialNode = node.number <= options.nodes
         // A node's configuration lists only the nodes that existed when it was set up.
         let isConfigured =
-            isFounder ? to <= options.nodes : options.joinersKnowOthers && to < node.number
+            isInitialNode ? to <= options.nodes : options.joinersKnowOthers && to < node.number
         if isConfigured || process.replica.raft.membership[other.id] != nil { return .address }
-        if options.sabotage == .answersNoStranger { return nil }
+        if options.sabotage == .ignoresUnknownPeers { return nil }
         let link = process.links[to - 1]
-        return link.peerEpoch == other.epoch && !link.isRefused ? .back : nil
+        return link.peerEpoch == other.epoch && !link.isRefused ? .inboundConnection : nil
     }
 
     /// Sends the heartbeats that the encoders buffered during the turn.
     func flush(_ node: SimNode, _ process: Process) {
         for index in process.links.indices {
-            var urgent = ByteBuffer()
-            process.links[index].encoder.finishTurn(into: &urgent)
-            if urgent.readableBytes > 0 { transmit(urgent, from: node, to: index + 1) }
+            var heartbeats = ByteBuffer()
+            process.links[index].encoder.finishTurn(into: &heartbeats)
+            if heartbeats.readableBytes > 0 { transmit(heartbeats, from: node, to: index + 1) }
         }
     }
 
@@ -103,9 +107,9 @@ extension Simulator {
 
     // MARK: Receiving
 
-    func arrive(_ packet: Packet) {
+    func receivePacket(_ packet: Packet) {
         let node = nodes[packet.to - 1]
-        guard node.life == .up, let process = node.process else { return }
+        guard node.status == .up, let process = node.process else { return }
         let sender = nodes[packet.from - 1]
         guard isAdmitted(sender, packet.epoch, at: node, process) else { return }
         var bytes = packet.bytes
@@ -149,21 +153,21 @@ extension Simulator {
         }
         process.closeLink(from: sender.id)
         process.links[sender.number - 1].peerEpoch = epoch
-        guard let hello = exchange(hello(of: sender), from: sender, to: node) else { return false }
-        var known = process.known
+        guard let hello = roundTrip(hello(of: sender), from: sender, to: node) else { return false }
+        var known = process.knownPeers
         let admission = known.admit(hello)
         check(admission, of: hello, at: node)
         switch admission {
         case .known: break
         case .new:
-            process.known = known
-            node.disk.known = known.encoded
+            process.knownPeers = known
+            node.disk.knownPeers = known.encoded
             node.peerIncarnations[hello.node] = hello.incarnation
         case .refused where options.sabotage == .admitsWipedDisk: break
         case .refused(let refusal):
             counts[.refused] += 1
             if case .otherIncarnation = refusal { counts[.oldIdsRefused] += 1 }
-            note("\(node.number) refuses \(sender.number): \(refusal)")
+            logTrace("\(node.number) refuses \(sender.number): \(refusal)")
             process.links[sender.number - 1].isRefused = true
             if case .firstLevelOnly = refusal {
                 upgradeOutdated(sender, isMember: process.replica.raft.membership[sender.id] != nil)
@@ -187,12 +191,12 @@ extension Simulator {
             from: sender.id,
             wall: node.clock.wallTime(at: now),
             at: node.clock.instant(at: now),
-            nodes: max(node.membership.members.count, founders(of: node).members.count)
+            nodes: max(node.membership.members.count, bootstrapMembership(of: node).members.count)
         )
     }
 
-    /// Encodes and decodes the hello.
-    private func exchange(_ hello: Hello, from sender: SimNode, to node: SimNode) -> Hello? {
+    /// Encodes and decodes the hello (the handshake message), and checks that it is unchanged.
+    private func roundTrip(_ hello: Hello, from sender: SimNode, to node: SimNode) -> Hello? {
         var encoder = FrameEncoder(cluster: Self.cluster, version: .v1)
         var bytes = ByteBuffer()
         encoder.encode(hello, to: node.id, into: &bytes)
@@ -209,13 +213,15 @@ extension Simulator {
         }
         do {
             guard
-                case .hello(let read)? = try FrameDecoder(cluster: Self.cluster).next(from: &bytes)
+                case .hello(let decoded)? = try FrameDecoder(cluster: Self.cluster).next(
+                    from: &bytes
+                )
             else {
                 fail("a hello is read as something else")
                 return nil
             }
-            if read != hello { fail("\(hello) is read as \(read)") }
-            return read
+            if decoded != hello { fail("\(hello) is read as \(decoded)") }
+            return decoded
         } catch {
             fail("a hello cannot be read: \(error)")
             return nil

@@ -16,13 +16,13 @@ extension Simulator {
             driftPPM: drawDrift(id, &random),
             wallOffset: drawWallOffset(&random)
         )
-        let isOld = options.mixesCodecs && random.chance(permille: 500)
+        let usesOldCodec = options.mixesCodecs && random.chance(permille: 500)
         nodes.append(
             SimNode(
                 id: id,
                 disk: Self.newDisk(id, membership: membership, salt: random.next()),
                 clock: clock,
-                codec: isOld ? .v1 : .v2,
+                codec: usesOldCodec ? .v1 : .v2,
                 // A node that is added later has the release that the operator uses at that time.
                 release: options.faults.upgrade != nil && nodes.count < options.nodes
                     ? .first : .latest,
@@ -40,10 +40,11 @@ extension Simulator {
         let mark = SnapshotMark(position: .origin, membership: membership)
         return SimDisk(
             incarnation: incarnation,
-            first: SnapshotFile(mark: mark, bytes: Work.firstMachine().encodedSnapshot())
+            first: SnapshotFile(mark: mark, bytes: Work.initialStateMachine().encodedSnapshot())
         )
     }
 
+    /// Returns a random clock drift in parts per million.
     func drawDrift(_ id: NodeID, _ random: inout Stream) -> Int64 {
         let bound = options.clocks.driftPPMMax
         if let slowest = options.clocks.slowest { return id == slowest ? -bound : bound }
@@ -62,8 +63,10 @@ extension Simulator {
 
     // MARK: Starting
 
+    /// Recovers the node's disk, starts a process from it, and checks that no durable state was
+    /// lost.
     func start(_ node: SimNode) {
-        guard node.life == .down else { return }
+        guard node.status == .down else { return }
         let isTrusted = options.sabotage == .ignoresDamage
         let found = node.disk.recover(isTrusted: isTrusted) ?? salvage(node)
         guard var recovered = found, let machine = machine(of: recovered.snapshot) else { return }
@@ -74,7 +77,7 @@ extension Simulator {
         node.wasCorrupt = false
         node.epoch += 1
         node.starts += 1
-        node.life = .up
+        node.status = .up
         counts[.starts] += 1
         node.checkedCommit = .zero
         if node.starts > 1, options.clocks.rebootsClock {
@@ -96,7 +99,7 @@ extension Simulator {
         var replica = Replica(
             group: Self.group,
             raft: raft,
-            machine: corrupted(machine, of: node),
+            machine: maybeCorrupt(machine, of: node),
             tuning: options.tuning,
             latestLevel: node.release
         )
@@ -108,26 +111,28 @@ extension Simulator {
                 startingAt: node.clock.wallTime(at: now),
                 node.clock.instant(at: now)
             ),
-            known: knownPeers(of: node),
+            knownPeers: knownPeers(of: node),
             versions: PeerVersions(own: node.codec)
         )
-        process.known.level = machine.level
+        process.knownPeers.level = machine.level
         node.process = process
         node.membership = raft.membership
-        note(
+        logTrace(
             "\(node.number) starts in term \(raft.term.rawValue), snapshot "
                 + "\(raft.snapshot.position.text), log from \(recovered.base.text), "
                 + "\(recovered.entries.count) entries, now to \(raft.log.last.text)"
         )
-        let broken = node.isImpostor ? nil : node.shadow.checkRestart(raft)
-        if let broken, !isTrusted { return fail("\(node.number) starts, but \(broken)") }
-        if wasDamaged { node.shadow.regained(recovered.entries) }
-        if let broken = raft.brokenInvariant() { fail("\(node.number) starts, but \(broken)") }
+        let violation = node.isWipedWithOldID ? nil : node.shadow.checkRestart(raft)
+        if let violation, !isTrusted { return fail("\(node.number) starts, but \(violation)") }
+        if wasDamaged { node.shadow.recordReappeared(recovered.entries) }
+        if let violation = raft.brokenInvariant() {
+            fail("\(node.number) starts, but \(violation)")
+        }
         scheduleTick(node, process)
     }
 
     /// Returns the initial membership in the node's configuration.
-    func founders(of node: SimNode) -> Membership {
+    func bootstrapMembership(of node: SimNode) -> Membership {
         guard node.number <= options.nodes else { return .none }
         return Membership(voters: (1...UInt64(options.nodes)).map { NodeID($0) })
     }
@@ -140,17 +145,17 @@ extension Simulator {
         }
         counts[.damageNoticed] += 1
         let origin = SnapshotFile(
-            mark: SnapshotMark(position: .origin, membership: founders(of: node)),
-            bytes: Work.firstMachine().encodedSnapshot()
+            mark: SnapshotMark(position: .origin, membership: bootstrapMembership(of: node)),
+            bytes: Work.initialStateMachine().encodedSnapshot()
         )
         guard node.disk.salvage(origin: origin), let recovered = node.disk.recover() else {
-            node.life = .lost
-            note("\(node.number) finds its disk damaged and does not start")
+            node.status = .lost
+            logTrace("\(node.number) finds its disk damaged and does not start")
             return nil
         }
         counts[.salvages] += 1
-        note("\(node.number) finds its disk damaged and repairs its log")
-        node.shadow.salvaged(base: recovered.base.index, recovered.entries)
+        logTrace("\(node.number) finds its disk damaged and repairs its log")
+        node.shadow.recordLoss(base: recovered.base.index, recovered.entries)
         return recovered
     }
 
@@ -177,6 +182,7 @@ extension Simulator {
         )
     }
 
+    /// Returns the handshake message that the node sends to its peers.
     func hello(of node: SimNode) -> Hello {
         Hello(
             cluster: Self.cluster,
@@ -189,13 +195,13 @@ extension Simulator {
     }
 
     private func knownPeers(of node: SimNode) -> KnownPeers {
-        let own = hello(of: node)
-        guard let bytes = node.disk.known else { return KnownPeers(own: own) }
+        let ownHello = hello(of: node)
+        guard let bytes = node.disk.knownPeers else { return KnownPeers(own: ownHello) }
         do {
-            return try KnownPeers(encoded: bytes[...], own: own)
+            return try KnownPeers(encoded: bytes[...], own: ownHello)
         } catch {
             fail("\(node.number) cannot read its known peers: \(error)")
-            return KnownPeers(own: own)
+            return KnownPeers(own: ownHello)
         }
     }
 
@@ -203,22 +209,22 @@ extension Simulator {
 
     /// Kills the process and schedules a restart after `delay`, unless `delay` is `nil`.
     func crash(_ node: SimNode, restartAfter delay: UInt64?) {
-        guard node.life == .up, let process = node.process else { return }
+        guard node.status == .up, let process = node.process else { return }
         counts[.crashes] += 1
-        note("\(node.number) crashes")
-        settleWrites(node, process)
+        logTrace("\(node.number) crashes")
+        resolvePendingWrites(node, process)
         node.process = nil
-        node.life = .down
+        node.status = .down
         node.epoch += 1
         endPause(of: node)
-        node.isWaiting = false
+        node.hasDeferredSteps = false
         breakConnections(of: node, process)
         if let delay { queue.schedule(.start(node.number, epoch: node.epoch), at: now + delay) }
     }
 
     /// Decides what happens to the writes in flight when the process crashes.
-    private func settleWrites(_ node: SimNode, _ process: Process) {
-        if let batch = process.writing {
+    private func resolvePendingWrites(_ node: SimNode, _ process: Process) {
+        if let batch = process.pendingBatch {
             let isLost = options.sabotage == .answersBeforeSync
             switch isLost ? 0 : node.diskRandom.below(3) {
             case 0:
@@ -229,10 +235,10 @@ extension Simulator {
                 if node.diskRandom.chance(permille: 500) { node.disk.storeVote(batch.hardState) }
             default:
                 let updatesMark = node.diskRandom.chance(permille: 500)
-                stored(batch, on: node, updatesMark: updatesMark)
+                makeDurable(batch, on: node, updatesMark: updatesMark)
             }
         }
-        if let file = process.cutting {
+        if let file = process.pendingSnapshot {
             if options.sabotage != .snapshotNotSynced, node.diskRandom.chance(permille: 300) {
                 node.disk.store(file)
             } else {
@@ -244,9 +250,11 @@ extension Simulator {
     /// Notifies peers and clients that the process has crashed, if the network allows it.
     private func breakConnections(of node: SimNode, _ process: Process) {
         for other in nodes where other.id != node.id {
-            guard let peer = other.process, other.life == .up else { continue }
+            guard let peer = other.process, other.status == .up else { continue }
             peer.closeLink(from: node.id)
-            guard let delay = network.notice(from: node.number, to: other.number) else { continue }
+            guard let delay = network.disconnectDelay(from: node.number, to: other.number) else {
+                continue
+            }
             queue.schedule(
                 .input(other.number, epoch: other.epoch, .lostContact(node.id)),
                 at: now + delay
@@ -261,8 +269,9 @@ extension Simulator {
 
     // MARK: Pausing
 
+    /// Suspends the process for `duration`, like SIGSTOP or a paused virtual machine.
     func pause(_ node: SimNode, for duration: UInt64) {
-        guard node.life == .up, !node.isPaused(at: now) else { return }
+        guard node.status == .up, !node.isPaused(at: now) else { return }
         counts[.pauses] += 1
         node.pausedUntil = now + duration
         let stopsClocks = options.clocks.stopWithProcess
@@ -272,7 +281,7 @@ extension Simulator {
             node.clock.stop(at: now, until: node.pausedUntil)
             recordWallOffset(of: node)
         }
-        note("\(node.number) is paused\(stopsClocks ? ", with its clocks" : "")")
+        logTrace("\(node.number) is paused\(stopsClocks ? ", with its clocks" : "")")
         queue.schedule(.resume(node.number), at: node.pausedUntil)
     }
 
@@ -282,9 +291,11 @@ extension Simulator {
     }
 
     func resume(_ node: SimNode) {
-        guard !node.isPaused(at: now), node.isWaiting, let process = node.process else { return }
-        node.isWaiting = false
-        note("\(node.number) resumes")
+        guard !node.isPaused(at: now), node.hasDeferredSteps, let process = node.process else {
+            return
+        }
+        node.hasDeferredSteps = false
+        logTrace("\(node.number) resumes")
         if process.position < process.steps.count {
             if !process.isStalled { runSteps(node, process) }
         } else {

@@ -1,4 +1,11 @@
 // The phases of a run: when each one ends, and what must be true by then.
+//
+//     safety   faults are injected while clients work
+//     core     only a majority of the voters (the core) is healed; it must serve a write and a read
+//     whole    all nodes are healed; all members must reach the same state
+//     settled  after an idle period all keys are read
+//
+// The last client, the probe, sends the requests of the core and settled phases.
 
 import Checkers
 import RaftCore
@@ -33,9 +40,9 @@ extension Simulator {
                 return fail("no progress within the time limit by the healed nodes \(phases.core)")
             }
         case .whole:
-            if isConverged(), fence() { return beginSettled() }
+            if isConverged(), advanceFencingTest() { return beginSettled() }
             if failure != nil { return }
-            if now > phases.deadline, !fencing.isDriving {
+            if now > phases.deadline, !fencing.isAwaitingDetection {
                 return fail("not converged: \(describeNodes())")
             }
         case .settled:
@@ -57,12 +64,12 @@ extension Simulator {
         phase = .core
         phases.core = drawCore()
         phases.deadline = now + phaseTimeout
-        note("only \(phases.core) are healed")
+        logTrace("only \(phases.core) are healed")
         endFaults()
         // Healing a node heals its links to all others, so the others must be broken afterwards.
         for node in nodes where phases.core.contains(node.number) { healNode(node) }
         for node in nodes where !phases.core.contains(node.number) { breakPermanently(node) }
-        for number in phases.core { network.isCalm[number] = true }
+        for number in phases.core { network.isFaultFree[number] = true }
         clients[clients.count - 1].script = [
             .key(Workload.probeKey, .set(RegisterSet(value: 1)), bytes: 8),
             .key(Workload.probeKey, .get, bytes: 0),
@@ -109,15 +116,15 @@ extension Simulator {
 
     private func healNode(_ node: SimNode) {
         // A write to a permanently hung disk never completes, so restart the process.
-        if node.trouble.hungUntil == .max { crash(node, restartAfter: Time.millisecond) }
-        node.trouble = DiskTrouble()
+        if node.diskFaults.hungUntil == .max { crash(node, restartAfter: Time.millisecond) }
+        node.diskFaults = DiskFaultState()
         endPause(of: node)
         resume(node)
         for other in nodes where other.id != node.id {
             network.heal(from: node.number, to: other.number)
             network.heal(from: other.number, to: node.number)
         }
-        if node.life == .down {
+        if node.status == .down {
             queue.schedule(.start(node.number, epoch: node.epoch), at: now + Time.millisecond)
         }
     }
@@ -127,29 +134,29 @@ extension Simulator {
     private func breakPermanently(_ node: SimNode) {
         switch phases.random.below(5) {
         // With a hung disk, the process still answers requests that need no write.
-        case 0 where options.diskStallTicks != .max: node.trouble.hungUntil = .max
+        case 0 where options.diskStallTicks != .max: node.diskFaults.hungUntil = .max
         case 0, 4: stopPermanently(node)
-        case 1: cutOff(node, from: true, to: true)
-        case 2: cutOff(node, from: true, to: false)
-        default: cutOff(node, from: false, to: true)
+        case 1: cutOff(node, outgoing: true, incoming: true)
+        case 2: cutOff(node, outgoing: true, incoming: false)
+        default: cutOff(node, outgoing: false, incoming: true)
         }
     }
 
     /// Stops a node permanently, even if it is already down and has a scheduled restart.
     func stopPermanently(_ node: SimNode) {
-        if node.life == .down { node.epoch += 1 }
+        if node.status == .down { node.epoch += 1 }
         crash(node, restartAfter: nil)
     }
 
-    private func cutOff(_ node: SimNode, from: Bool, to: Bool) {
+    private func cutOff(_ node: SimNode, outgoing: Bool, incoming: Bool) {
         for other in nodes where other.id != node.id {
-            if from { network.cut(from: node.number, to: other.number) }
-            if to { network.cut(from: other.number, to: node.number) }
+            if outgoing { network.cut(from: node.number, to: other.number) }
+            if incoming { network.cut(from: other.number, to: node.number) }
         }
     }
 
     /// Called when the probe client receives a reply.
-    func probed() {
+    func handleProbeReply() {
         guard clients[clients.count - 1].script?.isEmpty == true else { return }
         switch phase {
         case .core: beginWhole()
@@ -163,16 +170,16 @@ extension Simulator {
     private func beginWhole() {
         phase = .whole
         phases.deadline = now + phaseTimeout + 30 * Time.second
-        note("all are healed")
+        logTrace("all are healed")
         network.healAll()
         for node in nodes {
-            network.isCalm[node.number] = true
+            network.isFaultFree[node.number] = true
             healNode(node)
         }
     }
 
     /// Returns the members that must converge; `nil` while members are changing.
-    private func expected() -> [SimNode]? {
+    private func membersToConverge() -> [SimNode]? {
         guard let members = leadingNode?.membership else { return nil }
         if members.isJoint { return nil }
         var group: [SimNode] = []
@@ -188,7 +195,7 @@ extension Simulator {
 
     private func isConverged() -> Bool {
         if clients.contains(where: { $0.current != nil }) { return false }
-        guard let group = expected(),
+        guard let group = membersToConverge(),
             let first = group.first(where: { !$0.isCorrupt })?.process?.replica
         else {
             return false
@@ -205,7 +212,9 @@ extension Simulator {
 
     private func describeNodes() -> String {
         nodes.map { node in
-            guard let replica = node.process?.replica else { return "\(node.number) \(node.life)" }
+            guard let replica = node.process?.replica else {
+                return "\(node.number) \(node.status)"
+            }
             let raft = replica.raft
             return
                 "\(node.number) \(raft.role) term \(raft.term.rawValue) log \(raft.log.last.text)"
@@ -219,10 +228,10 @@ extension Simulator {
     private func beginSettled() {
         phase = .settled
         phases.settledAt = now + Time.second
-        note("converged")
-        let look = phases.settledAt + PhaseState.lateBy + Time.second
-        phases.deadline = look + phaseTimeout
+        logTrace("converged")
+        let finalReadsAt = phases.settledAt + PhaseState.lateBy + Time.second
+        phases.deadline = finalReadsAt + phaseTimeout
         clients[clients.count - 1].script = workload.finalReads()
-        queue.schedule(.wake(client: clients.count - 1), at: look)
+        queue.schedule(.wake(client: clients.count - 1), at: finalReadsAt)
     }
 }

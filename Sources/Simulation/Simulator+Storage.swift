@@ -9,71 +9,73 @@ import SessionMachine
 extension Simulator {
     // MARK: Batches
 
+    /// Starts writing a batch: schedules its sync, or crashes the process if the write fails.
     func persist(_ batch: PersistBatch, _ node: SimNode, _ process: Process) {
-        if let unsynced = process.writing, options.sabotage == .answersBeforeSync {
-            process.writing = nil
-            stored(unsynced, on: node, updatesMark: true)
+        if let unsynced = process.pendingBatch, options.sabotage == .answersBeforeSync {
+            process.pendingBatch = nil
+            makeDurable(unsynced, on: node, updatesMark: true)
         }
-        guard process.writing == nil else {
+        guard process.pendingBatch == nil else {
             return fail("\(node.number) writes a batch while it writes another one")
         }
-        process.writing = batch
-        let trouble = node.trouble
-        if trouble.fullUntil > now {
+        process.pendingBatch = batch
+        let diskFaults = node.diskFaults
+        if diskFaults.fullUntil > now {
             counts[.diskFull] += 1
-            note("\(node.number) has a full disk")
+            logTrace("\(node.number) has a full disk")
             return failWrite(node)
         }
         if phase == .safety, node.diskRandom.oneIn(options.disk.errorOneIn) {
             counts[.ioErrors] += 1
-            note("\(node.number) cannot write")
+            logTrace("\(node.number) cannot write")
             return failWrite(node)
         }
         if options.sabotage == .answersBeforeSync {
             deliver(.persisted(batch.mark), to: node.number, node.epoch)
         }
         var wait = node.diskRandom.between(options.disk.sync)
-        if isDisturbed(node), node.diskRandom.oneIn(options.disk.slowOneIn) {
+        if canHaveDiskFaults(node), node.diskRandom.oneIn(options.disk.slowOneIn) {
             counts[.slowSyncs] += 1
-            wait += node.diskRandom.magnitude(Time.millisecond...options.disk.slow)
+            wait += node.diskRandom.logUniform(Time.millisecond...options.disk.slow)
         }
-        if trouble.slowUntil > now {
+        if diskFaults.slowUntil > now {
             counts[.slowSyncs] += 1
-            wait += node.diskRandom.magnitude(Time.millisecond...options.electionTimeout)
+            wait += node.diskRandom.logUniform(Time.millisecond...options.electionTimeout)
         }
         queue.schedule(.synced(node.number, epoch: node.epoch), at: now + wait)
     }
 
     /// Whether random faults of the disk can happen: for all nodes in the safety phase, later only
     /// for nodes that stay broken.
-    func isDisturbed(_ node: SimNode) -> Bool {
+    func canHaveDiskFaults(_ node: SimNode) -> Bool {
         phase == .safety || (phase == .core && !phases.core.contains(node.number))
     }
 
     private func failWrite(_ node: SimNode) {
-        let delay = node.diskRandom.magnitude(100 * Time.millisecond...4 * Time.second)
+        let delay = node.diskRandom.logUniform(100 * Time.millisecond...4 * Time.second)
         crash(node, restartAfter: delay)
     }
 
-    func synced(_ number: Int, _ epoch: UInt64) {
-        guard let process = process(number, epoch), let batch = process.writing else { return }
+    /// Makes the pending batch durable and notifies the process, unless the disk hangs.
+    func completeSync(_ number: Int, _ epoch: UInt64) {
+        guard let process = process(number, epoch), let batch = process.pendingBatch else { return }
         let node = nodes[number - 1]
-        if node.trouble.hungUntil > now {
+        if node.diskFaults.hungUntil > now {
             counts[.hungSyncs] += 1
-            queue.schedule(.synced(number, epoch: epoch), at: node.trouble.retry)
+            queue.schedule(.synced(number, epoch: epoch), at: node.diskFaults.retryTime)
             return
         }
-        process.writing = nil
+        process.pendingBatch = nil
         counts[.syncs] += 1
-        stored(batch, on: node, updatesMark: true)
+        makeDurable(batch, on: node, updatesMark: true)
         if options.sabotage != .answersBeforeSync {
             deliver(.persisted(batch.mark), to: number, epoch)
         }
     }
 
     /// Makes the batch durable, even if the process crashes before it is notified.
-    func stored(_ batch: PersistBatch, on node: SimNode, updatesMark: Bool) {
-        guard node.isDamaged || node.disk.fits(batch) else {
+    func makeDurable(_ batch: PersistBatch, on node: SimNode, updatesMark: Bool) {
+        guard node.isDamaged || node.disk.canAppend(batch) else {
             return fail("\(node.number) stores a batch that does not follow its log")
         }
         // If a process trims a log whose rows are missing on the disk, that leaves a gap, which the
@@ -81,47 +83,50 @@ extension Simulator {
         let isGap =
             batch.base.map { node.shadow.contains($0) && !node.disk.contains($0) } ?? false
         node.disk.storeVote(batch.hardState)
-        if node.disk.fits(batch), !isGap {
+        if node.disk.canAppend(batch), !isGap {
             node.disk.store(batch, updatesMark: updatesMark)
         } else {
             node.disk.writeMismatchedMark()
         }
-        if node.isImpostor { return }
+        if node.isWipedWithOldID { return }
         var previous: Term?
         if let first = batch.entries.first, let raft = node.process?.replica.raft {
             previous = raft.log.term(at: first.index.previous)
             // If the log has since been truncated, `previous` may not be this batch's predecessor.
             if raft.log.term(at: first.index) != first.term { previous = nil }
         }
-        if let broken = checker.checkLogMatching(batch, after: previous) { return fail(broken) }
+        if let violation = checker.checkLogMatching(batch, after: previous) {
+            return fail(violation)
+        }
         counts[.entries] += UInt64(batch.entries.count)
         if node.shadow.isRepairing, !batch.hardState.isRepairing {
             counts[.repairsEnded] += 1
-            note("\(node.number) has ended its repair")
+            logTrace("\(node.number) has ended its repair")
         }
         node.shadow.stored(batch)
         if let last = batch.entries.last {
-            note("\(node.number) stores to \(last.position.text)")
+            logTrace("\(node.number) stores to \(last.position.text)")
         }
     }
 
     // MARK: Local snapshots
 
+    /// Starts writing a snapshot. `cut` is a copy of the state machine with its log position.
     func write(_ cut: SnapshotCut, _ node: SimNode, _ process: Process) {
         counts[.snapshotsCut] += 1
-        note("\(node.number) cuts a snapshot at \(cut.mark.position.text)")
-        if !node.isImpostor, let broken = checker.broken(cut.mark) {
-            return fail("\(node.number): \(broken)")
+        logTrace("\(node.number) cuts a snapshot at \(cut.mark.position.text)")
+        if !node.isWipedWithOldID, let violation = checker.checkSnapshotMembership(cut.mark) {
+            return fail("\(node.number): \(violation)")
         }
-        guard process.cutting == nil || options.sabotage == .snapshotNotSynced else {
+        guard process.pendingSnapshot == nil || options.sabotage == .snapshotNotSynced else {
             return fail("\(node.number) starts a snapshot while it writes another one")
         }
-        if node.trouble.fullUntil > now || node.isCorrupt {
+        if node.diskFaults.fullUntil > now || node.isCorrupt {
             process.inbox.append(.snapshotAbandoned)
             return
         }
         let file = SnapshotFile(mark: cut.mark, bytes: cut.machine.encodedSnapshot())
-        process.cutting = file
+        process.pendingSnapshot = file
         if options.sabotage == .snapshotNotSynced {
             process.inbox.append(.snapshotStored(cut.mark))
         }
@@ -132,14 +137,14 @@ extension Simulator {
     func snapshotWritten(_ number: Int, _ epoch: UInt64, _ file: SnapshotFile) {
         guard let process = process(number, epoch) else { return }
         let node = nodes[number - 1]
-        if node.trouble.hungUntil > now {
-            let later = node.trouble.retry
-            queue.schedule(.snapshotWritten(number, epoch: epoch, file), at: later)
+        if node.diskFaults.hungUntil > now {
+            let retryTime = node.diskFaults.retryTime
+            queue.schedule(.snapshotWritten(number, epoch: epoch, file), at: retryTime)
             return
         }
-        process.cutting = nil
+        process.pendingSnapshot = nil
         counts[.snapshotsStored] += 1
-        note("\(number) has the snapshot at \(file.mark.position.text)")
+        logTrace("\(number) has the snapshot at \(file.mark.position.text)")
         node.disk.store(file)
         if options.sabotage == .snapshotNotSynced { return }
         deliver(.snapshotStored(file.mark), to: number, epoch)
@@ -172,12 +177,13 @@ extension Simulator {
         let wait = node.diskRandom.between(10 * Time.microsecond...Time.millisecond)
         queue.schedule(
             .input(node.number, epoch: node.epoch, .chunkStored(chunk.mark.position, through: end)),
-            at: max(now + wait, node.trouble.retry)
+            at: max(now + wait, node.diskFaults.retryTime)
         )
         guard chunk.isLast else { return }
         finishIncoming(node, process)
     }
 
+    /// Decodes a completely received snapshot and schedules its write to the disk.
     private func finishIncoming(_ node: SimNode, _ process: Process) {
         guard let incoming = process.incoming else { return }
         process.incoming = nil
@@ -186,16 +192,17 @@ extension Simulator {
         do {
             machine = try SessionMachine(snapshot: incoming.bytes)
         } catch {
-            let damages = counts[.flippedBits] + counts[.misdirectedWrites] + counts[.oldImages]
-            guard damages > 0 else {
+            let diskFaultCount =
+                counts[.flippedBits] + counts[.misdirectedWrites] + counts[.oldImages]
+            guard diskFaultCount > 0 else {
                 return fail("\(node.number) cannot read the snapshot of a valid node: \(error)")
             }
             counts[.snapshotsDamaged] += 1
-            note("\(node.number) was sent a damaged snapshot at \(position.text): \(error)")
+            logTrace("\(node.number) was sent a damaged snapshot at \(position.text): \(error)")
             process.inbox.append(.snapshotDamaged(position))
             return
         }
-        if node.trouble.fullUntil > now {
+        if node.diskFaults.fullUntil > now {
             process.inbox.append(.snapshotDamaged(position))
             return
         }
@@ -213,6 +220,7 @@ extension Simulator {
         )
     }
 
+    /// Makes the leader's snapshot durable and passes it to the replica.
     func incomingWritten(
         _ number: Int,
         _ epoch: UInt64,
@@ -222,11 +230,11 @@ extension Simulator {
     ) {
         guard let process = process(number, epoch) else { return }
         let node = nodes[number - 1]
-        if node.trouble.hungUntil > now {
-            let later = node.trouble.retry
+        if node.diskFaults.hungUntil > now {
+            let retryTime = node.diskFaults.retryTime
             queue.schedule(
                 .incomingWritten(number, epoch: epoch, serial: serial, file, machine),
-                at: later
+                at: retryTime
             )
             return
         }
@@ -235,9 +243,9 @@ extension Simulator {
         guard machine.level <= node.release else { return upgradeOutdated(node) }
         node.disk.store(file)
         counts[.snapshotsInstalled] += 1
-        note("\(number) has the leader's snapshot at \(file.mark.position.text)")
+        logTrace("\(number) has the leader's snapshot at \(file.mark.position.text)")
         deliver(
-            .snapshotReceived(file.mark, corrupted(machine, of: node)),
+            .snapshotReceived(file.mark, maybeCorrupt(machine, of: node)),
             to: number,
             epoch
         )

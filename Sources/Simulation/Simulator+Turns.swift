@@ -1,6 +1,6 @@
-// Models a turn of the server's reactor: feed the inputs, call `endTurn`, execute the effects. Each
-// action is a step, and the process may be paused before any step: for example after reading the
-// clock, before a lookup, or between the lookup and the reply.
+// Models a turn, one iteration of the server's event loop: feed the inputs to the `Replica`, call
+// `endTurn`, execute the effects. Each action is a `Step`, and the process may be paused before any
+// step: for example after reading the clock, before a lookup, or between the lookup and the reply.
 
 import Bytes
 import PeerWire
@@ -25,8 +25,8 @@ extension Simulator {
     }
 
     func scheduleTick(_ node: SimNode, _ process: Process) {
-        let late = node.schedulingRandom.between(0...options.clocks.tickDelayMax)
-        let wait = node.clock.trueTime(of: options.tick) + late
+        let jitter = node.schedulingRandom.between(0...options.clocks.tickDelayMax)
+        let wait = node.clock.trueTime(of: options.tick) + jitter
         queue.schedule(.tick(node.number, epoch: node.epoch), at: now + wait)
     }
 
@@ -50,14 +50,14 @@ extension Simulator {
         process.isTurnScheduled = false
         guard process.position >= process.steps.count else { return }
         if node.isPaused(at: now) {
-            node.isWaiting = true
+            node.hasDeferredSteps = true
             return
         }
         process.clearSteps()
         for input in process.inbox { process.steps.append(.input(input)) }
         process.inbox.removeAll(keepingCapacity: true)
         process.steps.append(.readClocks)
-        process.before = process.replica.raft
+        process.raftBeforeTurn = process.replica.raft
         process.spaceBefore = process.replica.space
         counts[.turns] += 1
         runSteps(node, process)
@@ -68,14 +68,14 @@ extension Simulator {
         while process.position < process.steps.count {
             guard failure == nil, node.process === process else { return }
             if node.isPaused(at: now) {
-                node.isWaiting = true
+                node.hasDeferredSteps = true
                 return
             }
             let step = process.steps[process.position]
             if let stall = drawStall(before: step, node) {
                 process.isStalled = true
                 counts[.stalls] += 1
-                note("\(node.number) stalls")
+                logTrace("\(node.number) stalls")
                 // `stalledAt` keeps this step from stalling again when the process resumes.
                 queue.schedule(.unstall(node.number, epoch: node.epoch), at: now + stall)
                 process.stalledAt = process.position
@@ -88,6 +88,7 @@ extension Simulator {
         if !process.inbox.isEmpty { scheduleTurn(node, process) }
     }
 
+    /// Returns a random time for which the process stalls before `step`; `nil` for no stall.
     private func drawStall(before step: Step, _ node: SimNode) -> UInt64? {
         guard phase == .safety, let process = node.process,
             process.stalledAt != process.position
@@ -98,7 +99,7 @@ extension Simulator {
         default: oneIn = options.stalls.oneIn
         }
         guard oneIn > 0, node.stallRandom.oneIn(oneIn) else { return nil }
-        return node.stallRandom.magnitude(options.stalls.length)
+        return node.stallRandom.logUniform(options.stalls.length)
     }
 
     private func perform(_ step: Step, _ node: SimNode, _ process: Process) {
@@ -112,8 +113,8 @@ extension Simulator {
         case .flush: flush(node, process)
         case .answer(let token, let answer): execute(answer, token, node, process)
         case .reply(let request, let reply, let validUntil):
-            finish(request, reply, validUntil, node, process)
-        case .changed(let token, let answer): changed(token, answer, node)
+            sendReadReply(request, reply, validUntil, node, process)
+        case .changed(let token, let answer): handleChangeAnswer(token, answer, node)
         case .cut(let cut): write(cut, node, process)
         case .fetch(let fetch): read(fetch, node, process)
         case .storeChunk(let chunk): storeChunk(chunk, node, process)
@@ -124,18 +125,18 @@ extension Simulator {
         let clock = node.clock.instant(at: now)
         switch input {
         case .tick:
-            process.replica.space = node.trouble.space(at: now)
+            process.replica.space = node.diskFaults.space(at: now)
             process.replica.tick(at: clock, into: &process.effects)
         case .frame(let frame, let peer): feed(frame, from: peer, at: clock, process)
         case .request(let request):
-            if options.sabotage == .readsAtOnce,
+            if options.sabotage == .readsWithoutQuorum,
                 let reply = request.work.unconfirmedReply(from: process.replica.machine)
             {
                 return sendReply(.done(reply), to: request)
             }
             let token = process.newToken()
             process.requests[token] = request
-            process.requests[token]?.askedAt = now
+            process.requests[token]?.submittedAt = now
             process.replica.submit(request.work.request, token, into: &process.effects)
         case .persisted(let mark): process.replica.persisted(mark)
         case .snapshotStored(let mark): process.replica.snapshotStored(mark)
@@ -159,7 +160,7 @@ extension Simulator {
                 process.newToken(),
                 into: &process.effects
             )
-        case .nothing: break
+        case .continueWork: break
         }
     }
 
@@ -182,6 +183,7 @@ extension Simulator {
         return process.clock.time
     }
 
+    /// Ends the replica's turn, checks the invariants, and queues a step for each effect.
     private func endTurn(
         _ time: MachineTime,
         _ clock: Instant,
@@ -190,19 +192,19 @@ extension Simulator {
     ) {
         process.replica.endTurn(at: time, clock: clock, into: &process.effects)
         process.clock.learn(process.replica.machine.time)
-        if process.replica.machine.level > process.known.level {
+        if process.replica.machine.level > process.knownPeers.level {
             counts[.levelsRaised] += 1
-            process.known.level = process.replica.machine.level
+            process.knownPeers.level = process.replica.machine.level
         }
         if let reason = process.effects.stop {
-            return stopped(node, reason)
+            return handleSelfStop(node, reason)
         }
         checkTurn(node, process)
         guard failure == nil else { return }
         let effects = process.effects
         process.effects = ReplicaEffects()
         process.clearSteps()
-        // A message can be sent before the batch of its turn is even passed to the disk.
+        // Both orders are legal: even seeds start the disk write before sending, odd seeds after.
         if let batch = effects.persist, options.seed % 2 == 0 {
             process.steps.append(.persist(batch))
         }
@@ -216,16 +218,16 @@ extension Simulator {
         for fetch in effects.fetch { process.steps.append(.fetch(fetch)) }
         for chunk in effects.chunks { process.steps.append(.storeChunk(chunk)) }
         if let cut = effects.cut { process.steps.append(.cut(cut)) }
-        if let loss = effects.loss, !node.isImpostor {
+        if let loss = effects.loss, !node.isWipedWithOldID {
             // Simulated disks detect every loss at startup, so a later report is a bug.
             return fail("\(node.number) reports the loss of entry \(loss.acknowledged.rawValue)")
         }
-        if effects.isUnfinished { process.inbox.append(.nothing) }
+        if effects.isUnfinished { process.inbox.append(.continueWork) }
         if let leadership = effects.leadership { report(leadership, node) }
         if let membership = effects.membership { report(membership, node) }
         if effects.leadership?.role == .leader {
             // The checkers cannot use the replies of a corrupted leader.
-            if node.isCorrupt { return stopped(node, .diverged(Self.group, .zero)) }
+            if node.isCorrupt { return handleSelfStop(node, .diverged(Self.group, .zero)) }
             aimAtLeader(node)
         }
         if effects.membership != nil, process.replica.isLeader { aimAtMembers(node) }
@@ -233,7 +235,7 @@ extension Simulator {
 
     private func report(_ leadership: Leadership, _ node: SimNode) {
         let leader = leadership.leader.map { "\($0.rawValue)" } ?? "nobody"
-        note(
+        logTrace(
             "\(node.number) \(leadership.role) in term \(leadership.term.rawValue), "
                 + "led by \(leader)"
         )
@@ -247,7 +249,7 @@ extension Simulator {
     private func report(_ membership: Membership, _ node: SimNode) {
         counts[.membershipsApplied] += 1
         if membership.isJoint { counts[.jointPhases] += 1 }
-        note("\(node.number) members: \(membership.text)")
+        logTrace("\(node.number) members: \(membership.text)")
     }
 
     // MARK: Answers
@@ -267,10 +269,10 @@ extension Simulator {
             sendReply(.done(reply), to: request)
         case .readable(let validUntil):
             let reply = request.work.reply(from: process.replica.machine)
-            hasRead(reply, to: request, validUntil, node, process)
+            checkReadAndQueueReply(reply, to: request, validUntil, node, process)
         case .validated(let validation, let validUntil):
             let reply = request.work.reply(to: validation)
-            hasRead(reply, to: request, validUntil, node, process)
+            checkReadAndQueueReply(reply, to: request, validUntil, node, process)
         case .redirect(let leader): sendReply(.redirect(leader), to: request)
         case .noLeader: sendReply(.noLeader, to: request)
         case .overloaded: sendReply(.overloaded, to: request)
@@ -280,7 +282,7 @@ extension Simulator {
         }
     }
 
-    private func hasRead(
+    private func checkReadAndQueueReply(
         _ reply: WorkReply?,
         to request: ClientRequest,
         _ validUntil: Instant?,
@@ -289,15 +291,18 @@ extension Simulator {
     ) {
         counts[validUntil == nil ? .quorumReads : .leaseReads] += 1
         let applied = process.replica.applied
-        if validUntil == nil, !node.isImpostor,
-            let broken = checker.checkQuorumRead(in: process.termOfReads, askedAt: request.askedAt)
+        if validUntil == nil, !node.isWipedWithOldID,
+            let violation = checker.checkQuorumRead(
+                in: process.termOfReads,
+                submittedAt: request.submittedAt
+            )
         {
-            return fail("\(node.number): \(broken)")
+            return fail("\(node.number): \(violation)")
         }
-        if options.claimsReads, applied < request.floor {
+        if options.checksReads, applied < request.committedAtArrival {
             return fail(
                 "\(node.number) reads after entry \(applied.rawValue), but "
-                    + "\(request.floor.rawValue) was committed before it was asked"
+                    + "\(request.committedAtArrival.rawValue) was committed before it was asked"
             )
         }
         guard let reply else { return fail("\(request.work) was answered as a read") }
@@ -306,7 +311,8 @@ extension Simulator {
         process.steps.insert(step, at: process.position)
     }
 
-    private func finish(
+    /// Sends the reply to a read, or resubmits the read if the lease has expired since the lookup.
+    private func sendReadReply(
         _ request: ClientRequest,
         _ reply: NodeReply,
         _ validUntil: Instant?,

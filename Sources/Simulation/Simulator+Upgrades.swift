@@ -3,6 +3,8 @@
 // all members run the latest release. Without downgrades, no member may ever receive a level that
 // it does not support. With downgrades this can happen, and the node must still have all its data
 // when it is upgraded again.
+//
+// The cluster level (`ClusterLevel`) is the version of the features that the group uses.
 
 import Bytes
 import PeerWire
@@ -11,7 +13,7 @@ import Replica
 import SessionMachine
 
 extension Simulator {
-    /// Does one step of the upgrade.
+    /// Either asks the leader to raise the level, or restarts a random node with the other release.
     func upgrade(restartAfter delay: UInt64) {
         if faults.random.chance(permille: 500) {
             guard let leader = nodes.last(where: { $0.process?.replica.isLeader == true }) else {
@@ -19,18 +21,25 @@ extension Simulator {
             }
             return deliver(.raiseLevel(.latest), to: leader.number, leader.epoch)
         }
-        let isFinal = nodes.contains { ($0.process?.replica.machine.level ?? .first) > .first }
+        let isLevelRaised = nodes.contains {
+            ($0.process?.replica.machine.level ?? .first) > .first
+        }
         let candidates = nodes.filter { node in
-            node.life == .up && (node.release == .first || options.goesBack && !isFinal)
+            node.status == .up
+                && (node.release == .first || options.allowsDowngrades && !isLevelRaised)
         }
         guard !candidates.isEmpty else { return }
         let node = faults.random.pick(candidates)
-        change(node, to: node.release == .first ? .latest : .first, restartAfter: delay)
+        switchRelease(node, to: node.release == .first ? .latest : .first, restartAfter: delay)
     }
 
-    private func change(_ node: SimNode, to release: ClusterLevel, restartAfter delay: UInt64) {
+    private func switchRelease(
+        _ node: SimNode,
+        to release: ClusterLevel,
+        restartAfter delay: UInt64
+    ) {
         counts[.releasesChanged] += 1
-        note("\(node.number) is restarted with a release of level \(release)")
+        logTrace("\(node.number) is restarted with a release of level \(release)")
         node.release = release
         crash(node, restartAfter: delay)
     }
@@ -39,9 +48,9 @@ extension Simulator {
     /// Fails the run if the node is a member and no downgrade explains this.
     func upgradeOutdated(_ node: SimNode, isMember: Bool = true) {
         counts[.tooOld] += 1
-        guard node.release == .first, options.goesBack || !isMember else {
+        guard node.release == .first, options.allowsDowngrades || !isMember else {
             return fail("\(node.number) receives a level that it does not support")
         }
-        change(node, to: .latest, restartAfter: 10 * Time.millisecond)
+        switchRelease(node, to: .latest, restartAfter: 10 * Time.millisecond)
     }
 }

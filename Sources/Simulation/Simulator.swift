@@ -21,7 +21,8 @@ import RaftCore
 import Replica
 import SessionMachine
 
-/// A scheduled event.
+/// A scheduled event. An unlabeled `Int` is a node number; `epoch` identifies a process of that
+/// node (see `SimNode.epoch`).
 enum Event {
     case turn(Int, epoch: UInt64)
     case tick(Int, epoch: UInt64)
@@ -41,11 +42,14 @@ enum Event {
     case timeout(client: Int, attempt: UInt64)
     case fault(FaultKind)
     case heal(serial: UInt64)
+    /// A step of a fault that is timed for a critical moment.
     case aimed(AimedStep)
+    /// The simulated operator considers a membership change.
     case administer
     case checkPhase
 }
 
+/// The phases of a run, in order; see the top of this file.
 enum Phase: Int, Comparable {
     case safety, core, whole, settled, over
 
@@ -74,7 +78,7 @@ final class Simulator {
     var faults: FaultState
     var aimed: AimedState
     var fencing = FencingState()
-    var administration: Administration
+    var operatorState: OperatorState
     var phases: PhaseState
 
     var clients: [Client] = []
@@ -83,10 +87,10 @@ final class Simulator {
     /// The number of completed operations, whatever their outcome.
     var operations = 0
     /// The maximum error of a leader's clock when it stamped an entry, in nanoseconds.
-    var stampSpread: UInt64 = 0
+    var stampErrorMax: UInt64 = 0
     /// The maximum error of any wall clock, and the total time that clocks were stopped, in
     /// nanoseconds.
-    var wallSpread: UInt64 = 0
+    var wallClockErrorMax: UInt64 = 0
     var clockStopTime: UInt64 = 0
     /// Nodes whose clocks were ever wrong.
     var wrongClocks: Set<NodeID> = []
@@ -100,7 +104,7 @@ final class Simulator {
         network = Network(options: options.network, seed: options.seed)
         faults = FaultState(seed: options.seed)
         aimed = AimedState(seed: options.seed)
-        administration = Administration(seed: options.seed)
+        operatorState = OperatorState(seed: options.seed)
         phases = PhaseState(seed: options.seed)
         workload = Workload(options: options.clients)
         let voters = (1...UInt64(options.nodes)).map { NodeID($0) }
@@ -140,6 +144,7 @@ final class Simulator {
         return true
     }
 
+    /// Schedules the initial events: node startups, clients and faults.
     func begin() {
         for node in nodes {
             queue.schedule(
@@ -166,8 +171,8 @@ final class Simulator {
             runSteps(nodes[number - 1], process)
         case .resume(let number): resume(nodes[number - 1])
         case .input(let number, let epoch, let input): deliver(input, to: number, epoch)
-        case .packet(let packet): arrive(packet)
-        case .synced(let number, let epoch): synced(number, epoch)
+        case .packet(let packet): receivePacket(packet)
+        case .synced(let number, let epoch): completeSync(number, epoch)
         case .snapshotWritten(let number, let epoch, let file):
             snapshotWritten(number, epoch, file)
         case .incomingWritten(let number, let epoch, let serial, let file, let machine):
@@ -175,9 +180,9 @@ final class Simulator {
         case .start(let number, let epoch):
             if nodes[number - 1].epoch == epoch { start(nodes[number - 1]) }
         case .request(let number, let request): receive(request, at: nodes[number - 1])
-        case .reply(let client, let attempt, let reply): answered(client, attempt, reply)
+        case .reply(let client, let attempt, let reply): handleReply(client, attempt, reply)
         case .wake(let client): wake(client)
-        case .timeout(let client, let attempt): timedOut(client, attempt)
+        case .timeout(let client, let attempt): handleTimeout(client, attempt)
         case .fault(let kind): inject(kind)
         case .heal(let serial): heal(serial)
         case .aimed(let step): perform(step)
@@ -194,23 +199,25 @@ final class Simulator {
 
     /// The leader with the highest term. Deposed leaders may not have stepped down yet.
     var leadingNode: SimNode? {
-        nodes.filter { $0.termLed != nil }
-            .max { ($0.termLed ?? .zero) < ($1.termLed ?? .zero) }
+        nodes.filter { $0.leaderTerm != nil }
+            .max { ($0.leaderTerm ?? .zero) < ($1.leaderTerm ?? .zero) }
     }
 
+    /// Fails the run. Only the first reason is kept.
     func fail(_ reason: String) {
         guard failure == nil else { return }
         failure = reason
-        note("FAILED \(reason)")
+        logTrace("FAILED \(reason)")
     }
 
     /// Writes one line of the trace.
-    func note(_ line: @autoclosure () -> String) {
+    func logTrace(_ line: @autoclosure () -> String) {
         guard let trace else { return }
         trace("\(now / Time.microsecond) \(line())")
     }
 
-    func mix(_ word: UInt64) {
+    /// Hashes `word` and the current time into `fingerprint`.
+    func addToFingerprint(_ word: UInt64) {
         fingerprint = (fingerprint ^ word ^ now) &* 0x9e37_79b9_7f4a_7c15
         fingerprint ^= fingerprint >> 31
     }

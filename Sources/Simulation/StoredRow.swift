@@ -29,6 +29,7 @@ struct StoredRow: Equatable, Sendable {
         self.chain = Self.chain(checksum, after: chain)
     }
 
+    /// Combines a row's checksum with the previous chain hash, using the multipliers of SplitMix64.
     static func chain(_ checksum: UInt32, after chain: UInt32) -> UInt32 {
         var mixed = (UInt64(chain) << 32 | UInt64(checksum)) &* 0x9e37_79b9_7f4a_7c15
         mixed ^= mixed >> 29
@@ -67,7 +68,7 @@ struct StoredRow: Equatable, Sendable {
 }
 
 /// A small record with a checksum: hard state, base, durable mark.
-struct Sealed<Value: Hashable & Sendable>: Sendable {
+struct Checksummed<Value: Hashable & Sendable>: Sendable {
     private(set) var value: Value
     /// Stands in for a checksum: `false` after a bit flip.
     private(set) var isValid = true

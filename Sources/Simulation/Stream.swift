@@ -1,11 +1,11 @@
-// The source of all randomness in a run. Each concern has its own stream derived from the seed, so
+// The source of all randomness in a run. Each purpose has its own stream derived from the seed, so
 // an extra draw in one stream does not shift the others. For example, changing the faults does not
 // change the clients' random numbers.
 
 import RaftCore
 
 /// The purpose of a stream.
-enum Concern: UInt64 {
+enum StreamPurpose: UInt64 {
     case options = 1
     case network
     case disk
@@ -24,9 +24,9 @@ enum Concern: UInt64 {
 struct Stream: Sendable {
     private var random: SplitMix64
 
-    /// Creates the stream of `part` (a node, a client) within a concern.
-    init(seed: UInt64, _ concern: Concern, _ part: UInt64 = 0) {
-        let state = SplitMix64.mix(seed &+ 0x5851_f42d_4c95_7f2d &* concern.rawValue)
+    /// Creates the stream of `part` (a node, a client) for a purpose.
+    init(seed: UInt64, _ purpose: StreamPurpose, _ part: UInt64 = 0) {
+        let state = SplitMix64.mix(seed &+ 0x5851_f42d_4c95_7f2d &* purpose.rawValue)
         random = SplitMix64(SplitMix64.mix(state ^ part &* 0x9e37_79b9_7f4a_7c15))
     }
 
@@ -66,7 +66,7 @@ struct Stream: Sendable {
     }
 
     /// Returns a roughly log-uniform number: all orders of magnitude are equally likely.
-    mutating func magnitude(_ range: ClosedRange<UInt64>) -> UInt64 {
+    mutating func logUniform(_ range: ClosedRange<UInt64>) -> UInt64 {
         var low = max(range.lowerBound, 1)
         let doublings = 63 - low.leadingZeroBitCount
         let doublingsMax = 63 - max(range.upperBound, 1).leadingZeroBitCount

@@ -33,9 +33,9 @@ struct ClientRequest {
     var work: Work
     /// The highest index committed on any node when the request arrived. A read must reflect all
     /// entries up to this index.
-    var floor = LogIndex.zero
+    var committedAtArrival = LogIndex.zero
     /// When it was last submitted to the replica.
-    var askedAt: UInt64 = 0
+    var submittedAt: UInt64 = 0
 }
 
 /// A reply to an operation on a key or a session.
@@ -65,10 +65,12 @@ extension Work {
         Array("user:\(subject)".utf8)[...]
     }
 
+    /// Returns the handle for a session number. `low` is the number, so replies can be mapped back.
     static func handle(_ session: Int) -> SessionHandle {
         SessionHandle(high: UInt64(session) &* 0x9e37_79b9_7f4a_7c15, low: UInt64(session))
     }
 
+    /// Returns an arbitrary but deterministic secret digest for a session number.
     static func digest(_ session: Int) -> SecretDigest {
         let word = UInt64(session) &* 0xbf58_476d_1ce4_e5b9
         return SecretDigest(word, ~word, word &+ 1, word ^ 0xff)
@@ -85,6 +87,7 @@ extension Work {
         return value[...]
     }
 
+    /// Decodes the number that `value(_:bytes:)` encoded.
     private static func number(_ value: ArraySlice<UInt8>?) -> UInt64? {
         guard let value else { return nil }
         var number: UInt64 = 0
@@ -102,7 +105,7 @@ extension Work {
     static let subjectsMax = 8
 
     /// Returns the initial state machine of all replicas. Each subject has a policy without limits.
-    static func firstMachine() -> SessionMachine {
+    static func initialStateMachine() -> SessionMachine {
         var machine = SessionMachine(seed: HashSeed(low: 0x686f_6c64, high: 0x6661_7374))
         for subject in 0..<subjectsMax {
             let policy = SessionPolicy(name: name(ofSubject: subject), revision: 1)

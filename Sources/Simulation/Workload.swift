@@ -7,11 +7,13 @@ import Checkers
 /// The source of operations of a run.
 struct Workload {
     enum Kind: Int, CaseIterable {
-        case create, validate, look, renew, revoke, revokeAll, list
+        case create, validate, validateWithoutTouch, renew, revoke, revokeAll, list
         case set, setIfAbsent, setIfPresent, get, delete, take, getExpiring, expire, persist
+        /// A read or write of the key with increasing values; see `firstFloorKey`.
         case floor
         case rotate, setField, takeField, endPolicy
 
+        /// Whether every run includes this kind.
         var isEssential: Bool {
             switch self {
             case .create, .validate, .revoke, .set, .get: true
@@ -32,6 +34,7 @@ struct Workload {
     /// The first of the keys that `FloorOracle` checks. Only client 0 writes them, with increasing
     /// values, and it moves to the next key after a write with an unknown outcome.
     static let firstFloorKey = 1_000
+    /// The key with which the simulator tests for progress after faults have stopped.
     static let probeKey = 999
     private var floorKey = Workload.firstFloorKey
 
@@ -42,19 +45,19 @@ struct Workload {
         guard let kind = Kind(rawValue: drawn) else { preconditionFailure("too many weights") }
         switch kind {
         case .create: return create(&random)
-        case .validate, .look, .renew, .revoke, .rotate, .setField, .takeField:
-            return onSession(kind, &random)
+        case .validate, .validateWithoutTouch, .renew, .revoke, .rotate, .setField, .takeField:
+            return sessionOperation(kind, &random)
         case .revokeAll:
             let subject = random.below(options.subjects)
-            let own = sessions.last { $0.subject == subject }
-            let except = random.chance(permille: 500) ? own?.id : nil
+            let latestSession = sessions.last { $0.subject == subject }
+            let except = random.chance(permille: 500) ? latestSession?.id : nil
             return .session(subject: subject, .revokeAll(except: except))
         case .list: return .session(subject: random.below(options.subjects), .list)
         case .endPolicy: return .session(subject: random.below(options.subjects), .endPolicy)
         case .floor:
             guard client == 0 else { return .key(floorKey, .get, bytes: 0) }
             return .key(floorKey, .set(RegisterSet(value: newValue())), bytes: 0)
-        default: return onKey(kind, &random)
+        default: return keyOperation(kind, &random)
         }
     }
 
@@ -66,7 +69,7 @@ struct Workload {
     }
 
     /// Records an operation with an unknown outcome.
-    mutating func lost(_ work: Work) {
+    mutating func recordUnknownOutcome(_ work: Work) {
         if case .key(floorKey, .set, _) = work { floorKey += 1 }
     }
 
@@ -90,7 +93,7 @@ struct Workload {
         return .session(subject: session.subject, .create(create))
     }
 
-    private mutating func onSession(_ kind: Kind, _ random: inout Stream) -> Work {
+    private mutating func sessionOperation(_ kind: Kind, _ random: inout Stream) -> Work {
         guard !sessions.isEmpty else { return create(&random) }
         // Prefer recent sessions, because most older ones have ended.
         let window = random.chance(permille: 850) ? min(sessions.count, 8) : sessions.count
@@ -98,16 +101,16 @@ struct Workload {
         let call: SessionCall
         switch kind {
         case .validate: call = .validate(session.id, isUse: true)
-        case .look: call = .validate(session.id, isUse: false)
+        case .validateWithoutTouch: call = .validate(session.id, isUse: false)
         case .revoke: call = .revoke(session.id)
         case .rotate: call = rotate(session, &random)
         case .setField:
             let version: UInt64 = random.between(1...4)
-            let isAsked = random.chance(permille: 300)
+            let isConditional = random.chance(permille: 300)
             call = .set(
                 session.id,
                 request: newRequest(),
-                ifVersion: isAsked ? version : nil
+                ifVersion: isConditional ? version : nil
             )
         case .takeField: call = .take(session.id, request: newRequest())
         default:
@@ -134,7 +137,7 @@ struct Workload {
         return lastRequest
     }
 
-    private mutating func onKey(_ kind: Kind, _ random: inout Stream) -> Work {
+    private mutating func keyOperation(_ kind: Kind, _ random: inout Stream) -> Work {
         let key = random.below(options.keys)
         let bytes = random.below(options.valueBytesMax)
         let call: RegisterCall

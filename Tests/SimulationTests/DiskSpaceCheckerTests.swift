@@ -24,14 +24,14 @@ struct DiskSpaceCheckerTests {
         ]
         for (commands, mayLow, mayExhausted) in cases {
             let entries = [entry(7, [.time]), entry(8, commands)]
-            #expect(DiskSpaceChecker.broken(entries, with: .ample) == nil)
-            #expect((DiskSpaceChecker.broken(entries, with: .low) == nil) == mayLow)
+            #expect(DiskSpaceChecker.check(entries, with: .ample) == nil)
+            #expect((DiskSpaceChecker.check(entries, with: .low) == nil) == mayLow)
             let alone = Array(entries.suffix(1))
-            #expect((DiskSpaceChecker.broken(alone, with: .exhausted) == nil) == mayExhausted)
+            #expect((DiskSpaceChecker.check(alone, with: .exhausted) == nil) == mayExhausted)
         }
         let noop = Entry(term: Term(1), index: LogIndex(9), content: .noop)
-        #expect(DiskSpaceChecker.broken([noop], with: .exhausted) == nil)
+        #expect(DiskSpaceChecker.check([noop], with: .exhausted) == nil)
         let nonsense = Entry(term: Term(1), index: LogIndex(9), content: .command([9, 9]))
-        #expect(DiskSpaceChecker.broken([nonsense], with: .low) != nil)
+        #expect(DiskSpaceChecker.check([nonsense], with: .low) != nil)
     }
 }

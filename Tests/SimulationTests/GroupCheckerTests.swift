@@ -122,20 +122,20 @@ struct GroupCheckerTests {
         var checker = GroupChecker(first: three)
         #expect(checker.checkLeader(raft(1, term: 3, []), isNew: true, at: 10) == nil)
         #expect(checker.checkLeader(raft(2, term: 4, []), isNew: true, at: 20) == nil)
-        #expect(checker.checkQuorumRead(in: Term(3), askedAt: 15) == nil)
+        #expect(checker.checkQuorumRead(in: Term(3), submittedAt: 15) == nil)
         #expect(
-            checker.checkQuorumRead(in: Term(3), askedAt: 20) == nil,
+            checker.checkQuorumRead(in: Term(3), submittedAt: 20) == nil,
             "the read may have been requested first"
         )
-        #expect(checker.checkQuorumRead(in: Term(3), askedAt: 21) != nil)
-        #expect(checker.checkQuorumRead(in: Term(4), askedAt: 21) == nil)
+        #expect(checker.checkQuorumRead(in: Term(3), submittedAt: 21) != nil)
+        #expect(checker.checkQuorumRead(in: Term(4), submittedAt: 21) == nil)
     }
 
     @Test("Only votes that were sent are counted, and only for their candidate and term")
     func votes() {
         var checker = GroupChecker(first: three)
-        checker.voted(NodeID(2), for: NodeID(1), in: Term(4))
-        checker.voted(NodeID(3), for: NodeID(2), in: Term(4))
+        checker.recordVote(NodeID(2), for: NodeID(1), in: Term(4))
+        checker.recordVote(NodeID(3), for: NodeID(2), in: Term(4))
         #expect(checker.voters(for: NodeID(1), in: Term(4)) == [NodeID(2), NodeID(1)])
         #expect(checker.voters(for: NodeID(1), in: Term(5)) == [NodeID(1)])
     }
@@ -232,7 +232,7 @@ struct DurableShadowTests {
     func repair() {
         var shadow = DurableShadow()
         shadow.stored(batch([entry(1, 1), entry(2, 1), entry(3, 1)], term: 1))
-        shadow.salvaged(base: .zero, [entry(1, 1)])
+        shadow.recordLoss(base: .zero, [entry(1, 1)])
         let leader = raft(1, term: 2, [entry(1, 1), entry(2, 1), entry(3, 2), entry(4, 2)])
         func verdict(_ entries: [Entry]) -> String? {
             shadow.checkRepair(
@@ -252,12 +252,12 @@ struct DurableShadowTests {
     func secondLoss() {
         var shadow = DurableShadow()
         shadow.stored(batch([entry(1, 1), entry(2, 1)], term: 1))
-        shadow.salvaged(base: .zero, [entry(1, 1)])
+        shadow.recordLoss(base: .zero, [entry(1, 1)])
         // Acknowledged during the repair.
         var acknowledged = batch([entry(2, 1), entry(3, 1)], term: 1)
         acknowledged.hardState.isRepairing = true
         shadow.stored(acknowledged)
-        shadow.salvaged(base: .zero, [])
+        shadow.recordLoss(base: .zero, [])
         #expect(shadow.isRepairing)
         #expect(shadow.hasLost(LogIndex(3), of: Term(1)))
         #expect(!shadow.hasLost(LogIndex(3), of: Term(2)))
@@ -277,16 +277,16 @@ struct DurableShadowTests {
         var shadow = DurableShadow()
         let log = [entry(1, 1), entry(2, 1), entry(3, 1)]
         shadow.stored(batch(log, term: 1))
-        shadow.salvaged(base: .zero, [entry(1, 1)])
+        shadow.recordLoss(base: .zero, [entry(1, 1)])
         #expect(!shadow.has(LogIndex(2), of: Term(1)))
-        shadow.regained([entry(1, 1), entry(2, 1)])
+        shadow.recordReappeared([entry(1, 1), entry(2, 1)])
         #expect(shadow.has(LogIndex(2), of: Term(1)))
         #expect(!shadow.has(LogIndex(3), of: nil))
         // The log continues from there.
         shadow.stored(batch([entry(3, 2)], term: 2))
         #expect(shadow.has(LogIndex(3), of: Term(2)))
         // A copy that has less than the log removes nothing.
-        shadow.regained([entry(1, 1)])
+        shadow.recordReappeared([entry(1, 1)])
         #expect(shadow.has(LogIndex(3), of: Term(2)))
     }
 

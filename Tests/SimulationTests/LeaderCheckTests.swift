@@ -12,7 +12,7 @@ struct LeaderCheckTests {
         var raft: RaftNode
 
         /// The result of the checks for the leader.
-        var verdict: String? { simulator.brokenLeader(raft, raft, leader) }
+        var verdict: String? { simulator.checkLeader(raft, raft, leader) }
     }
 
     /// Returns a group of three without faults, whose leader has a lease and acknowledgements from
@@ -30,7 +30,7 @@ struct LeaderCheckTests {
         options.stalls.oneIn = 0
         options.faults = FaultOptions()
         options.aimed.leaderPermille = 0
-        options.aimed.plots = nil
+        options.aimed.scenarioInterval = nil
         let simulator = Simulator(options: options, trace: nil)
         simulator.begin()
         while simulator.failure == nil, simulator.now < 20 * Time.second,
@@ -78,7 +78,7 @@ struct LeaderCheckTests {
         let scene = try scene()
         scene.simulator.checker = GroupChecker(first: three)
         let before = try lone(NodeID(7), after: scene.raft.term)
-        let verdict = scene.simulator.brokenLeader(scene.raft, before, scene.leader)
+        let verdict = scene.simulator.checkLeader(scene.raft, before, scene.leader)
         #expect(verdict?.contains("votes") == true, "\(verdict ?? "nothing")")
     }
 
@@ -90,7 +90,7 @@ struct LeaderCheckTests {
         // Without committed entries: the new leader would lack them.
         scene.simulator.checker = GroupChecker(first: three)
         let before = try #require(other.process?.replica.raft)
-        let verdict = scene.simulator.brokenLeader(usurper, before, other)
+        let verdict = scene.simulator.checkLeader(usurper, before, other)
         #expect(verdict?.contains("holds a lease") == true, "\(verdict ?? "nothing")")
     }
 
@@ -122,14 +122,14 @@ struct LeaderCheckTests {
             body: .appendResponse(.accepted(match: last))
         )
         let term = scene.raft.term
-        #expect(scene.simulator.brokenAcknowledgement(in: message, of: scene.raft) == nil)
+        #expect(scene.simulator.checkAcknowledgement(in: message, of: scene.raft) == nil)
         let strange = RaftNode(
             configuration: RaftConfiguration(id: follower.id, seed: 1),
             hardState: HardState(term: term),
             snapshot: SnapshotMark(position: .origin, membership: three),
             entries: (1...last.rawValue).map { entry($0, 0) }
         )
-        let verdict = scene.simulator.brokenAcknowledgement(in: message, of: strange)
+        let verdict = scene.simulator.checkAcknowledgement(in: message, of: strange)
         #expect(verdict?.contains("not its leader's") == true, "\(verdict ?? "nothing")")
     }
 }

@@ -37,8 +37,9 @@ struct RunTests {
             while simulator.phase <= .core, simulator.failure == nil, simulator.handleNextEvent() {
                 guard simulator.phase == .core else { continue }
                 let core = simulator.phases.core
-                for node in simulator.nodes where node.life == .up && !core.contains(node.number) {
-                    if node.trouble.hungUntil == .max { continue }
+                for node in simulator.nodes where node.status == .up && !core.contains(node.number)
+                {
+                    if node.diskFaults.hungUntil == .max { continue }
                     leftOut.insert([seed, node.id.rawValue])
                     guard !simulator.network.isApart(node.number, from: core) else { continue }
                     return #expect(Bool(false), "node \(node.number) of seed \(seed)")
@@ -53,7 +54,7 @@ struct RunTests {
         var options = Options(seed: 1)
         options.faults = FaultOptions()
         options.aimed.leaderPermille = 0
-        options.aimed.plots = nil
+        options.aimed.scenarioInterval = nil
         let simulator = Simulator(options: options, trace: nil)
         simulator.begin()
         while simulator.now < Time.second, simulator.handleNextEvent() {}
@@ -63,7 +64,7 @@ struct RunTests {
         while simulator.now < 4 * Time.second, simulator.handleNextEvent() {}
         #expect(simulator.failure == nil)
         #expect(simulator.phase == .safety)
-        #expect(node.life == .down)
+        #expect(node.status == .down)
     }
 
     @Test("Leaders that step down and promoted learners are counted")
@@ -102,7 +103,7 @@ struct RunTests {
         isMixed("transfer") { $0.faults.transfer != nil }
         isMixed("clock") { $0.faults.clock != nil }
         isMixed("upgrade") { $0.faults.upgrade != nil }
-        isMixed("way back") { $0.faults.upgrade != nil && $0.goesBack }
+        isMixed("downgrade") { $0.faults.upgrade != nil && $0.allowsDowngrades }
         isMixed("drop") { $0.network.dropPermille > 0 }
         isMixed("order") { $0.network.isOrdered }
         isMixed("corruption") { $0.network.corruptPermille > 0 }

@@ -73,16 +73,16 @@ struct SabotageTests {
             options.clients.keys = 2
             options.clients.count = 6
             options.clients.timeout = 100 * Time.millisecond...300 * Time.millisecond
-            options.clients.think = 10 * Time.millisecond...80 * Time.millisecond
-            options.clients.strayPermille = 500
+            options.clients.thinkTime = 10 * Time.millisecond...80 * Time.millisecond
+            options.clients.randomTargetPermille = 500
         }
-        let beyond = find(.claimsBeyondDrift) {
+        let beyond = find(.checksReadsBeyondDrift) {
             change(&$0)
             $0.exceedsDrift = true
             $0.clocks.driftPPMMax = 400_000
         }
         #expect(beyond != nil)
-        let within = find(.claimsBeyondDrift, seeds: 1...10) {
+        let within = find(.checksReadsBeyondDrift, seeds: 1...10) {
             change(&$0)
             $0.exceedsDrift = false
             $0.clocks.driftPPMMax = 1_000
@@ -92,14 +92,14 @@ struct SabotageTests {
 
     @Test("A read without a quorum or a lease is found")
     func read() {
-        let failure = find(.readsAtOnce) { $0.exceedsDrift = false }
+        let failure = find(.readsWithoutQuorum) { $0.exceedsDrift = false }
         #expect(failure != nil)
     }
 
     @Test("A validate without a quorum or a lease is found")
     func validate() {
-        let asked: Set<Workload.Kind> = [.create, .look, .revoke]
-        let failure = find(.readsAtOnce) {
+        let asked: Set<Workload.Kind> = [.create, .validateWithoutTouch, .revoke]
+        let failure = find(.readsWithoutQuorum) {
             $0.exceedsDrift = false
             $0.faults.cut = often
             $0.clients.weights = Workload.Kind.allCases.map { asked.contains($0) ? 1 : 0 }
@@ -129,7 +129,7 @@ struct SabotageTests {
 
     @Test("A node that does not respond to unknown nodes is found when another one joins")
     func stranger() {
-        let failure = find(.answersNoStranger) {
+        let failure = find(.ignoresUnknownPeers) {
             $0.joinersKnowOthers = false
             $0.faults.membership = often
         }

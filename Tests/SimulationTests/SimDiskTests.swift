@@ -50,12 +50,12 @@ struct SimDiskTests {
     @Test("A batch that leaves a gap does not fit")
     func gap() {
         let disk = filled()
-        #expect(disk.fits(batch([entry(4, 2)], term: 2)))
-        #expect(disk.fits(batch([entry(2, 3)], term: 3)))
-        #expect(!disk.fits(batch([entry(5, 2)], term: 2)))
+        #expect(disk.canAppend(batch([entry(4, 2)], term: 2)))
+        #expect(disk.canAppend(batch([entry(2, 3)], term: 3)))
+        #expect(!disk.canAppend(batch([entry(5, 2)], term: 2)))
         let position = LogPosition(term: Term(5), index: LogIndex(9))
-        #expect(disk.fits(batch([entry(10, 5)], term: 5, base: position)))
-        #expect(!disk.fits(batch([entry(4, 5)], term: 5, base: position)))
+        #expect(disk.canAppend(batch([entry(10, 5)], term: 5, base: position)))
+        #expect(!disk.canAppend(batch([entry(4, 5)], term: 5, base: position)))
     }
 
     @Test("Any damage is detected")
@@ -113,7 +113,7 @@ struct SimDiskTests {
         let isLost = disk.loseTail(&random)
         #expect(isLost)
         let next = batch([entry(4, 2)], term: 2)
-        #expect(!disk.fits(next))
+        #expect(!disk.canAppend(next))
         disk.writeMismatchedMark()
         #expect(disk.recover() == nil)
         // A new leader's entries replace the lost ones.
@@ -224,7 +224,7 @@ struct StreamTests {
     @Test("Magnitudes stay within their range and reach both ends")
     func magnitudes() {
         var stream = Stream(seed: 1, .options)
-        let drawn = (0..<2_000).map { _ in stream.magnitude(10...100_000) }
+        let drawn = (0..<2_000).map { _ in stream.logUniform(10...100_000) }
         #expect(drawn.allSatisfy { (10...100_000).contains($0) })
         #expect(drawn.count { $0 < 100 } >= 200)
         #expect(drawn.count { $0 > 10_000 } >= 200)
