@@ -1,4 +1,5 @@
-// Prints progress, failures as they happen, and the counts at the end.
+// Prints the output of `simulate`: progress, failed seeds as they occur, and the total event
+// counts.
 
 import Glibc
 import Simulation
@@ -8,11 +9,11 @@ struct Report {
     private let verbose: Bool
     private let total: Int
     private var counts = Counts()
-    private var simulated: UInt64 = 0
+    private var simulatedNanoseconds: UInt64 = 0
     private(set) var failed = 0
-    private var done = 0
-    private let start = Report.seconds()
-    private var lastProgress = Report.seconds()
+    private var completed = 0
+    private let start = Report.monotonicSeconds()
+    private var lastProgress = Report.monotonicSeconds()
 
     init(json: Bool, verbose: Bool, total: Int) {
         self.json = json
@@ -20,7 +21,7 @@ struct Report {
         self.total = total
     }
 
-    private static func seconds() -> Int {
+    private static func monotonicSeconds() -> Int {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)
         return time.tv_sec
@@ -28,13 +29,13 @@ struct Report {
 
     private static func printError(_ text: String) {
         let line = Array((text + "\n").utf8)
-        _ = write(2, line, line.count)
+        _ = write(STDERR_FILENO, line, line.count)
     }
 
     mutating func add(_ result: RunResult) {
-        done += 1
+        completed += 1
         counts.add(result.counts)
-        simulated += result.simulated
+        simulatedNanoseconds += result.simulated
         if verbose {
             print(
                 "seed \(result.seed): \(result.nodes) nodes, "
@@ -47,22 +48,22 @@ struct Report {
             Self.printError("seed \(result.seed) failed: \(failure)")
             Self.printError("  again: simulate --seed \(result.seed) --trace trace.txt")
         }
-        let now = Self.seconds()
+        let now = Self.monotonicSeconds()
         if now >= lastProgress + 2 {
             lastProgress = now
-            Self.printError("\(done) of \(total) seeds, \(failed) failed, \(now - start) s")
+            Self.printError("\(completed) of \(total) seeds, \(failed) failed, \(now - start) s")
         }
     }
 
     func finish() {
-        let seconds = simulated / 1_000_000_000
+        let seconds = simulatedNanoseconds / 1_000_000_000
         if json {
             print(
-                "{\"seeds\":\(done),\"failed\":\(failed),\"simulatedSeconds\":\(seconds),"
+                "{\"seeds\":\(completed),\"failed\":\(failed),\"simulatedSeconds\":\(seconds),"
                     + "\(counts.json)}"
             )
         } else {
-            print("\(done) seeds, \(failed) failed, \(seconds) simulated s: \(counts.line)")
+            print("\(completed) seeds, \(failed) failed, \(seconds) simulated s: \(counts.line)")
         }
     }
 }

@@ -43,8 +43,8 @@ struct Simulate: ParsableCommand {
     }
 
     private static func range(_ text: String) -> ClosedRange<UInt64>? {
-        let ends = text.split(separator: ".", omittingEmptySubsequences: true)
-        guard ends.count == 2, let first = UInt64(ends[0]), let last = UInt64(ends[1]),
+        let bounds = text.split(separator: ".", omittingEmptySubsequences: true)
+        guard bounds.count == 2, let first = UInt64(bounds[0]), let last = UInt64(bounds[1]),
             first <= last
         else { return nil }
         return first...last
@@ -74,7 +74,7 @@ struct Simulate: ParsableCommand {
         setvbuf(file, nil, _IOLBF, 0)
         let result = simulate(Options(seed: seed)) { line in
             _ = fputs(line, file)
-            _ = fputc(10, file)
+            _ = fputs("\n", file)
         }
         guard fclose(file) == 0 else { throw ValidationError("\(trace) cannot be written.") }
         return result

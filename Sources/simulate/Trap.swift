@@ -15,23 +15,23 @@ enum Trap {
                 var digits: (UInt8, UInt8) = (0, 0)
                 Trap.write("seed ")
                 var divisor: UInt64 = 10_000_000_000_000_000_000
-                var hasBegun = false
+                var isPastLeadingZeros = false
                 while divisor > 0 {
                     let digit = Trap.seed / divisor % 10
-                    hasBegun = hasBegun || digit > 0 || divisor == 1
-                    if hasBegun {
-                        digits.0 = UInt8(48 + digit)
-                        _ = Glibc.write(2, &digits, 1)
+                    isPastLeadingZeros = isPastLeadingZeros || digit > 0 || divisor == 1
+                    if isPastLeadingZeros {
+                        digits.0 = UInt8(ascii: "0") + UInt8(digit)
+                        _ = Glibc.write(STDERR_FILENO, &digits, 1)
                     }
                     divisor /= 10
                 }
                 Trap.write(" failed: the code under test trapped\n")
-                _exit(70)
+                _exit(70)  // EX_SOFTWARE
             }
         }
     }
 
     private static func write(_ text: StaticString) {
-        _ = Glibc.write(2, text.utf8Start, text.utf8CodeUnitCount)
+        _ = Glibc.write(STDERR_FILENO, text.utf8Start, text.utf8CodeUnitCount)
     }
 }
