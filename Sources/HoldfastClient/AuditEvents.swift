@@ -13,16 +13,20 @@ package struct AuditEvent: Hashable, Sendable {
     package var handle: String?
     package var subject: String
     package var reason: String
+    /// The user or actor that caused the event; empty if not given.
     package var by: String
     package var ip: String
+    /// The session's new handle, if the event is a rotation.
     package var successor: String?
     /// The number of occurrences; 0 if this kind of event is not counted.
     package var count: Int64
 }
 
+/// One page of the audit trail, with the cursor for the next page.
 package struct AuditPage: Hashable, Sendable {
     package var events: [AuditEvent]
     package var cursor: EventCursor
+    /// The number of shard groups that discarded events before the reader fetched them.
     package var lostGroups: Int
 }
 

@@ -2,6 +2,7 @@
 // call's effect decides whether an attempt with an unknown outcome is retried, so it must match
 // what the server does with the command.
 
+/// The retry safety of a call. A call is one command, sent in one or more attempts.
 package enum CallEffect: Hashable, Sendable {
     /// Changes nothing. Always retried; a failed attempt certainly changed nothing.
     case read

@@ -5,6 +5,7 @@
 import HoldfastWire
 import NIOCore
 
+/// The retry state of one call. `CallEffect` defines which calls are safe to repeat.
 struct CallProgress {
     /// What to do after an attempt.
     enum Action: Equatable {
@@ -25,7 +26,7 @@ struct CallProgress {
     private let effect: CallEffect
     private let deadline: NIODeadline
     /// Whether an earlier attempt may have taken effect, or may still do so.
-    private var mayBeDone = false
+    private var mayHaveTakenEffect = false
     /// Redirections since the last pause.
     private var redirections = 0
     /// Failed attempts.
@@ -36,12 +37,15 @@ struct CallProgress {
         self.deadline = deadline
     }
 
-    var outcome: HoldfastError.Outcome { mayBeDone && effect != .read ? .unknown : .notDone }
+    /// The outcome to report if the call fails now.
+    var outcome: HoldfastError.Outcome {
+        mayHaveTakenEffect && effect != .read ? .unknown : .notDone
+    }
 
     // MARK: Events
 
     /// Handles a server's reply. `jitter` is random, 0 to 1,023.
-    mutating func answered(
+    mutating func handleReply(
         _ reply: RESPValue,
         by address: NodeAddress,
         now: NIODeadline,
@@ -50,13 +54,13 @@ struct CallProgress {
         guard case .error(let text) = reply else { return .finish(reply) }
         switch ServerError(text, answeredBy: address) {
         case .moved(_, let leader):
-            return redirected(to: leader, by: address, text: text, now: now, jitter: jitter)
+            return followRedirection(to: leader, by: address, text: text, now: now, jitter: jitter)
         case .notDone:
             return retry(avoiding: address, text, now: now, jitter: jitter)
         case .overloaded:
             return retry(avoiding: nil, text, now: now, jitter: jitter, atLeast: .overloaded)
         case .unknown:
-            return unknown(avoiding: address, text, now: now, jitter: jitter)
+            return handleUnknownOutcome(avoiding: address, text, now: now, jitter: jitter)
         case .refused(let refusal, let message):
             return .fail(
                 HoldfastError(.refused, outcome: outcome, message: message, refusal: refusal)
@@ -65,7 +69,7 @@ struct CallProgress {
     }
 
     /// Handles an attempt that got no reply. `jitter` is random, 0 to 1,023.
-    mutating func failed(
+    mutating func handleFailure(
         _ failure: AttemptFailure,
         at address: NodeAddress,
         now: NIODeadline,
@@ -75,18 +79,27 @@ struct CallProgress {
         case .notSent(let reason):
             return retry(avoiding: address, "\(address): \(reason)", now: now, jitter: jitter)
         case .lost(let reason):
-            return unknown(avoiding: address, "\(address): \(reason)", now: now, jitter: jitter)
+            return handleUnknownOutcome(
+                avoiding: address,
+                "\(address): \(reason)",
+                now: now,
+                jitter: jitter
+            )
         case .expired(let sent):
-            if sent { mayBeDone = true }
+            if sent { mayHaveTakenEffect = true }
             return .fail(deadlineExceeded("no reply from \(address)"))
         case .cancelled(let sent):
-            if sent { mayBeDone = true }
+            if sent { mayHaveTakenEffect = true }
             return .fail(cancelled())
         }
     }
 
-    func deadlineExceeded(_ last: String) -> HoldfastError {
-        HoldfastError(.deadlineExceeded, outcome: outcome, message: "the deadline passed: \(last)")
+    func deadlineExceeded(_ lastFailure: String) -> HoldfastError {
+        HoldfastError(
+            .deadlineExceeded,
+            outcome: outcome,
+            message: "the deadline passed: \(lastFailure)"
+        )
     }
 
     func cancelled() -> HoldfastError {
@@ -99,7 +112,8 @@ struct CallProgress {
 
     // MARK: Decisions
 
-    private mutating func redirected(
+    /// Follows a MOVED reply at once, or backs off if the nodes redirect in a loop.
+    private mutating func followRedirection(
         to leader: NodeAddress,
         by address: NodeAddress,
         text: String,
@@ -114,13 +128,14 @@ struct CallProgress {
         return .retry(Retry(target: leader, avoided: nil, pause: .zero))
     }
 
-    private mutating func unknown(
+    /// Handles an attempt that may have been executed: retries only if that is safe.
+    private mutating func handleUnknownOutcome(
         avoiding address: NodeAddress,
         _ reason: String,
         now: NIODeadline,
         jitter: Int
     ) -> Action {
-        mayBeDone = true
+        mayHaveTakenEffect = true
         guard effect != .once else {
             return .fail(HoldfastError(.outcomeUnknown, outcome: .unknown, message: reason))
         }
@@ -150,9 +165,10 @@ enum Backoff {
     static func pause(after failures: Int, jitter: Int) -> TimeAmount {
         guard failures > 0 else { return .zero }
         let first = TimeAmount(Limits.backoffFirst).nanoseconds
-        let most = TimeAmount(Limits.backoffMax).nanoseconds
-        let full = min(first << Int64(min(failures - 1, 16)), most)
-        return .nanoseconds(full - full / 2 * Int64(jitter) / 1_024)
+        let maximum = TimeAmount(Limits.backoffMax).nanoseconds
+        // The exponent is capped so that the shift cannot overflow.
+        let unjittered = min(first << Int64(min(failures - 1, 16)), maximum)
+        return .nanoseconds(unjittered - unjittered / 2 * Int64(jitter) / 1_024)
     }
 }
 

@@ -51,18 +51,18 @@ extension HoldfastClient.Configuration {
                 throw .invalid("'user' needs 'password' or 'passwordFile'")
             }
         }
-        for (name, path) in Self.durations {
+        for (name, path) in Self.durationSettings {
             let key = ConfigKey(name)
             let seconds = reader.double(forKey: key)
             // A value that cannot be converted reads as `nil`, like a missing one.
             guard seconds != nil || reader.string(forKey: key) != nil else { continue }
-            let most = Double(Limits.deadlineMax.components.seconds)
-            guard let seconds, 0...most ~= seconds else {
+            let maximum = Double(Limits.deadlineMax.components.seconds)
+            guard let seconds, 0...maximum ~= seconds else {
                 throw .invalid("'\(name)' must be a time in seconds")
             }
             self[keyPath: path] = .seconds(seconds)
         }
-        for (name, path, _) in Self.counts {
+        for (name, path, _) in Self.integerSettings {
             let key = ConfigKey(name)
             let count = reader.int(forKey: key)
             guard count != nil || reader.string(forKey: key) != nil else { continue }

@@ -73,7 +73,7 @@ extension HoldfastClient.Configuration {
     }
 
     /// The duration settings.
-    static var durations: [(name: String, path: WritableKeyPath<Self, Duration>)] {
+    static var durationSettings: [(name: String, path: WritableKeyPath<Self, Duration>)] {
         [
             ("deadline", \.deadline), ("connectTimeout", \.connectTimeout),
             ("attemptTimeout", \.attemptTimeout), ("silenceTimeout", \.silenceTimeout),
@@ -82,7 +82,7 @@ extension HoldfastClient.Configuration {
     }
 
     /// The integer settings, with their maximum values.
-    static var counts: [(name: String, path: WritableKeyPath<Self, Int>, most: Int)] {
+    static var integerSettings: [(name: String, path: WritableKeyPath<Self, Int>, maximum: Int)] {
         [
             ("connectionsPerNode", \.connectionsPerNode, 64),
             ("requestsInFlightPerConnection", \.requestsInFlightPerConnection, 65_536),
@@ -96,11 +96,12 @@ extension HoldfastClient.Configuration {
         for seed in seeds where !(1...65_535 ~= seed.port) {
             return "the port of \(seed) is out of range"
         }
-        for (name, path) in Self.durations where self[keyPath: path] <= .zero {
+        for (name, path) in Self.durationSettings where self[keyPath: path] <= .zero {
             return "\(name) must be above zero"
         }
-        for (name, path, most) in Self.counts where !(1...most ~= self[keyPath: path]) {
-            return "\(name) must be 1 to \(most)"
+        for (name, path, maximum) in Self.integerSettings
+        where !(1...maximum ~= self[keyPath: path]) {
+            return "\(name) must be 1 to \(maximum)"
         }
         return nil
     }

@@ -6,7 +6,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 
-/// What a connection reports to its node.
+/// An event that a connection reports to the `Node` that owns it.
 enum ConnectionEvent: Sendable {
     /// The server answered HELLO.
     case ready
@@ -16,6 +16,7 @@ enum ConnectionEvent: Sendable {
     case closed(String)
 }
 
+/// A pipelined RESP connection to one node.
 final class Connection: Sendable {
     let address: NodeAddress
     private let loop: any EventLoop
@@ -30,12 +31,12 @@ final class Connection: Sendable {
 
     /// Creates a connection that is not open yet. It queues requests; `open` sends them.
     ///
-    /// - Parameter events: Called on the event loop.
+    /// - Parameter onEvent: Called on the event loop.
     init(
         to address: NodeAddress,
         on loop: any EventLoop,
-        bounds: ConnectionMachine<Reply>.Bounds,
-        events: @escaping @Sendable (ConnectionEvent) -> Void
+        bounds: ConnectionMachine<RequestCompletion>.Bounds,
+        onEvent: @escaping @Sendable (ConnectionEvent) -> Void
     ) {
         self.address = address
         self.loop = loop
@@ -43,7 +44,7 @@ final class Connection: Sendable {
         let milliseconds = bounds.silence.nanoseconds / 1_000_000
         acknowledgementTimeout = Int(min(max(1_000, 2 * milliseconds), Int64(Int32.max)))
         core = NIOLoopBoundBox.makeBoxSendingValue(
-            ConnectionCore(loop: loop, bounds: bounds, events: events),
+            ConnectionCore(loop: loop, bounds: bounds, onEvent: onEvent),
             eventLoop: loop
         )
     }
@@ -59,14 +60,15 @@ final class Connection: Sendable {
         let core = core
         let host = address.host
         loop.execute { core.value.start() }
-        let greeting = credentials?.greeting(on: loop) ?? loop.makeSucceededFuture(["HELLO", "3"])
+        let helloCommand =
+            credentials?.helloCommand(on: loop) ?? loop.makeSucceededFuture(["HELLO", "3"])
         let context =
             tls.map { $0.context(on: loop).map { $0 as NIOSSLContext? } }
             ?? loop.makeSucceededFuture(nil)
-        greeting.and(context)
-            .flatMap { greeting, context in
+        helloCommand.and(context)
+            .flatMap { helloCommand, context in
                 self.connect(timeout, resolver).flatMapThrowing { channel in
-                    core.value.greeting = greeting
+                    core.value.helloCommand = helloCommand
                     let pipeline = channel.pipeline.syncOperations
                     if let context { try pipeline.addHandler(context.handler(host: host)) }
                     try pipeline.addHandler(core.value)
@@ -108,18 +110,18 @@ final class Connection: Sendable {
         _ bytes: ByteBuffer,
         deadline: NIODeadline
     ) async -> Result<RESPValue, AttemptFailure> {
-        let ticket = Ticket()
+        let cancellation = CancellationToken()
         let core = core
         let loop = loop
         return await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                submit(bytes, deadline: deadline, ticket: ticket) {
+                submit(bytes, deadline: deadline, cancellation: cancellation) {
                     continuation.resume(returning: $0)
                 }
             }
         } onCancel: {
-            ticket.cancel()
-            loop.execute { core.value.abandon(ticket) }
+            cancellation.cancel()
+            loop.execute { core.value.abandon(cancellation) }
         }
     }
 
@@ -127,12 +129,16 @@ final class Connection: Sendable {
     func submit(
         _ bytes: ByteBuffer,
         deadline: NIODeadline,
-        ticket: Ticket = Ticket(),
+        cancellation: CancellationToken = CancellationToken(),
         complete: @escaping @Sendable (Result<RESPValue, AttemptFailure>) -> Void
     ) {
         let core = core
         loop.execute {
-            core.value.submit(bytes, deadline: deadline, Reply(ticket: ticket, complete: complete))
+            core.value.submit(
+                bytes,
+                deadline: deadline,
+                RequestCompletion(cancellation: cancellation, complete: complete)
+            )
         }
     }
 

@@ -10,15 +10,15 @@ final class ConnectionCore: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     private let loop: any EventLoop
-    private let bounds: ConnectionMachine<Reply>.Bounds
-    private let events: @Sendable (ConnectionEvent) -> Void
-    private var machine: ConnectionMachine<Reply>
+    private let bounds: ConnectionMachine<RequestCompletion>.Bounds
+    private let onEvent: @Sendable (ConnectionEvent) -> Void
+    private var machine: ConnectionMachine<RequestCompletion>
     private var parser = ReplyParser()
     private var context: ChannelHandlerContext?
     /// The HELLO command, with the credentials if there are any.
-    var greeting = ["HELLO", "3"]
+    var helloCommand = ["HELLO", "3"]
     private var timer: Scheduled<Void>?
-    private var timerAt: NIODeadline?
+    private var timerDeadline: NIODeadline?
     private var isFlushScheduled = false
     private var isRetiring = false
     /// All sockets opened so far, one per address tried: a host name can resolve to several.
@@ -26,12 +26,12 @@ final class ConnectionCore: ChannelInboundHandler {
 
     init(
         loop: any EventLoop,
-        bounds: ConnectionMachine<Reply>.Bounds,
-        events: @escaping @Sendable (ConnectionEvent) -> Void
+        bounds: ConnectionMachine<RequestCompletion>.Bounds,
+        onEvent: @escaping @Sendable (ConnectionEvent) -> Void
     ) {
         self.loop = loop
         self.bounds = bounds
-        self.events = events
+        self.onEvent = onEvent
         machine = ConnectionMachine(bounds: bounds, now: .now())
     }
 
@@ -48,30 +48,38 @@ final class ConnectionCore: ChannelInboundHandler {
         sockets.append(socket)
     }
 
-    func submit(_ bytes: ByteBuffer, deadline: NIODeadline, _ reply: Reply) {
-        guard !reply.ticket.isCancelled else {
-            return reply.complete(.failure(.cancelled(sent: false)))
+    /// Queues an encoded request, and writes it as soon as the connection allows.
+    func submit(_ bytes: ByteBuffer, deadline: NIODeadline, _ completion: RequestCompletion) {
+        guard !completion.cancellation.isCancelled else {
+            return completion.complete(.failure(.cancelled(sent: false)))
         }
         let refused = machine.submit(
-            .init(id: reply.ticket.id, caller: reply, bytes: bytes, deadline: deadline)
+            .init(
+                id: completion.cancellation.id,
+                caller: completion,
+                bytes: bytes,
+                deadline: deadline
+            )
         )
         if let refused {
             let reason = machine.phase == .closed ? "the connection is closed" : "the queue is full"
             return refused.complete(.failure(.notSent(reason)))
         }
-        if let context, machine.mustGreetAgain(now: .now()) {
-            greet(context)
+        if let context, machine.restartHandshakeIfIdle(now: .now()) {
+            writeHello(context)
             context.flush()
         }
-        send()
+        writeQueuedRequests()
         armTimer()
     }
 
-    func abandon(_ ticket: Ticket) {
-        guard let unanswered = machine.abandon(ticket.id) else { return }
+    /// Fails a cancelled request. Its reply, if one arrives, is discarded.
+    func abandon(_ cancellation: CancellationToken) {
+        guard let unanswered = machine.abandon(cancellation.id) else { return }
         unanswered.caller.complete(.failure(.cancelled(sent: unanswered.sent)))
     }
 
+    /// Closes the connection once no request is pending.
     func retire() {
         isRetiring = true
         closeIfRetired()
@@ -82,6 +90,7 @@ final class ConnectionCore: ChannelInboundHandler {
         return EventLoopFuture.andAllComplete(sockets.map(\.closeFuture), on: loop)
     }
 
+    /// Closes the sockets and fails all pending requests.
     func close(_ reason: String) {
         guard machine.phase != .closed else { return }
         let unanswered = machine.close()
@@ -90,7 +99,7 @@ final class ConnectionCore: ChannelInboundHandler {
         for socket in sockets { socket.close(promise: nil) }
         // Notify the node first, so that a caller that retries at once does not get this
         // connection.
-        events(.closed(reason))
+        onEvent(.closed(reason))
         for request in unanswered {
             request.caller.complete(.failure(request.sent ? .lost(reason) : .notSent(reason)))
         }
@@ -102,7 +111,7 @@ final class ConnectionCore: ChannelInboundHandler {
         guard machine.phase == .connecting else { return context.close(promise: nil) }
         self.context = context
         machine.connected()
-        greet(context)
+        writeHello(context)
         context.flush()
     }
 
@@ -132,7 +141,7 @@ final class ConnectionCore: ChannelInboundHandler {
                 return close("the server sent an invalid reply: \(error)")
             }
         }
-        send()
+        writeQueuedRequests()
         armTimer()
         closeIfRetired()
     }
@@ -143,12 +152,12 @@ final class ConnectionCore: ChannelInboundHandler {
 
     private func handleReply(_ reply: RESPValue) {
         if case .push = reply { return close("the server sent a push message") }
-        switch machine.replied() {
-        case .greeted:
+        switch machine.matchReply() {
+        case .handshakeCompleted:
             if case .error(let text) = reply {
                 return close("the server refused HELLO: \(text)")
             }
-            events(.ready)
+            onEvent(.ready)
         case .deliver(let caller): caller.complete(.success(reply))
         case .drop: break
         case .close(let reason): close(reason)
@@ -157,21 +166,21 @@ final class ConnectionCore: ChannelInboundHandler {
 
     // MARK: To the socket
 
-    private func greet(_ context: ChannelHandlerContext) {
+    private func writeHello(_ context: ChannelHandlerContext) {
         var hello = ByteBuffer()
-        RequestEncoder.encode(greeting.map { Array($0.utf8) }, into: &hello)
+        RequestEncoder.encode(helloCommand.map { Array($0.utf8) }, into: &hello)
         context.write(wrapOutboundOut(hello), promise: nil)
     }
 
-    private func send() {
+    private func writeQueuedRequests() {
         guard let context else { return }
         let now = NIODeadline.now()
-        var wrote = false
+        var hasWritten = false
         while let bytes = machine.nextToSend(now: now) {
             context.write(wrapOutboundOut(bytes), promise: nil)
-            wrote = true
+            hasWritten = true
         }
-        guard wrote, !isFlushScheduled else { return }
+        guard hasWritten, !isFlushScheduled else { return }
         // Requests that other tasks submitted meanwhile are ahead of this flush in the loop's
         // queue, and go out with the same system call.
         isFlushScheduled = true
@@ -185,21 +194,22 @@ final class ConnectionCore: ChannelInboundHandler {
 
     // MARK: Time
 
+    /// Schedules `tick` for the state machine's next timeout, unless the timer fires earlier.
     private func armTimer() {
         guard let next = machine.nextTick() else { return }
-        if let timerAt, timerAt <= next, timer != nil { return }
+        if let timerDeadline, timerDeadline <= next, timer != nil { return }
         timer?.cancel()
-        timerAt = next
+        timerDeadline = next
         timer = loop.assumeIsolated().scheduleTask(deadline: next) { self.tick() }
     }
 
     private func tick() {
         timer = nil
-        let (expired, verdict) = machine.tick(now: .now())
+        let (expired, action) = machine.tick(now: .now())
         for request in expired { request.caller.complete(.failure(.expired(sent: request.sent))) }
-        switch verdict {
-        case .fine: break
-        case .suspect: events(.suspect)
+        switch action {
+        case .keepOpen: break
+        case .suspect: onEvent(.suspect)
         case .close(let reason): close(reason)
         }
         armTimer()

@@ -8,6 +8,7 @@ import NIOCore
 /// Identifies a request while a caller waits for it.
 typealias RequestID = ObjectIdentifier
 
+/// The request queues and timeouts of a connection. `Caller` is an opaque completion handler.
 struct ConnectionMachine<Caller> {
     /// Timeouts and limits; see `HoldfastClient.Configuration`.
     struct Bounds {
@@ -34,17 +35,17 @@ struct ConnectionMachine<Caller> {
     }
 
     enum Phase: Equatable {
-        /// No socket yet. Next: `greeting` when connected, `closed` if that fails.
+        /// No socket yet. Next: `handshaking` when connected, `closed` if that fails.
         case connecting
         /// HELLO was sent. Next: `ready` with its reply.
-        case greeting
-        /// Requests are sent. Back to `greeting` after a long silence.
+        case handshaking
+        /// Requests are sent. Back to `handshaking` after a long silence.
         case ready
         /// The connection has ended and no caller is waiting.
         case closed
     }
 
-    private struct Sent {
+    private struct InFlightRequest {
         var id: RequestID
         /// `nil` if the caller has stopped waiting: the entry remains to discard the reply.
         var caller: Caller?
@@ -55,17 +56,18 @@ struct ConnectionMachine<Caller> {
     private(set) var phase = Phase.connecting
     private let bounds: Bounds
     /// When the connect began, or HELLO was last sent.
-    private var awaitedSince: NIODeadline
+    private var handshakeStartedAt: NIODeadline
     private var waiting = CircularBuffer<Request>()
-    private var inFlight = CircularBuffer<Sent>()
+    private var inFlight = CircularBuffer<InFlightRequest>()
     private var receivedAt: NIODeadline
+    /// When `tick` last returned `suspect`; limits how often the node is probed.
     private var suspectedAt: NIODeadline
     /// Lower bound of all deadlines; `nil` if there are none.
     private var earliestDeadline: NIODeadline?
 
     init(bounds: Bounds, now: NIODeadline) {
         self.bounds = bounds
-        awaitedSince = now
+        handshakeStartedAt = now
         receivedAt = now
         suspectedAt = now
     }
@@ -84,14 +86,14 @@ struct ConnectionMachine<Caller> {
         return nil
     }
 
-    /// Returns whether to send HELLO again before the next request. A firewall may have forgotten
-    /// an idle connection: its packets are dropped without an error. Requests wait for the HELLO
+    /// Restarts the handshake after a long idle time. Returns `true` if HELLO must be sent again. A
+    /// firewall may silently drop the packets of an idle connection. Requests wait for the HELLO
     /// reply, so a dead connection loses none of them.
-    mutating func mustGreetAgain(now: NIODeadline) -> Bool {
+    mutating func restartHandshakeIfIdle(now: NIODeadline) -> Bool {
         guard phase == .ready, inFlight.isEmpty, !waiting.isEmpty, receivedAt + bounds.idle <= now
         else { return false }
-        phase = .greeting
-        awaitedSince = now
+        phase = .handshaking
+        handshakeStartedAt = now
         return true
     }
 
@@ -100,7 +102,7 @@ struct ConnectionMachine<Caller> {
         guard phase == .ready, inFlight.count < bounds.inFlight else { return nil }
         guard let request = waiting.popFirst() else { return nil }
         inFlight.append(
-            Sent(
+            InFlightRequest(
                 id: request.id,
                 caller: request.caller,
                 deadline: request.deadline,
@@ -128,7 +130,7 @@ struct ConnectionMachine<Caller> {
     /// Records that the socket is connected and HELLO is being sent.
     mutating func connected() {
         precondition(phase == .connecting)
-        phase = .greeting
+        phase = .handshaking
     }
 
     /// Records that bytes arrived.
@@ -136,7 +138,7 @@ struct ConnectionMachine<Caller> {
 
     enum ReplyAction {
         /// The reply was to HELLO.
-        case greeted
+        case handshakeCompleted
         case deliver(Caller)
         /// The caller has stopped waiting; discard the reply.
         case drop
@@ -145,11 +147,11 @@ struct ConnectionMachine<Caller> {
     }
 
     /// Assigns a complete reply to its request.
-    mutating func replied() -> ReplyAction {
+    mutating func matchReply() -> ReplyAction {
         switch phase {
-        case .greeting:
+        case .handshaking:
             phase = .ready
-            return .greeted
+            return .handshakeCompleted
         case .ready:
             guard let sent = inFlight.popFirst() else { return .close("a reply without a request") }
             guard let caller = sent.caller else { return .drop }
@@ -178,27 +180,27 @@ struct ConnectionMachine<Caller> {
 
     // MARK: Time
 
-    enum Verdict: Equatable {
-        case fine
+    enum TimeoutAction: Equatable {
+        case keepOpen
         /// A reply is outstanding and the connection has been silent for too long: probe the node.
         case suspect
         case close(String)
     }
 
     /// Removes the callers whose deadline has passed, and checks the connection's timeouts.
-    mutating func tick(now: NIODeadline) -> (expired: [Unanswered], verdict: Verdict) {
-        guard phase != .closed else { return ([], .fine) }
+    mutating func tick(now: NIODeadline) -> (expired: [Unanswered], action: TimeoutAction) {
+        guard phase != .closed else { return ([], .keepOpen) }
         let expired = expire(now: now)
         if phase != .ready {
-            guard awaitedSince + bounds.connect <= now else { return (expired, .fine) }
+            guard handshakeStartedAt + bounds.connect <= now else { return (expired, .keepOpen) }
             let missing = phase == .connecting ? "connection" : "reply to HELLO"
             return (expired, .close("no \(missing) in time"))
         }
-        guard let oldest = inFlight.first else { return (expired, .fine) }
+        guard let oldest = inFlight.first else { return (expired, .keepOpen) }
         if oldest.sentAt + bounds.attempt <= now {
             return (expired, .close("no reply in time"))
         }
-        guard quietSince(oldest) + bounds.silence <= now else { return (expired, .fine) }
+        guard silenceStart(oldest) + bounds.silence <= now else { return (expired, .keepOpen) }
         suspectedAt = now
         return (expired, .suspect)
     }
@@ -206,19 +208,19 @@ struct ConnectionMachine<Caller> {
     /// Returns when to call `tick` next; `nil` if no timeout is running.
     func nextTick() -> NIODeadline? {
         var next = earliestDeadline
-        func sooner(_ time: NIODeadline) { next = min(next ?? time, time) }
+        func consider(_ time: NIODeadline) { next = min(next ?? time, time) }
         switch phase {
         case .closed: return nil
-        case .connecting, .greeting: sooner(awaitedSince + bounds.connect)
+        case .connecting, .handshaking: consider(handshakeStartedAt + bounds.connect)
         case .ready:
             guard let oldest = inFlight.first else { return next }
-            sooner(oldest.sentAt + bounds.attempt)
-            sooner(quietSince(oldest) + bounds.silence)
+            consider(oldest.sentAt + bounds.attempt)
+            consider(silenceStart(oldest) + bounds.silence)
         }
         return next
     }
 
-    private func quietSince(_ oldest: Sent) -> NIODeadline {
+    private func silenceStart(_ oldest: InFlightRequest) -> NIODeadline {
         max(oldest.sentAt, max(receivedAt, suspectedAt))
     }
 

@@ -42,7 +42,7 @@ extension HoldfastClient {
         public var description: String { user }
 
         /// Returns the HELLO command that opens a connection.
-        func greeting(on loop: any EventLoop) -> EventLoopFuture<[String]> {
+        func helloCommand(on loop: any EventLoop) -> EventLoopFuture<[String]> {
             let user = user
             switch source {
             case .text(let password):

@@ -65,8 +65,8 @@ enum FieldCoding {
             guard case .keyNotFound(let key, let context) = error, context.codingPath.isEmpty,
                 members[key.stringValue] == nil, stored[key.stringValue] == nil
             else { throw error }
-            let lists = ["[]", "{}"].map { Array($0.utf8) }
-            for fallback in defaults[key.stringValue].map({ [$0] }) ?? lists {
+            let emptyCollections = ["[]", "{}"].map { Array($0.utf8) }
+            for fallback in defaults[key.stringValue].map({ [$0] }) ?? emptyCollections {
                 var members = members
                 members[key.stringValue] = fallback
                 do {
@@ -95,12 +95,12 @@ enum FieldCoding {
 
 extension FieldCoding {
     /// Accepts any JSON value, so decoding it only checks the syntax.
-    private struct Anything: Decodable {
+    private struct AnyJSONValue: Decodable {
         init(from decoder: any Decoder) {}
     }
 
     private static func isJSON(_ text: [UInt8]) -> Bool {
-        (try? JSONDecoder().decode(Anything.self, from: Data(text))) != nil
+        (try? JSONDecoder().decode(AnyJSONValue.self, from: Data(text))) != nil
     }
 }
 

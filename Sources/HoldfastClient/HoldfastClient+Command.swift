@@ -22,43 +22,46 @@ extension HoldfastClient {
         guard deadline > .zero, deadline <= Limits.deadlineMax else {
             throw .invalid("a deadline must be above zero and at most a hundred years")
         }
-        try enter()
-        defer { leave() }
+        try beginCall()
+        defer { endCall() }
         let end = NIODeadline.now() + TimeAmount(deadline)
         return try await observer.observe(arguments) { () async throws(HoldfastError) in
             let progress = CallProgress(effect: effect, deadline: end)
-            if let standIn { return try await sendToStandIn(standIn, arguments, progress) }
+            if let inMemoryHandler {
+                return try await sendInMemory(inMemoryHandler, arguments, progress)
+            }
             var bytes = ByteBuffer()
             RequestEncoder.encode(arguments, into: &bytes)
-            return try await attempt(bytes, slot, progress, end)
+            return try await sendWithRetries(bytes, slot, progress, end)
         }
     }
 
-    private func attempt(
+    /// Routes and sends the encoded command until it succeeds or fails permanently.
+    private func sendWithRetries(
         _ bytes: ByteBuffer,
         _ slot: UInt16?,
-        _ start: CallProgress,
+        _ initialProgress: CallProgress,
         _ deadline: NIODeadline
     ) async throws(HoldfastError) -> RESPValue {
-        var progress = start
+        var progress = initialProgress
         var target: NodeAddress?
         var avoided: NodeAddress?
         router.requestMapIfMissing()
         while true {
-            let found = router.node(for: slot, target: target, avoided: avoided, now: .now())
-            guard let node = found else { throw progress.shutDown() }
+            let candidate = router.node(for: slot, target: target, avoided: avoided, now: .now())
+            guard let node = candidate else { throw progress.shutDown() }
             let action: CallProgress.Action
             switch await sendToNode(node, bytes, deadline) {
             case .success(let reply):
-                learn(from: reply, by: node.address)
-                action = progress.answered(
+                recordRedirection(from: reply, by: node.address)
+                action = progress.handleReply(
                     reply,
                     by: node.address,
                     now: .now(),
                     jitter: .random(in: 0..<1_024)
                 )
             case .failure(let failure):
-                action = progress.failed(
+                action = progress.handleFailure(
                     failure,
                     at: node.address,
                     now: .now(),
@@ -71,25 +74,30 @@ extension HoldfastClient {
             case .retry(let retry):
                 router.requestMapRefresh()
                 (target, avoided) = (retry.target, retry.avoided)
-                guard await paused(for: retry.pause) else { throw progress.cancelled() }
+                guard await waitBeforeRetry(for: retry.pause) else { throw progress.cancelled() }
             }
         }
     }
 
-    /// Sends the command to `standIn` instead of a node, with the same retry rules.
-    private func sendToStandIn(
-        _ standIn: StandIn,
+    /// Sends the command to `inMemoryHandler` instead of a node, with the same retry rules.
+    private func sendInMemory(
+        _ inMemoryHandler: InMemoryHandler,
         _ arguments: [[UInt8]],
-        _ start: CallProgress
+        _ initialProgress: CallProgress
     ) async throws(HoldfastError) -> RESPValue {
-        var progress = start
+        var progress = initialProgress
         while true {
             let address = configuration.seeds[0]
-            switch progress.answered(standIn(arguments), by: address, now: .now(), jitter: 0) {
+            switch progress.handleReply(
+                inMemoryHandler(arguments),
+                by: address,
+                now: .now(),
+                jitter: 0
+            ) {
             case .finish(let reply): return reply
             case .fail(let error): throw error
             case .retry(let retry):
-                guard await paused(for: retry.pause) else { throw progress.cancelled() }
+                guard await waitBeforeRetry(for: retry.pause) else { throw progress.cancelled() }
             }
         }
     }
@@ -105,7 +113,8 @@ extension HoldfastClient {
         }
     }
 
-    private func learn(from reply: RESPValue, by address: NodeAddress) {
+    /// Updates the slot map if the reply is a MOVED error.
+    private func recordRedirection(from reply: RESPValue, by address: NodeAddress) {
         guard case .error(let text) = reply else { return }
         guard case .moved(let slot, let leader) = ServerError(text, answeredBy: address) else {
             return
@@ -114,8 +123,8 @@ extension HoldfastClient {
     }
 
     /// Waits, and returns `false` if the task was cancelled meanwhile.
-    private func paused(for pause: TimeAmount) async -> Bool {
+    private func waitBeforeRetry(for pause: TimeAmount) async -> Bool {
         guard pause > .zero else { return !Task.isCancelled }
-        return await Router.slept(for: .nanoseconds(pause.nanoseconds))
+        return await Router.sleepUnlessCancelled(for: .nanoseconds(pause.nanoseconds))
     }
 }

@@ -30,7 +30,7 @@ extension HoldfastClient {
         switch try await send(Arguments("GET", key).list, key, .read, deadline) {
         case .null: return nil
         case .bulk(let value): return value
-        default: throw .unreadable("GET")
+        default: throw .malformedReply("GET")
         }
     }
 
@@ -39,7 +39,7 @@ extension HoldfastClient {
     /// - Parameters:
     ///   - key: Up to 4,096 bytes of UTF-8.
     ///   - value: The bytes to store, up to the server's size limit.
-    ///   - life: How long the value is kept, at least a millisecond, rounded up to milliseconds;
+    ///   - timeToLive: The time until expiry, at least a millisecond, rounded up to milliseconds;
     ///     `nil` for no expiry.
     ///   - repetition: When the write is retried.
     ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
@@ -47,13 +47,13 @@ extension HoldfastClient {
     public func set(
         _ key: String,
         _ value: [UInt8],
-        expiresAfter life: Duration? = nil,
+        expiresAfter timeToLive: Duration? = nil,
         repetition: Repetition = .whenNotDone,
         deadline: Duration? = nil
     ) async throws(HoldfastError) {
-        let arguments = try setArguments(key, value, life)
+        let arguments = try setArguments(key, value, timeToLive)
         guard case .status = try await send(arguments, key, repetition.effect, deadline) else {
-            throw .unreadable("SET")
+            throw .malformedReply("SET")
         }
     }
 
@@ -63,7 +63,7 @@ extension HoldfastClient {
     /// - Parameters:
     ///   - key: Up to 4,096 bytes of UTF-8.
     ///   - value: The bytes to store, up to the server's size limit.
-    ///   - life: How long the value is kept, at least a millisecond, rounded up to milliseconds;
+    ///   - timeToLive: The time until expiry, at least a millisecond, rounded up to milliseconds;
     ///     `nil` for no expiry.
     ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
     /// - Returns: Whether the value was written; `false` if the key already existed.
@@ -71,14 +71,14 @@ extension HoldfastClient {
     public func setIfAbsent(
         _ key: String,
         _ value: [UInt8],
-        expiresAfter life: Duration? = nil,
+        expiresAfter timeToLive: Duration? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Bool {
-        let arguments = try setArguments(key, value, life) + [Array("NX".utf8)]
+        let arguments = try setArguments(key, value, timeToLive) + [Array("NX".utf8)]
         switch try await send(arguments, key, .once, deadline) {
         case .status: return true
         case .null: return false
-        default: throw .unreadable("SET NX")
+        default: throw .malformedReply("SET NX")
         }
     }
 
@@ -97,7 +97,7 @@ extension HoldfastClient {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Bool {
         let reply = try await send(Arguments("DEL", key).list, key, repetition.effect, deadline)
-        guard case .integer(let count) = reply else { throw .unreadable("DEL") }
+        guard case .integer(let count) = reply else { throw .malformedReply("DEL") }
         return count > 0
     }
 
@@ -114,18 +114,19 @@ extension HoldfastClient {
     private func setArguments(
         _ key: String,
         _ value: [UInt8],
-        _ life: Duration?
+        _ timeToLive: Duration?
     ) throws(HoldfastError) -> [[UInt8]] {
         var arguments = Arguments("SET", key)
         arguments.list.append(value)
-        guard let life else { return arguments.list }
-        guard life > .zero, life <= Limits.deadlineMax else {
+        guard let timeToLive else { return arguments.list }
+        guard timeToLive > .zero, timeToLive <= Limits.deadlineMax else {
             throw .invalid("the expiry must be above zero and at most a hundred years")
         }
-        let (seconds, attoseconds) = life.components
+        let (seconds, attoseconds) = timeToLive.components
+        // Round up. A millisecond has 10^15 attoseconds.
         let milliseconds =
             seconds * 1_000 + (attoseconds + 999_999_999_999_999) / 1_000_000_000_000_000
-        arguments.option("PX", String(milliseconds))
+        arguments.addOption("PX", String(milliseconds))
         return arguments.list
     }
 }

@@ -62,9 +62,9 @@ public final class HoldfastClient: Service, Sendable {
     let observer = CallObserver()
     private let loop: any EventLoop
     /// Answers calls instead of a cluster; see `HoldfastTesting`.
-    let standIn: StandIn?
+    let inMemoryHandler: InMemoryHandler?
 
-    package typealias StandIn = @Sendable ([[UInt8]]) -> RESPValue
+    package typealias InMemoryHandler = @Sendable ([[UInt8]]) -> RESPValue
 
     /// Creates a client. It connects on first use.
     ///
@@ -79,23 +79,23 @@ public final class HoldfastClient: Service, Sendable {
         eventLoopGroup: (any EventLoopGroup)? = nil,
         logger: Logger
     ) {
-        self.init(configuration, eventLoopGroup, logger, standIn: nil)
+        self.init(configuration, eventLoopGroup, logger, inMemoryHandler: nil)
     }
 
-    /// Creates a client that sends every call to `standIn` and never connects.
-    package convenience init(standIn: @escaping StandIn) {
-        let unused = Configuration(seeds: [NodeAddress(host: "in-memory", port: 1)])
+    /// Creates a client that sends every call to `inMemoryHandler` and never connects.
+    package convenience init(inMemoryHandler: @escaping InMemoryHandler) {
+        let placeholder = Configuration(seeds: [NodeAddress(host: "in-memory", port: 1)])
         let silent = Logger(label: "in-memory") { _ in SwiftLogNoOpLogHandler() }
-        self.init(unused, nil, silent, standIn: standIn)
+        self.init(placeholder, nil, silent, inMemoryHandler: inMemoryHandler)
     }
 
     private init(
         _ configuration: Configuration,
         _ eventLoopGroup: (any EventLoopGroup)?,
         _ logger: Logger,
-        standIn: StandIn?
+        inMemoryHandler: InMemoryHandler?
     ) {
-        self.standIn = standIn
+        self.inMemoryHandler = inMemoryHandler
         configuration.check()
         self.configuration = configuration
         let group = eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton
@@ -124,7 +124,7 @@ public final class HoldfastClient: Service, Sendable {
         }
         guard isFirst else { throw HoldfastError.invalid("a client can be run only once") }
         await cancelWhenGracefulShutdown {
-            guard self.standIn == nil else { return await Self.waitForCancellation() }
+            guard self.inMemoryHandler == nil else { return await Self.waitForCancellation() }
             await self.router.keepMapFresh()
         }
         await drain()
@@ -163,7 +163,7 @@ public final class HoldfastClient: Service, Sendable {
     }
 
     private static func waitForCancellation() async {
-        while await Router.slept(for: .seconds(3_600)) {}
+        while await Router.sleepUnlessCancelled(for: .seconds(3_600)) {}
     }
 
     /// Refuses new calls, and returns when the calls in progress have ended or the task is
@@ -186,7 +186,7 @@ public final class HoldfastClient: Service, Sendable {
     }
 
     /// Registers a call, so that `drain` waits for it.
-    func enter() throws(HoldfastError) {
+    func beginCall() throws(HoldfastError) {
         let isOpen = lifecycle.withLockedValue { lifecycle in
             guard lifecycle.phase == .open else { return false }
             lifecycle.calls += 1
@@ -195,8 +195,8 @@ public final class HoldfastClient: Service, Sendable {
         guard isOpen else { throw .shutDown }
     }
 
-    /// Ends a call that `enter` registered.
-    func leave() {
+    /// Ends a call that `beginCall` registered.
+    func endCall() {
         let drained: EventLoopPromise<Void>? = lifecycle.withLockedValue { lifecycle in
             lifecycle.calls -= 1
             return lifecycle.calls == 0 ? lifecycle.drained : nil

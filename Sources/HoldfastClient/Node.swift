@@ -7,6 +7,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 
+/// The connection pool for one cluster node.
 final class Node: Sendable {
     let address: NodeAddress
     private let group: any EventLoopGroup
@@ -28,7 +29,7 @@ final class Node: Sendable {
         /// The reason why the last connection ended.
         var reason = ""
         /// Indexes of the connections for which a probe is running.
-        var probed: Set<Int> = []
+        var activeProbes: Set<Int> = []
         var isShutDown = false
     }
 
@@ -102,14 +103,14 @@ final class Node: Sendable {
         Connection(to: address, on: group.next(), bounds: .init(configuration)) {
             [weak self] event in
             switch event {
-            case .ready: self?.ready()
+            case .ready: self?.resetBackoff()
             case .suspect: self?.probe(index)
-            case .closed(let reason): self?.closed(index, reason)
+            case .closed(let reason): self?.handleClose(index, reason)
             }
         }
     }
 
-    private func ready() {
+    private func resetBackoff() {
         state.withLockedValue { state in
             state.failures = 0
             state.backOffEnd = nil
@@ -118,7 +119,7 @@ final class Node: Sendable {
 
     /// Removes a closed connection. `connections[index]` still holds that connection, because a
     /// replacement is created only after this call.
-    private func closed(_ index: Int, _ reason: String) {
+    private func handleClose(_ index: Int, _ reason: String) {
         let isShutDown = state.withLockedValue { state in
             state.connections[index] = nil
             state.reason = reason
@@ -148,23 +149,24 @@ final class Node: Sendable {
     /// Connecting alone proves nothing, since the kernel accepts connections for a stopped process
     /// too.
     private func probe(_ index: Int) {
-        let isFirst = state.withLockedValue { $0.probed.insert(index).inserted }
+        let isFirst = state.withLockedValue { $0.activeProbes.insert(index).inserted }
         guard isFirst else { return }
         let connection = makeSeparateConnection(timeout: configuration.probeTimeout)
         let deadline = NIODeadline.now() + TimeAmount(configuration.probeTimeout)
         connection.submit(Self.encode(["PING"]), deadline: deadline) { [weak self] reply in
             connection.close("done")
-            self?.probed(index, reply)
+            self?.handleProbeResult(index, reply)
         }
     }
 
-    private func probed(_ index: Int, _ reply: Result<RESPValue, AttemptFailure>) {
-        let suspects: [Connection] = state.withLockedValue { state in
-            state.probed.remove(index)
+    /// Closes all connections to the node if the PING got no reply.
+    private func handleProbeResult(_ index: Int, _ reply: Result<RESPValue, AttemptFailure>) {
+        let unresponsive: [Connection] = state.withLockedValue { state in
+            state.activeProbes.remove(index)
             guard case .failure = reply else { return [] }
             return state.connections.compactMap { $0 }
         }
-        for connection in suspects { connection.close("the node does not answer a PING") }
+        for connection in unresponsive { connection.close("the node does not answer a PING") }
     }
 
     private func open(_ connection: Connection, _ timeout: TimeAmount) {
@@ -172,7 +174,7 @@ final class Node: Sendable {
     }
 
     private func makeSeparateConnection(timeout: Duration) -> Connection {
-        var bounds = ConnectionMachine<Reply>.Bounds(configuration)
+        var bounds = ConnectionMachine<RequestCompletion>.Bounds(configuration)
         bounds.connect = TimeAmount(timeout)
         let connection = Connection(to: address, on: group.next(), bounds: bounds) { _ in }
         open(connection, bounds.connect)

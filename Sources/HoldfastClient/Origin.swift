@@ -81,7 +81,8 @@ public struct Mismatch: Hashable, Sendable {
 }
 
 extension Mismatch {
-    static func parts(_ words: String) -> Set<Part> {
-        Set(words.split(separator: " ").map { Part(rawValue: String($0)) })
+    /// Parses the space-separated part names of a server's reply.
+    static func parts(_ names: String) -> Set<Part> {
+        Set(names.split(separator: " ").map { Part(rawValue: String($0)) })
     }
 }

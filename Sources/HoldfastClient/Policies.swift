@@ -22,15 +22,15 @@ public struct Policies: Sendable {
         deadline: Duration? = nil
     ) async throws(HoldfastError) {
         var arguments = try policy.arguments()
-        let time = TimeLeft(deadline ?? client.configuration.deadline)
-        let known = try await list(deadline: try time.left()).first {
+        let budget = TimeBudget(deadline ?? client.configuration.deadline)
+        let existing = try await list(deadline: try budget.remaining()).first {
             $0.policy.name == policy.name
         }
         // All attempts use the same revision, so a delayed attempt cannot undo a later update.
-        let revision = min(known?.revision ?? 0, .max - 1) + 1
-        arguments.option("REVISION", String(revision))
-        guard case .status = try await send(arguments, .idempotent, try time.left()) else {
-            throw .unreadable("HOLDFAST POLICY SET")
+        let revision = min(existing?.revision ?? 0, .max - 1) + 1
+        arguments.addOption("REVISION", String(revision))
+        guard case .status = try await send(arguments, .idempotent, try budget.remaining()) else {
+            throw .malformedReply("HOLDFAST POLICY SET")
         }
     }
 
@@ -50,10 +50,10 @@ public struct Policies: Sendable {
         deadline: Duration? = nil
     ) async throws(HoldfastError) {
         var arguments = Arguments("HOLDFAST", "POLICY", "END", name, "REQ", Sessions.requestID())
-        arguments.option("REASON", reason)
-        arguments.option("BY", actor)
+        arguments.addOption("REASON", reason)
+        arguments.addOption("BY", actor)
         guard case .status = try await send(arguments, .idempotent, deadline) else {
-            throw .unreadable("HOLDFAST POLICY END")
+            throw .malformedReply("HOLDFAST POLICY END")
         }
     }
 
@@ -64,7 +64,7 @@ public struct Policies: Sendable {
     /// - Throws: ``HoldfastError``.
     public func list(deadline: Duration? = nil) async throws(HoldfastError) -> [ListedPolicy] {
         let reply = try await send(Arguments("HOLDFAST", "POLICY", "LIST"), .read, deadline)
-        guard case .array(let items) = reply else { throw .unreadable("HOLDFAST POLICY LIST") }
+        guard case .array(let items) = reply else { throw .malformedReply("HOLDFAST POLICY LIST") }
         return try items.map { item throws(HoldfastError) in try ListedPolicy(item) }
     }
 
@@ -123,7 +123,7 @@ public struct Policy: Hashable, Sendable {
             switch self {
             case .off: "off"
             case .exact: "exact"
-            case .prefix(let four, let six): "\(four)/\(six)"
+            case .prefix(let ipv4Bits, let ipv6Bits): "\(ipv4Bits)/\(ipv6Bits)"
             }
         }
     }
@@ -195,17 +195,17 @@ public struct ListedPolicy: Hashable, Sendable {
 extension Policy {
     func arguments() throws(HoldfastError) -> Arguments {
         var arguments = Arguments("HOLDFAST", "POLICY", "SET", name)
-        try arguments.seconds("IDLE", idle, from: 1)
-        try arguments.seconds("TTL", lifetime, from: 1)
-        try arguments.cap(cap)
-        try arguments.seconds("ROTATE", rotateAfter, from: 1)
-        try arguments.seconds("GRACE", grace, from: 0)
-        arguments.option("REUSE", reuse.rawValue)
-        try arguments.seconds("REMEMBER", remember, from: 0)
-        arguments.option("IP", address.rawValue)
-        arguments.option("AGENT", agent.rawValue)
-        try arguments.seconds("PROOF", proofEvery, from: 1)
-        arguments.option("MISMATCH", mismatch.rawValue)
+        try arguments.addSeconds("IDLE", idle, minimum: 1)
+        try arguments.addSeconds("TTL", lifetime, minimum: 1)
+        try arguments.addCap(cap)
+        try arguments.addSeconds("ROTATE", rotateAfter, minimum: 1)
+        try arguments.addSeconds("GRACE", grace, minimum: 0)
+        arguments.addOption("REUSE", reuse.rawValue)
+        try arguments.addSeconds("REMEMBER", remember, minimum: 0)
+        arguments.addOption("IP", address.rawValue)
+        arguments.addOption("AGENT", agent.rawValue)
+        try arguments.addSeconds("PROOF", proofEvery, minimum: 1)
+        arguments.addOption("MISMATCH", mismatch.rawValue)
         return arguments
     }
 }
@@ -214,17 +214,18 @@ extension ListedPolicy {
     init(_ reply: RESPValue) throws(HoldfastError) {
         let map = try ReplyMap(reply, "HOLDFAST POLICY LIST")
         var policy = Policy(name: try map.text("name"))
-        policy.idle = try map.secondsIfAny("idle")
-        policy.lifetime = try map.secondsIfAny("ttl")
-        policy.cap = try map.textIfAny("max").map { text throws(HoldfastError) in try Self.cap(text)
+        policy.idle = try map.optionalSeconds("idle")
+        policy.lifetime = try map.optionalSeconds("ttl")
+        policy.cap = try map.optionalText("max").map { text throws(HoldfastError) in
+            try Self.cap(text)
         }
-        policy.rotateAfter = try map.secondsIfAny("rotate")
-        policy.grace = try map.secondsIfAny("grace")
+        policy.rotateAfter = try map.optionalSeconds("rotate")
+        policy.grace = try map.optionalSeconds("grace")
         policy.reuse = try map.choice("reuse")
-        policy.remember = try map.secondsIfAny("remember")
+        policy.remember = try map.optionalSeconds("remember")
         policy.address = try Self.address(try map.text("ip-bits"))
         policy.agent = try map.choice("agent")
-        policy.proofEvery = try map.secondsIfAny("proof")
+        policy.proofEvery = try map.optionalSeconds("proof")
         policy.mismatch = try map.choice("mismatch")
         self.init(
             policy: policy,
@@ -236,13 +237,13 @@ extension ListedPolicy {
 
     private static func cap(_ text: String) throws(HoldfastError) -> SessionOptions.Cap {
         let parts = text.split(separator: " ")
-        guard parts.count == 2, let count = Int(parts[0]) else { throw .unreadable("a cap") }
+        guard parts.count == 2, let count = Int(parts[0]) else { throw .malformedReply("a cap") }
         return parts[1] == "evict" ? .evict(above: count) : .reject(above: count)
     }
 
     private static func address(_ text: String) throws(HoldfastError) -> Policy.AddressRule {
         let bits = text.split(separator: "/").compactMap { Int($0) }
-        guard bits.count == 2 else { throw .unreadable("the bits of an address") }
+        guard bits.count == 2 else { throw .malformedReply("the bits of an address") }
         if bits == [0, 0] { return .off }
         return bits == [32, 128] ? .exact : .prefix(ipv4: bits[0], ipv6: bits[1])
     }

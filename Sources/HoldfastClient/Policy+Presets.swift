@@ -2,8 +2,9 @@
 // The limits are those of NIST SP 800-63B revision 3, sections 4.1.3, 4.2.3 and 4.3.3, and of
 // OWASP's Session Management Cheat Sheet, "Session Expiration".
 //
-// A session may outlive its idle timeout by up to a sixteenth (at most a minute; see `TouchRule`),
-// so a policy meets a limit only if its idle timeout leaves that margin.
+// The server does not log every use of a session (see `TouchRule` in SessionMachine), so a session
+// may outlive its idle timeout by a sixteenth, at most a minute. A policy meets a limit only if its
+// idle timeout leaves that margin.
 
 extension Policy {
     /// Session limits from a standard. An idle session expires no later than the stated time.
@@ -65,6 +66,7 @@ extension Policy {
     /// Returns the longest idle timeout that ends every session within `limit` seconds after its
     /// last use.
     private static func idle(endingWithin limit: Int) -> Duration {
+        // Solves idle + min(idle / 16, 60) <= limit for idle.
         .seconds(max(limit - 60, limit * 16 / 17))
     }
 }

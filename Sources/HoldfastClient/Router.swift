@@ -21,7 +21,7 @@ final class Router: Sendable {
         var isMapFresh = false
         var isFetchRequested = false
         /// The task that fetches the map while refreshes are requested; `nil` if not running.
-        var fetching: Task<Void, Never>?
+        var fetchTask: Task<Void, Never>?
         var isShutDown = false
     }
 
@@ -54,12 +54,12 @@ final class Router: Sendable {
     ) -> Node? {
         state.withLockedValue { state in
             guard !state.isShutDown else { return nil }
-            let wanted = target ?? slot.flatMap { state.map.leader(of: $0) }
-            if let wanted, wanted != avoided {
-                let node = node(at: wanted, &state)
+            let preferred = target ?? slot.flatMap { state.map.leader(of: $0) }
+            if let preferred, preferred != avoided {
+                let node = node(at: preferred, &state)
                 if node.isReachable(now: now) { return node }
             }
-            let others = known(state).filter { $0 != avoided }.map { node(at: $0, &state) }
+            let others = knownAddresses(state).filter { $0 != avoided }.map { node(at: $0, &state) }
             let reachable = others.filter { $0.isReachable(now: now) }
             if let node = reachable.randomElement() ?? others.randomElement() { return node }
             return node(at: avoided ?? configuration.seeds[0], &state)
@@ -75,7 +75,7 @@ final class Router: Sendable {
     }
 
     /// Returns all known addresses without duplicates: the map's nodes, then the remaining seeds.
-    private func known(_ state: State) -> [NodeAddress] {
+    private func knownAddresses(_ state: State) -> [NodeAddress] {
         var known = state.map.nodes
         for seed in configuration.seeds where !known.contains(seed) { known.append(seed) }
         return known
@@ -109,15 +109,17 @@ final class Router: Sendable {
     /// Fetches the map periodically, until cancelled.
     func keepMapFresh() async {
         while !Task.isCancelled {
-            guard let fetching = fetchMapSoon() else { return }
+            guard let fetchTask = fetchMapSoon() else { return }
             await withTaskCancellationHandler {
-                await fetching.value
+                await fetchTask.value
             } onCancel: {
-                fetching.cancel()
+                fetchTask.cancel()
             }
             // After a failure, the fetch task has already waited for the retry interval.
             guard state.withLockedValue({ $0.isMapFresh }) else { continue }
-            guard await Self.slept(for: configuration.mapRefreshInterval) else { return }
+            guard await Self.sleepUnlessCancelled(for: configuration.mapRefreshInterval) else {
+                return
+            }
         }
     }
 
@@ -126,11 +128,11 @@ final class Router: Sendable {
         state.withLockedValue { state in
             guard !state.isShutDown else { return nil }
             state.isFetchRequested = true
-            if let fetching = state.fetching { return fetching }
+            if let fetchTask = state.fetchTask { return fetchTask }
             // Detached: the fetch must outlive the call that triggered it.
-            let fetching = Task.detached { await self.fetchWhileRequested() }
-            state.fetching = fetching
-            return fetching
+            let fetchTask = Task.detached { await self.fetchWhileRequested() }
+            state.fetchTask = fetchTask
+            return fetchTask
         }
     }
 
@@ -138,21 +140,24 @@ final class Router: Sendable {
         while takeFetchRequest() {
             let isFetched = await fetchMap()
             state.withLockedValue { $0.isMapFresh = isFetched }
-            _ = await Self.slept(for: isFetched ? Limits.mapIntervalMin : Limits.mapRetryInterval)
+            _ = await Self.sleepUnlessCancelled(
+                for: isFetched ? Limits.mapIntervalMin : Limits.mapRetryInterval
+            )
         }
     }
 
+    /// Consumes the pending refresh request. If there is none, marks the fetch task as ended.
     private func takeFetchRequest() -> Bool {
         state.withLockedValue { state in
             let isRequested = state.isFetchRequested && !Task.isCancelled
             state.isFetchRequested = false
-            if !isRequested { state.fetching = nil }
+            if !isRequested { state.fetchTask = nil }
             return isRequested
         }
     }
 
     /// Waits, and returns `false` if the task was cancelled meanwhile.
-    static func slept(for duration: Duration) async -> Bool {
+    static func sleepUnlessCancelled(for duration: Duration) async -> Bool {
         do {
             // Without a pause between attempts, clients would flood a cluster without a leader.
             try await Task.sleep(for: duration)
@@ -166,7 +171,7 @@ final class Router: Sendable {
     private func fetchMap() async -> Bool {
         let candidates = state.withLockedValue { state in
             let now = NIODeadline.now()
-            let nodes = known(state).shuffled().map { node(at: $0, &state) }
+            let nodes = knownAddresses(state).shuffled().map { node(at: $0, &state) }
             return nodes.filter { $0.isReachable(now: now) }
                 + nodes.filter { !$0.isReachable(now: now) }
         }
@@ -182,16 +187,17 @@ final class Router: Sendable {
                 logger.debug("node returned no slot map", metadata: ["node": "\(node.address)"])
                 continue
             }
-            adopt(map)
+            installMap(map)
             return true
         }
         return false
     }
 
-    private func adopt(_ map: SlotMap) {
+    /// Replaces the slot map, and retires the nodes that are neither in the map nor seeds.
+    private func installMap(_ map: SlotMap) {
         let removed = state.withLockedValue { state in
             state.map = map
-            let kept = Set(known(state))
+            let kept = Set(knownAddresses(state))
             let removed = state.nodes.filter { !kept.contains($0.key) }.map(\.value)
             for node in removed { state.nodes[node.address] = nil }
             return removed
@@ -204,12 +210,12 @@ final class Router: Sendable {
 
     /// Closes all connections permanently.
     func shutDown() async {
-        let (nodes, fetching) = state.withLockedValue { state in
+        let (nodes, fetchTask) = state.withLockedValue { state in
             state.isShutDown = true
-            return (Array(state.nodes.values), state.fetching)
+            return (Array(state.nodes.values), state.fetchTask)
         }
-        fetching?.cancel()
-        await fetching?.value
+        fetchTask?.cancel()
+        await fetchTask?.value
         await withDiscardingTaskGroup { group in
             for node in nodes { group.addTask { await node.shutDown() } }
         }

@@ -13,13 +13,14 @@ enum ServerError: Equatable {
     /// The command was refused, and a retry would not help.
     case refused(HoldfastError.Refusal, String)
 
+    /// Classifies an error reply. `address` supplies the host if a MOVED reply omits it.
     init(_ text: String, answeredBy address: NodeAddress) {
-        let words = text.split(separator: " ", maxSplits: 1)
-        let code = words.first.map(String.init) ?? ""
-        let rest = words.count > 1 ? words[1] : ""
+        let codeAndMessage = text.split(separator: " ", maxSplits: 1)
+        let code = codeAndMessage.first.map(String.init) ?? ""
+        let message = codeAndMessage.count > 1 ? codeAndMessage[1] : ""
         switch code {
         case "MOVED":
-            let parts = rest.split(separator: " ")
+            let parts = message.split(separator: " ")
             if parts.count >= 2, let slot = UInt16(parts[0]), slot < 16_384,
                 let leader = NodeAddress(moved: parts[1], answeredBy: address)
             {
@@ -30,12 +31,12 @@ enum ServerError: Equatable {
         case "OVERLOADED", "BUSY": self = .overloaded
         case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "ASK": self = .notDone
         case "UNAVAILABLE":
-            self = rest.contains("outcome is unknown") ? .unknown : .notDone
-        case "ERR" where rest.hasPrefix("max number of clients"): self = .notDone
-        case "ERR" where rest.hasPrefix("unknown command"):
+            self = message.contains("outcome is unknown") ? .unknown : .notDone
+        case "ERR" where message.hasPrefix("max number of clients"): self = .notDone
+        case "ERR" where message.hasPrefix("unknown command"):
             // The rest of the text contains the arguments, which may include tokens.
             self = .refused(.error, "\(address) does not know the command: is it a Holdfast node?")
-        default: self = .refused(HoldfastError.Refusal(rawValue: code), String(rest))
+        default: self = .refused(HoldfastError.Refusal(rawValue: code), String(message))
         }
     }
 }

@@ -41,12 +41,16 @@ public struct SessionFields: Hashable, Sendable {
     /// precomposed `é`. The others are escaped as in `redis-cli`, such as `e\xcc\x81`.
     public var dictionary: [String: [UInt8]] {
         var fields: [String: [UInt8]] = [:]
-        var others: [(name: [UInt8], value: [UInt8])] = []
+        var collisions: [(name: [UInt8], value: [UInt8])] = []
         for (name, value) in sorted {
             let text = String(decoding: name, as: UTF8.self)
-            if fields[text] == nil { fields[text] = value } else { others.append((name, value)) }
+            if fields[text] == nil {
+                fields[text] = value
+            } else {
+                collisions.append((name, value))
+            }
         }
-        for (name, value) in others {
+        for (name, value) in collisions {
             var text = Self.escaped(name)
             // The escaped name may collide with another field's name.
             while fields[text] != nil { text = Self.escaped(Array(text.utf8)) }

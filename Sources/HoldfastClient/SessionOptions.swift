@@ -69,19 +69,19 @@ extension SessionOptions {
     /// Returns the arguments that follow the subject and the id.
     func arguments() throws(HoldfastError) -> [[UInt8]] {
         var arguments = Arguments()
-        try arguments.seconds("IDLE", idle, from: 0)
-        try arguments.seconds("TTL", lifetime, from: 1)
-        arguments.option("POLICY", policy)
-        arguments.option("IP", ip)
-        arguments.option("AGENT", agent)
-        arguments.option("DEVICE", device)
+        try arguments.addSeconds("IDLE", idle, minimum: 0)
+        try arguments.addSeconds("TTL", lifetime, minimum: 1)
+        arguments.addOption("POLICY", policy)
+        arguments.addOption("IP", ip)
+        arguments.addOption("AGENT", agent)
+        arguments.addOption("DEVICE", device)
         if let assurance {
             guard 1...3 ~= assurance else { throw .invalid("assurance must be 1, 2 or 3") }
-            arguments.option("AAL", String(assurance))
+            arguments.addOption("AAL", String(assurance))
         }
-        arguments.option("AMR", methods)
-        arguments.option("KEY", publicKey.map { Base64URL.encode($0) })
-        try arguments.cap(cap)
+        arguments.addOption("AMR", methods)
+        arguments.addOption("KEY", publicKey.map { Base64URL.encode($0) })
+        try arguments.addCap(cap)
         if !fields.isEmpty {
             arguments.add("SET")
             for (name, value) in fields {
@@ -99,9 +99,10 @@ struct Arguments {
 
     init(_ arguments: String...) { list = arguments.map { Array($0.utf8) } }
 
-    mutating func add(_ word: String) { list.append(Array(word.utf8)) }
+    mutating func add(_ argument: String) { list.append(Array(argument.utf8)) }
 
-    mutating func option(_ name: String, _ value: String?) {
+    /// Adds `name value`, unless the value is `nil`.
+    mutating func addOption(_ name: String, _ value: String?) {
         guard let value else { return }
         add(name)
         add(value)
@@ -109,10 +110,10 @@ struct Arguments {
 
     /// Adds a duration option, rounded up to seconds: half a second must not become `IDLE 0`, which
     /// disables the timeout.
-    mutating func seconds(
+    mutating func addSeconds(
         _ name: String,
         _ duration: Duration?,
-        from lowest: Int64
+        minimum: Int64
     ) throws(HoldfastError) {
         guard let duration else { return }
         guard duration >= .zero, duration <= Limits.deadlineMax else {
@@ -120,21 +121,22 @@ struct Arguments {
         }
         let (seconds, attoseconds) = duration.components
         let rounded = attoseconds > 0 ? seconds + 1 : seconds
-        guard rounded >= lowest else { throw .invalid("\(name) must be above zero") }
-        option(name, String(rounded))
+        guard rounded >= minimum else { throw .invalid("\(name) must be above zero") }
+        addOption(name, String(rounded))
     }
 
-    mutating func cap(_ cap: SessionOptions.Cap?) throws(HoldfastError) {
-        let (count, over): (Int, String)
+    /// Adds the session limit as `MAX n REJECT|EVICT`, unless the limit is `nil`.
+    mutating func addCap(_ cap: SessionOptions.Cap?) throws(HoldfastError) {
+        let (count, action): (Int, String)
         switch cap {
         case nil: return
-        case .reject(let limit): (count, over) = (limit, "REJECT")
-        case .evict(let limit): (count, over) = (limit, "EVICT")
+        case .reject(let limit): (count, action) = (limit, "REJECT")
+        case .evict(let limit): (count, action) = (limit, "EVICT")
         }
         guard 1...Int(UInt32.max) ~= count else {
             throw .invalid("a session cap is 1 to 4,294,967,295")
         }
-        option("MAX", String(count))
-        add(over)
+        addOption("MAX", String(count))
+        add(action)
     }
 }

@@ -11,9 +11,9 @@ struct ReplyMap {
 
     init(_ reply: RESPValue, _ command: String) throws(HoldfastError) {
         self.command = command
-        guard let pairs = reply.pairs else { throw .unreadable(command) }
+        guard let pairs = reply.pairs else { throw .malformedReply(command) }
         for pair in pairs {
-            guard let name = pair.key.text else { throw .unreadable(command) }
+            guard let name = pair.key.text else { throw .malformedReply(command) }
             entries[name] = pair.value
         }
     }
@@ -21,12 +21,14 @@ struct ReplyMap {
     func has(_ name: String) -> Bool { entries[name] != nil }
 
     func text(_ name: String) throws(HoldfastError) -> String {
-        guard let text = entries[name]?.text else { throw .unreadable("\(command): \(name)") }
+        guard let text = entries[name]?.text else { throw .malformedReply("\(command): \(name)") }
         return text
     }
 
     func number(_ name: String) throws(HoldfastError) -> Int64 {
-        guard let number = entries[name]?.number else { throw .unreadable("\(command): \(name)") }
+        guard let number = entries[name]?.number else {
+            throw .malformedReply("\(command): \(name)")
+        }
         return number
     }
 
@@ -34,24 +36,24 @@ struct ReplyMap {
         Timestamp(millisecondsSince1970: try number(name))
     }
 
-    func timeIfAny(_ name: String) throws(HoldfastError) -> Timestamp? {
+    func optionalTime(_ name: String) throws(HoldfastError) -> Timestamp? {
         if case .null = entries[name] { return nil }
         return try time(name)
     }
 
     func handle(_ name: String = "handle") throws(HoldfastError) -> SessionHandle {
         guard let handle = SessionHandle(rawValue: try text(name)) else {
-            throw .unreadable("\(command): \(name)")
+            throw .malformedReply("\(command): \(name)")
         }
         return handle
     }
 
-    func textIfAny(_ name: String) throws(HoldfastError) -> String? {
+    func optionalText(_ name: String) throws(HoldfastError) -> String? {
         if case .null = entries[name] { return nil }
         return try text(name)
     }
 
-    func secondsIfAny(_ name: String) throws(HoldfastError) -> Duration? {
+    func optionalSeconds(_ name: String) throws(HoldfastError) -> Duration? {
         if case .null = entries[name] { return nil }
         return .seconds(try number(name))
     }
@@ -60,14 +62,14 @@ struct ReplyMap {
         _ name: String
     ) throws(HoldfastError) -> Choice {
         guard let choice = Choice(rawValue: try text(name)) else {
-            throw .unreadable("\(command): \(name)")
+            throw .malformedReply("\(command): \(name)")
         }
         return choice
     }
 
     func items(_ name: String) throws(HoldfastError) -> [RESPValue] {
         guard case .array(let items)? = entries[name] else {
-            throw .unreadable("\(command): \(name)")
+            throw .malformedReply("\(command): \(name)")
         }
         return items
     }
@@ -79,11 +81,11 @@ struct ReplyMap {
 
     static func fields(_ value: RESPValue, _ command: String) throws(HoldfastError) -> SessionFields
     {
-        guard let pairs = value.pairs else { throw .unreadable("\(command): fields") }
+        guard let pairs = value.pairs else { throw .malformedReply("\(command): fields") }
         var fields: [[UInt8]: [UInt8]] = [:]
         for pair in pairs {
             guard let name = pair.key.bytes, let bytes = pair.value.bytes else {
-                throw .unreadable("\(command): fields")
+                throw .malformedReply("\(command): fields")
             }
             fields[name] = bytes
         }
@@ -94,7 +96,7 @@ struct ReplyMap {
 extension HoldfastError {
     /// Returns the error for a malformed reply. The server received the command, so the outcome is
     /// unknown.
-    static func unreadable(_ command: String) -> HoldfastError {
+    static func malformedReply(_ command: String) -> HoldfastError {
         HoldfastError(
             .protocolViolation,
             outcome: .unknown,
@@ -110,7 +112,7 @@ extension SessionState {
             subject: try map.text("subject"),
             version: try map.number("version"),
             createdAt: try map.time("created-at"),
-            idleExpiresAt: try map.timeIfAny("idle-expires-at"),
+            idleExpiresAt: try map.optionalTime("idle-expires-at"),
             expiresAt: try map.time("expires-at")
         )
     }
@@ -152,7 +154,7 @@ extension Validation {
             }
             self = .mismatch(mismatch)
         case "unknown": self = .unknown
-        default: throw .unreadable("SESSION VALIDATE: status")
+        default: throw .malformedReply("SESSION VALIDATE: status")
         }
     }
 }
@@ -168,7 +170,7 @@ extension Renewal {
         case "expired": self = .expired
         case "revoked": self = .revoked
         case "unknown": self = .unknown
-        default: throw .unreadable("SESSION RENEW: status")
+        default: throw .malformedReply("SESSION RENEW: status")
         }
     }
 }
@@ -183,7 +185,7 @@ extension SessionInfo {
             issuedAt: try map.time("issued-at"),
             loggedInAt: try map.time("logged-in-at"),
             lastUsedAt: try map.time("last-used-at"),
-            idleExpiresAt: try map.timeIfAny("idle-expires-at"),
+            idleExpiresAt: try map.optionalTime("idle-expires-at"),
             expiresAt: try map.time("expires-at"),
             ip: try map.text("ip"),
             agent: try map.text("agent"),

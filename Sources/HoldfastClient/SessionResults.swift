@@ -1,4 +1,7 @@
 // Results of session operations. A session that has ended is a result, not an error.
+//
+// A session's subject is the user that it belongs to; its holder is the browser or device that
+// presents its token.
 
 /// A new session, or one with a new token.
 public struct Session: Equatable, Sendable {
@@ -69,11 +72,11 @@ extension ValidSession {
     }
 
     /// Creates the valid session that corresponds to a new session.
-    package init(_ made: Session, with options: SessionOptions) {
+    package init(_ session: Session, with options: SessionOptions) {
         self.init(
-            state: made.state,
-            issuedAt: made.state.createdAt,
-            loggedInAt: made.state.createdAt,
+            state: session.state,
+            issuedAt: session.state.createdAt,
+            loggedInAt: session.state.createdAt,
             assurance: options.assurance ?? 0,
             exactFields: SessionFields(options.fields),
             mustRotate: false

@@ -4,7 +4,7 @@
 
 extension Sessions {
     /// Maximum number of attempts of an update.
-    private static let updatesMax = 8
+    private static let updateAttemptsMax = 8
 
     /// Creates a session with a value.
     ///
@@ -91,17 +91,17 @@ extension Sessions {
     ) async throws(HoldfastError) -> (attributes: Attributes, session: ValidSession)? {
         var defaults: [String: [UInt8]] = [:]
         if let initial { defaults = try FieldCoding.fields(of: initial) }
-        let time = TimeLeft(deadline ?? client.configuration.deadline)
+        let budget = TimeBudget(deadline ?? client.configuration.deadline)
         var attempt = 1
         while true {
-            let found = try await validate(
+            let validation = try await validate(
                 token,
                 from: origin,
                 touch: false,
                 fields: .all,
-                deadline: try time.left()
+                deadline: try budget.remaining()
             )
-            guard case .valid(var session) = found else { return nil }
+            guard case .valid(var session) = validation else { return nil }
             let stored = session.fields
             var attributes = try FieldCoding.value(Attributes.self, of: stored, defaults: defaults)
             let before = try FieldCoding.fields(of: attributes)
@@ -114,7 +114,7 @@ extension Sessions {
                     changed,
                     in: token,
                     ifVersion: session.state.version,
-                    deadline: try time.left()
+                    deadline: try budget.remaining()
                 )
                 guard let version else { return nil }
                 session.state.version = version
@@ -124,7 +124,7 @@ extension Sessions {
                 // If an earlier attempt of this same write may have caused the conflict, applying
                 // the change again could apply it twice.
                 guard error.refusal == .conflict, error.outcome == .notDone,
-                    attempt < Self.updatesMax
+                    attempt < Self.updateAttemptsMax
                 else { throw error }
                 attempt += 1
             }

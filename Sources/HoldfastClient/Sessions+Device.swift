@@ -19,7 +19,7 @@ extension Sessions {
         let arguments = Arguments("SESSION", "CHALLENGE", token.rawValue)
         let reply = try await send(arguments, token.id.handle.slot, .idempotent, deadline)
         if case .null = reply { return nil }
-        guard let text = reply.text else { throw .unreadable("SESSION CHALLENGE") }
+        guard let text = reply.text else { throw .malformedReply("SESSION CHALLENGE") }
         return text
     }
 
@@ -48,7 +48,7 @@ extension Sessions {
             Base64URL.encode(publicKey),
             Base64URL.encode(signature)
         )
-        let proofs = try await number(arguments, token, "SESSION PROVE", deadline)
+        let proofs = try await sendForInteger(arguments, token, "SESSION PROVE", deadline)
         return proofs.map { $0 > 0 ? .proven : .notProven } ?? .notValid
     }
 }

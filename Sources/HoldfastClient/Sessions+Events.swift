@@ -47,7 +47,7 @@ extension Sessions {
         var arguments = Arguments("SESSION", "EVENTS", "*", "AFTER", cursor.rawValue)
         if let limit {
             guard 1...1_000 ~= limit else { throw .invalid("the limit must be 1 to 1,000") }
-            arguments.option("COUNT", String(limit))
+            arguments.addOption("COUNT", String(limit))
         }
         let reply = try await client.command(
             arguments.list,
@@ -175,11 +175,11 @@ public struct SessionEvents: AsyncSequence, Sendable {
                 cursor = page.cursor
                 // A reader that starts at the newest event needs this cursor, or it misses events
                 // if it restarts before the next page.
-                let isWanted = isFirst || !page.events.isEmpty || page.lostGroups > 0
+                let shouldDeliver = isFirst || !page.events.isEmpty || page.lostGroups > 0
                 isFirst = false
-                if isWanted { return page }
+                if shouldDeliver { return page }
                 // The server does not push events, so this polls it.
-                guard await Router.slept(for: interval) else { return nil }
+                guard await Router.sleepUnlessCancelled(for: interval) else { return nil }
             }
         }
     }

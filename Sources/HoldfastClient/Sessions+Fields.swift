@@ -90,9 +90,9 @@ extension Sessions {
         guard version ?? 1 > 0 else { throw .invalid("the version must be above zero") }
         // Always send IFVERSION and REQ, or a field with either name would be parsed as an option.
         var arguments = Arguments("SESSION", "SET", token.rawValue, "IFVERSION", "\(version ?? 0)")
-        arguments.option("REQ", Self.requestID())
+        arguments.addOption("REQ", Self.requestID())
         for (name, value) in fields.values { arguments.list += [name, value] }
-        return try await number(arguments, token, "SESSION SET", deadline)
+        return try await sendForInteger(arguments, token, "SESSION SET", deadline)
     }
 
     /// Removes fields.
@@ -112,7 +112,7 @@ extension Sessions {
         guard !names.isEmpty else { throw .invalid("no field names given") }
         var arguments = Arguments("SESSION", "UNSET", token.rawValue, "REQ", Self.requestID())
         for name in names { arguments.add(name) }
-        return try await number(arguments, token, "SESSION UNSET", deadline).map {
+        return try await sendForInteger(arguments, token, "SESSION UNSET", deadline).map {
             Int(clamping: $0)
         }
     }
@@ -133,11 +133,13 @@ extension Sessions {
         let arguments = Arguments("SESSION", "TAKE", token.rawValue, "REQ", Self.requestID(), name)
         let reply = try await send(arguments, token.id.handle.slot, .idempotent, deadline)
         if case .null = reply { return nil }
-        guard let value = reply.bytes else { throw .unreadable("SESSION TAKE") }
+        guard let value = reply.bytes else { throw .malformedReply("SESSION TAKE") }
         return value
     }
 
-    func number(
+    /// Sends an idempotent command and returns its integer reply; `nil` if the session is not
+    /// valid.
+    func sendForInteger(
         _ arguments: Arguments,
         _ token: SessionToken,
         _ command: String,
@@ -147,7 +149,7 @@ extension Sessions {
         switch reply {
         case .null: return nil
         case .integer(let number): return number
-        default: throw .unreadable(command)
+        default: throw .malformedReply(command)
         }
     }
 

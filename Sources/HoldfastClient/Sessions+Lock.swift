@@ -4,8 +4,8 @@
 extension Sessions {
     /// Minimum and maximum polling interval. Both are far shorter than the time after which the
     /// server drops a silent caller from the wait queue.
-    private static let lockPauseMin = Duration.milliseconds(10)
-    private static let lockPauseMax = Duration.milliseconds(250)
+    private static let pollIntervalMin = Duration.milliseconds(10)
+    private static let pollIntervalMax = Duration.milliseconds(250)
 
     /// Acquires a session's lock.
     ///
@@ -35,11 +35,15 @@ extension Sessions {
             let lease = Int64(milliseconds.rounded(.up))
             return try await acquire(request, lease, waiting: timeout, deadline)
         } catch {
-            if error.code == .cancelled { await Self.finish { await request.withdraw() } }
+            if error.code == .cancelled {
+                await Self.withoutCancellation { await request.withdraw() }
+            }
             throw error
         }
     }
 
+    /// Polls with exponential backoff until the lock is granted or `timeout` has passed. `lease` is
+    /// in milliseconds.
     private func acquire(
         _ request: LockRequest,
         _ lease: Int64,
@@ -48,23 +52,25 @@ extension Sessions {
     ) async throws(HoldfastError) -> LockOutcome {
         let end = ContinuousClock.now.advanced(by: timeout)
         let deadline = deadline ?? client.configuration.deadline
-        let time = TimeLeft(timeout + deadline)
-        var pause = Self.lockPauseMin
+        let budget = TimeBudget(timeout + deadline)
+        var pause = Self.pollIntervalMin
         while true {
             // The last request gives up the place in the queue.
-            let waits = ContinuousClock.now < end
+            let shouldQueue = ContinuousClock.now < end
             let fence = try await request.send(
                 lease: lease,
-                waits: waits,
-                min(deadline, try time.left())
+                shouldQueue: shouldQueue,
+                min(deadline, try budget.remaining())
             )
             guard let fence else { return .notValid }
             if fence > 0 { return .locked(SessionLock(token: request.token, fence: fence)) }
-            guard waits else { return .held }
+            guard shouldQueue else { return .held }
             // The server does not report that a lock is free. Polling keeps the place in the queue.
-            let left = ContinuousClock.now.duration(to: end)
-            guard await Router.slept(for: min(pause, left)) else { throw Self.lockCancelled }
-            pause = min(pause * 2, Self.lockPauseMax)
+            let remaining = ContinuousClock.now.duration(to: end)
+            guard await Router.sleepUnlessCancelled(for: min(pause, remaining)) else {
+                throw Self.lockCancelled
+            }
+            pause = min(pause * 2, Self.pollIntervalMax)
         }
     }
 
@@ -77,7 +83,7 @@ extension Sessions {
     }
 
     /// Runs `body` to completion, even if the calling task is cancelled.
-    private static func finish(_ body: @escaping @Sendable () async -> Void) async {
+    private static func withoutCancellation(_ body: @escaping @Sendable () async -> Void) async {
         await Task { await body() }.value
     }
 
@@ -95,7 +101,7 @@ extension Sessions {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Bool {
         let arguments = Arguments("SESSION", "UNLOCK", lock.token.rawValue, String(lock.fence))
-        return try await number(arguments, lock.token, "SESSION UNLOCK", deadline) ?? 0 > 0
+        return try await sendForInteger(arguments, lock.token, "SESSION UNLOCK", deadline) ?? 0 > 0
     }
 
     /// Runs `body` while holding a session's lock. The lock is released even if `body` throws or
@@ -135,7 +141,9 @@ extension Sessions {
     /// Releases the lock. Ignores errors, which would hide the result of the caller's work; the
     /// lock expires with its lease anyway.
     private func release(_ lock: SessionLock) async {
-        await Self.finish { _ = try? await unlock(lock, deadline: Limits.lockReleaseTimeout) }
+        await Self.withoutCancellation {
+            _ = try? await unlock(lock, deadline: Limits.lockReleaseTimeout)
+        }
     }
 }
 
@@ -152,21 +160,22 @@ private struct LockRequest {
     }
 
     /// Returns the fencing number; 0 while another caller holds the lock, `nil` if the session is
-    /// not valid. `waits` requests a place in the queue; without it the caller loses its place.
+    /// not valid. The caller joins or stays in the wait queue if `shouldQueue` is set, and leaves
+    /// it otherwise.
     func send(
         lease: Int64,
-        waits: Bool,
+        shouldQueue: Bool,
         _ deadline: Duration?
     ) async throws(HoldfastError) -> Int64? {
         var arguments = Arguments("SESSION", "LOCK", token.rawValue, String(lease), "REQ", id)
-        if waits { arguments.add("WAIT") }
-        return try await sessions.number(arguments, token, "SESSION LOCK", deadline)
+        if shouldQueue { arguments.add("WAIT") }
+        return try await sessions.sendForInteger(arguments, token, "SESSION LOCK", deadline)
     }
 
     /// Releases the lock or the place in the queue, whichever the caller has by now.
     func withdraw() async {
         // If the lock is free, this request takes it, for a millisecond.
-        let fence = try? await send(lease: 1, waits: false, Limits.lockReleaseTimeout)
+        let fence = try? await send(lease: 1, shouldQueue: false, Limits.lockReleaseTimeout)
         guard let fence, fence > 0 else { return }
         let lock = SessionLock(token: token, fence: fence)
         _ = try? await sessions.unlock(lock, deadline: Limits.lockReleaseTimeout)

@@ -1,4 +1,5 @@
-// Replaces a session's token.
+// Rotates a session: replaces its token, so that a leaked token stops working. The client generates
+// the new token, so a retry cannot rotate twice.
 
 import HoldfastWire
 
@@ -56,14 +57,14 @@ extension Sessions {
         guard grace ?? .zero <= .seconds(600) else {
             throw .invalid("grace is at most ten minutes")
         }
-        try arguments.seconds("GRACE", grace, from: 0)
+        try arguments.addSeconds("GRACE", grace, minimum: 0)
         if let assurance {
             guard 1...3 ~= assurance else { throw .invalid("assurance must be 1, 2 or 3") }
-            arguments.option("AAL", String(assurance))
+            arguments.addOption("AAL", String(assurance))
         }
         if let origin {
-            arguments.option("IP", origin.ip ?? "")
-            arguments.option("AGENT", origin.agent ?? "")
+            arguments.addOption("IP", origin.ip ?? "")
+            arguments.addOption("AGENT", origin.agent ?? "")
         }
         return try Rotation(try await send(arguments, token.id.handle.slot, .idempotent, deadline))
     }
@@ -86,7 +87,7 @@ extension Rotation {
         let map = try ReplyMap(reply, "SESSION ROTATE")
         guard map.has("status") else {
             guard let token = SessionToken(rawValue: try map.text("id")) else {
-                throw .unreadable("SESSION ROTATE: id")
+                throw .malformedReply("SESSION ROTATE: id")
             }
             self = .rotated(Session(token: token, state: try SessionState(map)))
             return
@@ -95,7 +96,7 @@ extension Rotation {
         case "expired": self = .expired
         case "revoked": self = .revoked
         case "unknown": self = .unknown
-        default: throw .unreadable("SESSION ROTATE: status")
+        default: throw .malformedReply("SESSION ROTATE: status")
         }
     }
 }

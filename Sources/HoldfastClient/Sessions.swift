@@ -27,7 +27,7 @@ public struct Sessions: Sendable {
         _ options: SessionOptions = SessionOptions(),
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Session {
-        let slot = HashSlot.of(Array(try checked(subject).utf8))
+        let slot = HashSlot.of(Array(try validatedSubject(subject).utf8))
         let token = SessionToken(Self.mint(slot: slot))
         return try await create(token, for: subject, options, deadline: deadline)
     }
@@ -44,7 +44,7 @@ public struct Sessions: Sendable {
         arguments.list += try options.arguments()
         let reply = try await send(arguments, token.id.handle.slot, .idempotent, deadline)
         let state = try SessionState(try ReplyMap(reply, "SESSION CREATE"))
-        guard state.handle == token.handle else { throw .unreadable("SESSION CREATE: handle") }
+        guard state.handle == token.handle else { throw .malformedReply("SESSION CREATE: handle") }
         return Session(token: token, state: state)
     }
 
@@ -66,8 +66,8 @@ public struct Sessions: Sendable {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Validation {
         var arguments = Arguments("SESSION", "VALIDATE", token.rawValue)
-        arguments.option("IP", origin.ip)
-        arguments.option("AGENT", origin.agent)
+        arguments.addOption("IP", origin.ip)
+        arguments.addOption("AGENT", origin.agent)
         if !touch { arguments.add("NOTOUCH") }
         switch fields {
         case .none: break
@@ -99,8 +99,8 @@ public struct Sessions: Sendable {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Renewal {
         var arguments = Arguments("SESSION", "RENEW", token.rawValue)
-        try arguments.seconds("IDLE", idle, from: 0)
-        try arguments.seconds("TTL", lifetime, from: 1)
+        try arguments.addSeconds("IDLE", idle, minimum: 0)
+        try arguments.addSeconds("TTL", lifetime, minimum: 1)
         return try Renewal(try await send(arguments, token.id.handle.slot, .idempotent, deadline))
     }
 
@@ -164,13 +164,13 @@ public struct Sessions: Sendable {
         by actor: String? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Int {
-        var arguments = Arguments("SESSION", "REVOKEALL", try checked(subject))
-        arguments.option("EXCEPT", kept?.rawValue)
-        arguments.option("REASON", reason)
-        arguments.option("BY", actor)
+        var arguments = Arguments("SESSION", "REVOKEALL", try validatedSubject(subject))
+        arguments.addOption("EXCEPT", kept?.rawValue)
+        arguments.addOption("REASON", reason)
+        arguments.addOption("BY", actor)
         let slot = HashSlot.of(Array(subject.utf8))
         let reply = try await send(arguments, slot, .idempotent, deadline)
-        guard case .integer(let count) = reply else { throw .unreadable("SESSION REVOKEALL") }
+        guard case .integer(let count) = reply else { throw .malformedReply("SESSION REVOKEALL") }
         return Int(clamping: count)
     }
 
@@ -185,10 +185,10 @@ public struct Sessions: Sendable {
         of subject: String,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> [SessionInfo] {
-        let arguments = Arguments("SESSION", "LIST", try checked(subject))
+        let arguments = Arguments("SESSION", "LIST", try validatedSubject(subject))
         let slot = HashSlot.of(Array(subject.utf8))
         let reply = try await send(arguments, slot, .read, deadline)
-        guard case .array(let items) = reply else { throw .unreadable("SESSION LIST") }
+        guard case .array(let items) = reply else { throw .malformedReply("SESSION LIST") }
         return try items.map { item throws(HoldfastError) in try SessionInfo(item) }
     }
 
@@ -202,10 +202,10 @@ public struct Sessions: Sendable {
         _ deadline: Duration?
     ) async throws(HoldfastError) -> Bool {
         var arguments = Arguments("SESSION", "REVOKE", name)
-        arguments.option("REASON", reason)
-        arguments.option("BY", actor)
+        arguments.addOption("REASON", reason)
+        arguments.addOption("BY", actor)
         let reply = try await send(arguments, slot, .idempotent, deadline)
-        guard case .integer(let count) = reply else { throw .unreadable("SESSION REVOKE") }
+        guard case .integer(let count) = reply else { throw .malformedReply("SESSION REVOKE") }
         return count > 0
     }
 
@@ -218,7 +218,7 @@ public struct Sessions: Sendable {
         try await client.command(arguments.list, slot: slot, effect: effect, deadline: deadline)
     }
 
-    private func checked(_ subject: String) throws(HoldfastError) -> String {
+    private func validatedSubject(_ subject: String) throws(HoldfastError) -> String {
         guard 1...1_024 ~= subject.utf8.count else {
             throw .invalid("a subject must have 1 to 1,024 bytes")
         }
@@ -227,9 +227,9 @@ public struct Sessions: Sendable {
 
     /// Generates a session id with the system's secure random source; on Linux that is getrandom.
     static func mint(slot: UInt16) -> SessionID {
-        var system = SystemRandomNumberGenerator()
+        var generator = SystemRandomNumberGenerator()
         let random = (0..<SessionID.randomByteCount).map { _ in
-            UInt8.random(in: 0...255, using: &system)
+            UInt8.random(in: 0...255, using: &generator)
         }
         return SessionID.mint(randomBytes: random, slot: slot)
     }

@@ -22,7 +22,7 @@ struct AuditEventTests {
 
     @Test("events of the cluster have no session")
     func ofCluster() async throws {
-        let client = HoldfastClient(standIn: { _ in Self.page([("count", .integer(3))]) })
+        let client = HoldfastClient(inMemoryHandler: { _ in Self.page([("count", .integer(3))]) })
         let page = try await client.sessions.auditPage(after: .start, limit: 10)
         #expect(page.cursor.rawValue == "c1.5-0" && page.lostGroups == 0)
         #expect(page.events.map(\.count) == [3] && page.events.map(\.handle) == [nil])
@@ -30,7 +30,7 @@ struct AuditEventTests {
 
     @Test("only session events are read while a node runs the first release")
     func firstRelease() async throws {
-        let old = HoldfastClient(standIn: { words in
+        let old = HoldfastClient(inMemoryHandler: { words in
             guard words[0] == Array("SESSION".utf8) else {
                 return .error("ERR unknown subcommand 'EVENTS'. Try HOLDFAST HELP.")
             }
@@ -39,7 +39,7 @@ struct AuditEventTests {
         let page = try await old.sessions.auditPage(after: .start, limit: 10)
         #expect(page.events.map(\.handle) == ["h"])
         // Otherwise a user without the permission would miss events without an error.
-        let refusing = HoldfastClient(standIn: { words in
+        let refusing = HoldfastClient(inMemoryHandler: { words in
             words[0] == Array("SESSION".utf8) ? Self.page([]) : .error("NOPERM no")
         })
         await #expect(throws: HoldfastError.self) {

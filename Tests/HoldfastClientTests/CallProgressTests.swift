@@ -14,11 +14,11 @@ private func progress(_ effect: CallEffect) -> CallProgress {
 
 extension CallProgress {
     fileprivate mutating func error(_ text: String, at now: NIODeadline = start) -> Action {
-        answered(.error(text), by: one, now: now, jitter: 0)
+        handleReply(.error(text), by: one, now: now, jitter: 0)
     }
 
     fileprivate mutating func lost(at now: NIODeadline = start) -> Action {
-        failed(.lost("gone"), at: one, now: now, jitter: 0)
+        handleFailure(.lost("gone"), at: one, now: now, jitter: 0)
     }
 }
 
@@ -35,7 +35,7 @@ extension CallProgress.Action {
 @Suite struct CallProgressTests {
     @Test func `A reply ends the call`() {
         var progress = progress(.once)
-        let action = progress.answered(.null, by: one, now: start, jitter: 0)
+        let action = progress.handleReply(.null, by: one, now: start, jitter: 0)
         #expect(action == .finish(.null))
     }
 
@@ -130,8 +130,9 @@ extension CallProgress.Action {
     func `Errors of deadline and cancellation say whether the request was sent`(sent: Bool) {
         var expired = progress(.once)
         var cancelled = progress(.once)
-        let late = expired.failed(.expired(sent: sent), at: one, now: start, jitter: 0).error
-        let gone = cancelled.failed(.cancelled(sent: sent), at: one, now: start, jitter: 0).error
+        let late = expired.handleFailure(.expired(sent: sent), at: one, now: start, jitter: 0).error
+        let gone = cancelled.handleFailure(.cancelled(sent: sent), at: one, now: start, jitter: 0)
+            .error
         #expect(late?.code == .deadlineExceeded)
         #expect(gone?.code == .cancelled)
         #expect(late?.outcome == (sent ? .unknown : .notDone))

@@ -23,7 +23,7 @@ private func machine(ready: Bool = true) -> ConnectionMachine<Caller> {
     var machine = ConnectionMachine<Caller>(bounds: bounds, now: start)
     guard ready else { return machine }
     machine.connected()
-    _ = machine.replied()
+    _ = machine.matchReply()
     return machine
 }
 
@@ -49,10 +49,10 @@ extension ConnectionMachine<Caller> {
 
     /// Returns the caller that gets the next reply.
     fileprivate mutating func reply() -> String {
-        switch replied() {
+        switch matchReply() {
         case .deliver(let caller): caller.name
         case .drop: "(dropped)"
-        case .greeted: "(greeted)"
+        case .handshakeCompleted: "(greeted)"
         case .close: "(close)"
         }
     }
@@ -136,10 +136,10 @@ extension ConnectionMachine<Caller> {
         _ = (machine.submit(a, seconds: 2), machine.submit(b), machine.submit(c, seconds: 2))
         _ = machine.sent()
         machine.received(now: start + .seconds(2))
-        let (expired, verdict) = machine.tick(now: start + .seconds(2))
+        let (expired, action) = machine.tick(now: start + .seconds(2))
         #expect(expired.map(\.caller.name) == ["a", "c"])
         #expect(expired.map(\.sent) == [true, false])
-        #expect(verdict == .fine)
+        #expect(action == .keepOpen)
         #expect([machine.reply(), machine.reply()] == ["(dropped)", "b"])
     }
 
@@ -148,17 +148,17 @@ extension ConnectionMachine<Caller> {
         _ = machine.submit(a)
         _ = machine.sent()
         #expect(machine.nextTick() == start + .seconds(1))
-        #expect(machine.tick(now: start + .seconds(1)).verdict == .suspect)
-        #expect(machine.tick(now: start + .milliseconds(1_500)).verdict == .fine)
+        #expect(machine.tick(now: start + .seconds(1)).action == .suspect)
+        #expect(machine.tick(now: start + .milliseconds(1_500)).action == .keepOpen)
         machine.received(now: start + .milliseconds(1_900))
-        #expect(machine.tick(now: start + .milliseconds(2_800)).verdict == .fine)
+        #expect(machine.tick(now: start + .milliseconds(2_800)).action == .keepOpen)
         #expect(machine.nextTick() == start + .milliseconds(2_900))
     }
 
     @Test func `An idle connection is never probed`() {
         var machine = machine()
         #expect(machine.nextTick() == nil)
-        #expect(machine.tick(now: start + .seconds(100)).verdict == .fine)
+        #expect(machine.tick(now: start + .seconds(100)).action == .keepOpen)
         _ = machine.submit(a, seconds: 200)
         _ = machine.sent(at: start + .seconds(100))
         #expect(machine.nextTick() == start + .seconds(101))
@@ -167,16 +167,19 @@ extension ConnectionMachine<Caller> {
     @Test func `After a long silence a request waits for a new HELLO reply`() {
         var machine = machine()
         machine.received(now: start)
-        #expect(machine.mustGreetAgain(now: start + .seconds(100)) == false, "nothing to send")
+        #expect(
+            machine.restartHandshakeIfIdle(now: start + .seconds(100)) == false,
+            "nothing to send"
+        )
         _ = machine.submit(a, seconds: 200)
-        #expect(machine.mustGreetAgain(now: start + .milliseconds(9_999)) == false)
-        #expect(machine.mustGreetAgain(now: start + .seconds(100)) == true)
+        #expect(machine.restartHandshakeIfIdle(now: start + .milliseconds(9_999)) == false)
+        #expect(machine.restartHandshakeIfIdle(now: start + .seconds(100)) == true)
         #expect(machine.sent(at: start + .seconds(100)) == [])
         #expect(machine.reply() == "(greeted)")
         #expect(machine.sent(at: start + .seconds(100)) == ["a"])
         _ = machine.submit(b, seconds: 200)
         #expect(
-            machine.mustGreetAgain(now: start + .seconds(100)) == false,
+            machine.restartHandshakeIfIdle(now: start + .seconds(100)) == false,
             "a reply is outstanding"
         )
     }
@@ -184,10 +187,10 @@ extension ConnectionMachine<Caller> {
     @Test func `Without a new HELLO reply the connection closes, and the request was not sent`() {
         var machine = machine()
         _ = machine.submit(a, seconds: 200)
-        #expect(machine.mustGreetAgain(now: start + .seconds(100)) == true)
+        #expect(machine.restartHandshakeIfIdle(now: start + .seconds(100)) == true)
         #expect(machine.nextTick() == start + .seconds(101))
-        let verdict = machine.tick(now: start + .seconds(101)).verdict
-        #expect(verdict == .close("no reply to HELLO in time"))
+        let action = machine.tick(now: start + .seconds(101)).action
+        #expect(action == .close("no reply to HELLO in time"))
         #expect(machine.close().map(\.sent) == [false])
     }
 
@@ -196,13 +199,13 @@ extension ConnectionMachine<Caller> {
         _ = machine.submit(a)
         _ = machine.sent()
         machine.received(now: start + .milliseconds(5_900))
-        #expect(machine.tick(now: start + .milliseconds(5_999)).verdict == .fine)
-        #expect(machine.tick(now: start + .seconds(6)).verdict == .close("no reply in time"))
+        #expect(machine.tick(now: start + .milliseconds(5_999)).action == .keepOpen)
+        #expect(machine.tick(now: start + .seconds(6)).action == .close("no reply in time"))
     }
 
     @Test func `A connect that takes too long is given up`() {
         var machine = machine(ready: false)
         #expect(machine.nextTick() == start + .seconds(1))
-        #expect(machine.tick(now: start + .seconds(1)).verdict == .close("no connection in time"))
+        #expect(machine.tick(now: start + .seconds(1)).action == .close("no connection in time"))
     }
 }

@@ -64,7 +64,7 @@ import Testing
         let isInLine = Locked(false)
         let other = HoldfastClient { [store] words in
             if words.last == Array("WAIT".utf8) { isInLine.withLock { $0 = true } }
-            return store.client.standIn.map { $0(words) } ?? .null
+            return store.client.inMemoryHandler.map { $0(words) } ?? .null
         }
         let waiting = Task { [lease] in
             try await other.sessions.lock(token, lease: lease, waiting: .seconds(600))

@@ -5,7 +5,7 @@ import NIOConcurrencyHelpers
 
 /// A thread-safe cancellation flag for a request. A cancellation may reach the event loop before
 /// the request does, so the connection checks this flag before it queues the request.
-final class Ticket: Sendable {
+final class CancellationToken: Sendable {
     private let cancelled = NIOLockedValueBox(false)
 
     var id: RequestID { ObjectIdentifier(self) }
@@ -14,9 +14,10 @@ final class Ticket: Sendable {
     func cancel() { cancelled.withLockedValue { $0 = true } }
 }
 
-/// The completion of a request. It keeps the ticket alive, so that no other request can get its id.
-struct Reply: Sendable {
-    var ticket: Ticket
+/// The completion handler of a request. It retains the cancellation token, whose address is the
+/// request's id, so that the id cannot be reused while the request is pending.
+struct RequestCompletion: Sendable {
+    var cancellation: CancellationToken
     /// Must be called exactly once.
     var complete: @Sendable (Result<RESPValue, AttemptFailure>) -> Void
 }
