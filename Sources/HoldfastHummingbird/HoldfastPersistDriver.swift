@@ -8,6 +8,10 @@ import HoldfastWire
 public import Hummingbird
 
 /// A key-value store whose values survive node failures.
+///
+/// `set` and `remove` are retried even if an attempt may have taken effect, so that a leader change
+/// does not fail the request. They may thus be applied twice, and overwrite or remove the value of
+/// a concurrent writer of the same key. `create` is applied at most once.
 public final class HoldfastPersistDriver: PersistDriver {
     private let client: HoldfastClient
     private let store: StoreAccess
@@ -38,7 +42,12 @@ public final class HoldfastPersistDriver: PersistDriver {
     ) async throws {
         let bytes = try Self.encoded(value)
         let isNew = try await store.perform {
-            try await client.setIfAbsent(name(key), bytes, expiresAfter: expires, deadline: $0)
+            try await client.setIfAbsent(
+                prefixedKey(key),
+                bytes,
+                expiresAfter: expires,
+                deadline: $0
+            )
         }
         guard isNew else { throw PersistError.duplicate }
     }
@@ -50,7 +59,7 @@ public final class HoldfastPersistDriver: PersistDriver {
         if let expires {
             try await store.perform {
                 try await client.set(
-                    name(key),
+                    prefixedKey(key),
                     bytes,
                     expiresAfter: expires,
                     repetition: .always,
@@ -68,7 +77,7 @@ public final class HoldfastPersistDriver: PersistDriver {
         key: String,
         as type: Object.Type
     ) async throws -> Object? {
-        let bytes = try await store.perform { try await client.get(name(key), deadline: $0) }
+        let bytes = try await store.perform { try await client.get(prefixedKey(key), deadline: $0) }
         guard let bytes else { return nil }
         do {
             return try JSONDecoder().decode(type, from: Data(bytes))
@@ -83,37 +92,38 @@ public final class HoldfastPersistDriver: PersistDriver {
         as type: Object.Type
     ) async throws -> (object: Object, ttl: Duration?)? {
         guard let object = try await get(key: key, as: type) else { return nil }
-        let left = try await command("PTTL", key)
-        guard case .integer(let milliseconds) = left, milliseconds != -2 else { return nil }
+        let reply = try await command("PTTL", key)
+        // PTTL returns -2 if the key does not exist, and -1 if it has no expiry.
+        guard case .integer(let milliseconds) = reply, milliseconds != -2 else { return nil }
         return (object, milliseconds < 0 ? nil : .milliseconds(milliseconds))
     }
 
     /// Removes a value.
     public func remove(key: String) async throws {
         _ = try await store.perform {
-            try await client.delete(name(key), repetition: .always, deadline: $0)
+            try await client.delete(prefixedKey(key), repetition: .always, deadline: $0)
         }
     }
 
     // MARK: Helpers
 
-    private func name(_ key: String) -> String { prefix + key }
+    private func prefixedKey(_ key: String) -> String { prefix + key }
 
     private static func encoded(_ value: some Encodable) throws -> [UInt8] {
         Array(try JSONEncoder().encode(value))
     }
 
-    /// Sends a command that is safe to retry.
+    /// Sends a command for one key, and retries even if the outcome of an attempt is unknown.
     private func command(
         _ command: String,
         _ key: String,
-        _ more: [[UInt8]] = []
+        _ arguments: [[UInt8]] = []
     ) async throws -> RESPValue {
-        let name = Array(name(key).utf8)
+        let keyBytes = Array(prefixedKey(key).utf8)
         return try await store.perform {
             try await client.command(
-                [Array(command.utf8), name] + more,
-                slot: HashSlot.of(name),
+                [Array(command.utf8), keyBytes] + arguments,
+                slot: HashSlot.of(keyBytes),
                 effect: .idempotent,
                 deadline: $0
             )

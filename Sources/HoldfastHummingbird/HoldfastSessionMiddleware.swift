@@ -80,7 +80,7 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         let origin = configuration.origin(request, context)
         let session = RequestSession(store, from: origin)
         if let cookie = request.cookies[configuration.cookieName] {
-            try await session.present(cookie.value)
+            try await session.load(fromCookie: cookie.value)
         }
         context.session = session
         do {
@@ -102,16 +102,16 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
     }
 
     private func cookie(_ change: RequestSession.CookieChange) -> Cookie {
-        let life = configuration.cookieLife.map { Int($0.components.seconds) }
-        let (value, age): (String, Int?) =
+        let lifetimeSeconds = configuration.cookieLife.map { Int($0.components.seconds) }
+        let (value, maxAge): (String, Int?) =
             switch change {
-            case .set(let token): (token.rawValue, life)
+            case .set(let token): (token.rawValue, lifetimeSeconds)
             case .delete: ("", 0)
             }
         return Cookie(
             name: configuration.cookieName,
             value: value,
-            maxAge: age,
+            maxAge: maxAge,
             path: "/",
             secure: configuration.isSecure,
             httpOnly: true,

@@ -19,7 +19,7 @@ public final class RequestSession: Sendable {
     private struct State {
         /// The token of the request or of a new login, valid or not.
         var token: SessionToken?
-        var found: ValidSession?
+        var session: ValidSession?
         var mismatch: Mismatch?
         var cookie: CookieChange?
     }
@@ -42,7 +42,7 @@ public final class RequestSession: Sendable {
     // MARK: Identity
 
     /// The session with all its fields; `nil` if the user is not logged in.
-    public var current: ValidSession? { state.withLockedValue { $0.found } }
+    public var current: ValidSession? { state.withLockedValue { $0.session } }
 
     /// The session's subject; `nil` if the user is not logged in.
     public var subject: String? { current?.state.subject }
@@ -69,7 +69,7 @@ public final class RequestSession: Sendable {
     }
 
     /// Validates the token of the request's cookie.
-    func present(_ text: String) async throws {
+    func load(fromCookie text: String) async throws {
         guard let token = SessionToken(rawValue: text) else { return }
         state.withLockedValue { $0.token = token }
         try await validate(token)
@@ -77,25 +77,29 @@ public final class RequestSession: Sendable {
 
     private func validate(_ token: SessionToken) async throws {
         let store = try requireStore()
-        let answer = try await store.perform { deadline in
+        let validation = try await store.perform { deadline in
             try await store.sessions.validate(token, from: origin, fields: .all, deadline: deadline)
         }
         state.withLockedValue { state in
-            state.found = if case .valid(let session) = answer { session } else { nil }
-            state.mismatch = if case .mismatch(let mismatch) = answer { mismatch } else { nil }
+            state.session = if case .valid(let session) = validation { session } else { nil }
+            state.mismatch = if case .mismatch(let mismatch) = validation { mismatch } else { nil }
         }
     }
 
     /// Rotates the token if the policy requires it. Concurrent requests get the same new token.
     func rotateIfDue(_ logger: Logger) async {
-        let due = state.withLockedValue { state in
-            state.cookie == nil && state.found?.mustRotate == true ? state.token : nil
+        let tokenToRotate = state.withLockedValue { state in
+            state.cookie == nil && state.session?.mustRotate == true ? state.token : nil
         }
-        guard let due, let store else { return }
+        guard let tokenToRotate, let store else { return }
         do {
             // Use the maximum grace period, so that a lost response does not log the user out.
             let rotation = try await store.perform { deadline in
-                try await store.sessions.rotate(due, grace: .seconds(600), deadline: deadline)
+                try await store.sessions.rotate(
+                    tokenToRotate,
+                    grace: .seconds(600),
+                    deadline: deadline
+                )
             }
             guard case .rotated(let new) = rotation else { return }
             state.withLockedValue { $0.cookie = .set(new.token) }
@@ -124,7 +128,7 @@ public final class RequestSession: Sendable {
         var options = options
         options.ip = options.ip ?? origin.ip
         options.agent = options.agent ?? origin.agent
-        let given = options
+        let resolvedOptions = options
         // Revoke first: the subject may have reached its session limit.
         if let token {
             _ = try await store.perform { deadline in
@@ -133,12 +137,12 @@ public final class RequestSession: Sendable {
             state.withLockedValue { $0 = State() }
         }
         let created = try await store.perform { deadline in
-            try await store.sessions.create(for: subject, given, deadline: deadline)
+            try await store.sessions.create(for: subject, resolvedOptions, deadline: deadline)
         }
         state.withLockedValue { state in
             state = State(
                 token: created.token,
-                found: ValidSession(created, with: given),
+                session: ValidSession(created, with: resolvedOptions),
                 cookie: .set(created.token)
             )
         }
@@ -156,7 +160,7 @@ public final class RequestSession: Sendable {
         guard let token else { throw HTTPError(.unauthorized) }
         let newOrigin = mismatch == nil ? nil : origin
         let rotation = try await store.perform { deadline in
-            // No grace: somebody else may have the old id (ASVS 7.2.4).
+            // No grace period: an attacker may have the old id (OWASP ASVS 7.2.4).
             try await store.sessions.rotate(
                 token,
                 grace: .zero,
@@ -191,11 +195,11 @@ public final class RequestSession: Sendable {
     @discardableResult
     public func logOutEverywhere(keepsThisOne: Bool = false) async throws -> Int {
         let store = try requireStore()
-        let own = try require().state
+        let currentState = try require().state
         let count = try await store.perform { deadline in
             try await store.sessions.revokeAll(
-                of: own.subject,
-                except: keepsThisOne ? own.handle : nil,
+                of: currentState.subject,
+                except: keepsThisOne ? currentState.handle : nil,
                 reason: "logout everywhere",
                 deadline: deadline
             )
@@ -267,11 +271,11 @@ public final class RequestSession: Sendable {
     /// replaced the token or stored a later version.
     private func refreshFields(from updated: ValidSession, of token: SessionToken) {
         state.withLockedValue { state in
-            guard state.token == token, let version = state.found?.state.version,
+            guard state.token == token, let version = state.session?.state.version,
                 version < updated.state.version
             else { return }
-            state.found?.exactFields = updated.exactFields
-            state.found?.state.version = updated.state.version
+            state.session?.exactFields = updated.exactFields
+            state.session?.state.version = updated.state.version
         }
     }
 

@@ -12,24 +12,28 @@ struct CallTimeout {
     static let duringOutage = Duration.milliseconds(500)
 
     /// How long after a timeout the store is assumed to be down.
-    private static let outageMemory = Duration.seconds(10)
+    private static let outageWindow = Duration.seconds(10)
 
-    let usual: Duration
-    private var failedAt: ContinuousClock.Instant?
+    let configured: Duration
+    private var timedOutAt: ContinuousClock.Instant?
 
-    init(_ usual: Duration) { self.usual = usual }
+    init(_ configured: Duration) { self.configured = configured }
 
+    /// Returns the timeout for a call that starts at `now`.
     func next(at now: ContinuousClock.Instant) -> Duration {
-        guard let failedAt, failedAt.duration(to: now) < Self.outageMemory else { return usual }
-        return min(usual, Self.duringOutage)
+        guard let timedOutAt, timedOutAt.duration(to: now) < Self.outageWindow else {
+            return configured
+        }
+        return min(configured, Self.duringOutage)
     }
 
     /// Records the end of a call. `isAnswered` is true if the store replied, even with a refusal.
-    mutating func ended(isAnswered: Bool, at now: ContinuousClock.Instant) {
-        failedAt = isAnswered ? nil : now
+    mutating func recordResult(isAnswered: Bool, at now: ContinuousClock.Instant) {
+        timedOutAt = isAnswered ? nil : now
     }
 }
 
+/// Runs client calls with an adaptive timeout, and converts outages to HTTP 503 errors.
 final class StoreAccess: Sendable {
     let sessions: Sessions
     private let timeout: NIOLockedValueBox<CallTimeout>
@@ -50,7 +54,7 @@ final class StoreAccess: Sendable {
         let deadline = timeout.withLockedValue { $0.next(at: .now) }
         do {
             let result = try await call(deadline)
-            ended(isAnswered: true)
+            recordResult(isAnswered: true)
             return result
         } catch let error as HoldfastError {
             switch error.code {
@@ -58,16 +62,16 @@ final class StoreAccess: Sendable {
                 // The client raised this error itself, so the store may still be down.
                 throw error
             case .refused, .undecodable:
-                ended(isAnswered: true)
+                recordResult(isAnswered: true)
                 throw error
-            case .deadlineExceeded: ended(isAnswered: false)
+            case .deadlineExceeded: recordResult(isAnswered: false)
             default: break
             }
             throw HTTPError(.serviceUnavailable, message: "the session store cannot be reached")
         }
     }
 
-    private func ended(isAnswered: Bool) {
-        timeout.withLockedValue { $0.ended(isAnswered: isAnswered, at: .now) }
+    private func recordResult(isAnswered: Bool) {
+        timeout.withLockedValue { $0.recordResult(isAnswered: isAnswered, at: .now) }
     }
 }

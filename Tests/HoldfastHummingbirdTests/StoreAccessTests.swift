@@ -15,11 +15,11 @@ struct StoreAccessTests {
     func outage() {
         var timeout = CallTimeout(.seconds(3))
         #expect(timeout.next(at: start) == .seconds(3))
-        timeout.ended(isAnswered: false, at: start + .seconds(3))
+        timeout.recordResult(isAnswered: false, at: start + .seconds(3))
         #expect(timeout.next(at: start + .seconds(3)) == .milliseconds(500))
-        timeout.ended(isAnswered: false, at: start + .seconds(9))
+        timeout.recordResult(isAnswered: false, at: start + .seconds(9))
         #expect(timeout.next(at: start + .seconds(18)) == .milliseconds(500))
-        timeout.ended(isAnswered: true, at: start + .seconds(18))
+        timeout.recordResult(isAnswered: true, at: start + .seconds(18))
         #expect(timeout.next(at: start + .seconds(18)) == .seconds(3))
     }
 
@@ -37,10 +37,10 @@ struct StoreAccessTests {
     @Test("an old timeout is ignored, and a shorter deadline is kept")
     func limits() {
         var timeout = CallTimeout(.milliseconds(200))
-        timeout.ended(isAnswered: false, at: start)
+        timeout.recordResult(isAnswered: false, at: start)
         #expect(timeout.next(at: start + .seconds(9)) == .milliseconds(200))
         timeout = CallTimeout(.seconds(3))
-        timeout.ended(isAnswered: false, at: start)
+        timeout.recordResult(isAnswered: false, at: start)
         #expect(timeout.next(at: start + .seconds(10)) == .seconds(3))
     }
 
