@@ -21,7 +21,7 @@ import SessionMachine
 /// #expect(try await store.client.sessions.validate(session.token) == .expired)
 /// ```
 public final class InMemoryHoldfast: Sendable {
-    private let group: NIOLockedValueBox<LoneGroup>
+    private let group: NIOLockedValueBox<InMemoryGroup>
 
     /// The client of this store; its calls work as with a cluster.
     public let client: HoldfastClient
@@ -31,9 +31,10 @@ public final class InMemoryHoldfast: Sendable {
     /// - Parameter start: The initial time. It changes only by ``advance(by:)``.
     public init(startingAt start: Timestamp = Timestamp(millisecondsSince1970: 1_700_000_000_000)) {
         let now = MachineTime(millisecondsSince1970: UInt64(max(0, start.millisecondsSince1970)))
-        let group = NIOLockedValueBox(LoneGroup(now: now))
+        let group = NIOLockedValueBox(InMemoryGroup(now: now))
         self.group = group
-        client = HoldfastClient { arguments in group.withLockedValue { $0.answer(arguments) } }
+        client = HoldfastClient { arguments in group.withLockedValue { $0.handleRequest(arguments) }
+        }
     }
 
     /// Advances the store's time.

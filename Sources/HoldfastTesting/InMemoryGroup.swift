@@ -8,7 +8,7 @@ import NIOCore
 import Secrets
 import SessionMachine
 
-struct LoneGroup {
+struct InMemoryGroup {
     var now: MachineTime
     var isReachable = true
     private var machine: SessionMachine
@@ -24,7 +24,8 @@ struct LoneGroup {
         machine = SessionMachine(seed: HashSeed(low: 1, high: 2), level: .latest)
     }
 
-    mutating func answer(_ arguments: [[UInt8]]) -> RESPValue {
+    /// Parses and executes one command, and returns its reply.
+    mutating func handleRequest(_ arguments: [[UInt8]]) -> RESPValue {
         guard isReachable else { return .error("UNAVAILABLE no leader; nothing was done") }
         let operation: Operation
         do throws(RequestError) {
@@ -49,21 +50,22 @@ struct LoneGroup {
             if policy.revision == 0 { policy.revision = index + 1 }
             return execute(PolicyCommand.set(policy).action)
         case .policy(.list):
-            return joined(execute(PolicyCommand.list.action), GroupReplies.policies)
+            return mergedReply(execute(PolicyCommand.list.action), GroupReplies.policies)
         case .policy(let command): return execute(command.action)
         case .events(let cursor, let count, let withCluster):
             let position = cursor.position(of: 0, groupCount: 1, cluster: 0)
             let action = EventsAction(position: position, count: count, withCluster: withCluster)
-            return joined(execute(.read(.events(action)))) { GroupReplies.events($0, of: 0) }
+            return mergedReply(execute(.read(.events(action)))) { GroupReplies.events($0, of: 0) }
         case .users(let request): return execute(request.action)
         case .raiseLevel(let level):
             return execute(RequestReader.action(raisingLevelTo: level))
         }
     }
 
-    private func joined(_ part: RESPValue, _ join: ([RESPValue]) -> RESPValue?) -> RESPValue {
+    /// Converts this group's reply to the form that a node returns after querying all groups.
+    private func mergedReply(_ part: RESPValue, _ merge: ([RESPValue]) -> RESPValue?) -> RESPValue {
         if case .error = part { return part }
-        return join([part]) ?? .error("ERR the reply is malformed")
+        return merge([part]) ?? .error("ERR the reply is malformed")
     }
 
     private mutating func execute(_ action: Action) -> RESPValue {
@@ -74,22 +76,30 @@ struct LoneGroup {
         case .write(let command, let reply): writer.outcome(machine.apply(command), as: reply)
         case .read(let read): writer.read(read, from: machine, now: now)
         case .validate(let validate):
-            switch check(validate, validate.purpose).followUp {
+            // As on a leader: apply the entry that the validation requires, such as a restart of
+            // the idle timeout, then validate again for the reply.
+            switch runValidation(validate, validate.purpose).followUp {
             case .answer, .logTime: break
             case .logTouch: _ = machine.apply(.touch([validate.handle]))
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))
             }
-            writer.validation(check(validate, validate.purpose.logged), for: validate, now: now)
+            writer.validation(
+                runValidation(validate, validate.purpose.logged),
+                for: validate,
+                now: now
+            )
         }
         return RESPValue(encoded: writer.buffer)
     }
 
+    /// Starts a new log entry, which advances the state machine's clock to `now`.
     private mutating func beginEntry() {
         index += 1
         machine.beginEntry(at: now, commandCount: 1, index: index)
     }
 
-    private func check(_ validate: ValidateAction, _ purpose: ValidatePurpose) -> Validation {
+    private func runValidation(_ validate: ValidateAction, _ purpose: ValidatePurpose) -> Validation
+    {
         machine.validate(
             validate.handle,
             validate.digest,
