@@ -8,34 +8,36 @@ package enum Base64URL {
         guard text.count % 4 != 1 else { return nil }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count * 3 / 4)
-        var word: UInt32 = 0
-        var bits = 0
+        var accumulator: UInt32 = 0
+        var bitCount = 0
         for digit in text {
             let value = RoutingCharacters.values[Int(digit)]
             guard value < 64 else { return nil }
-            word = word << 6 | UInt32(value)
-            bits += 6
-            guard bits >= 8 else { continue }
-            bits -= 8
-            bytes.append(UInt8(truncatingIfNeeded: word >> UInt32(bits)))
-            word &= 1 << UInt32(bits) - 1
+            accumulator = accumulator << 6 | UInt32(value)
+            bitCount += 6
+            guard bitCount >= 8 else { continue }
+            bitCount -= 8
+            bytes.append(UInt8(truncatingIfNeeded: accumulator >> UInt32(bitCount)))
+            accumulator &= 1 << UInt32(bitCount) - 1
         }
-        return word == 0 ? bytes : nil
+        return accumulator == 0 ? bytes : nil
     }
 
     package static func encode(_ bytes: some Sequence<UInt8>) -> String {
         var text: [UInt8] = []
-        var word: UInt32 = 0
-        var bits = 0
+        var accumulator: UInt32 = 0
+        var bitCount = 0
         for byte in bytes {
-            word = word << 8 | UInt32(byte)
-            bits += 8
-            while bits >= 6 {
-                bits -= 6
-                text.append(RoutingCharacters.alphabet[Int(word >> UInt32(bits) & 63)])
+            accumulator = accumulator << 8 | UInt32(byte)
+            bitCount += 8
+            while bitCount >= 6 {
+                bitCount -= 6
+                text.append(RoutingCharacters.alphabet[Int(accumulator >> UInt32(bitCount) & 63)])
             }
         }
-        if bits > 0 { text.append(RoutingCharacters.alphabet[Int(word << UInt32(6 - bits) & 63)]) }
+        if bitCount > 0 {
+            text.append(RoutingCharacters.alphabet[Int(accumulator << UInt32(6 - bitCount) & 63)])
+        }
         return String(decoding: text, as: UTF8.self)
     }
 }

@@ -17,10 +17,12 @@ enum DecimalText {
         for index in first..<text.count {
             let digit = text[index] &- UInt8(ascii: "0")
             guard digit <= 9 else { return nil }
-            let (product, isOver) = value.multipliedReportingOverflow(by: 10)
-            let (sum, isUnder) = product.subtractingReportingOverflow(Int64(digit))
-            guard !isOver, !isUnder else { return nil }
-            value = sum
+            let (product, productOverflows) = value.multipliedReportingOverflow(by: 10)
+            let (difference, differenceOverflows) = product.subtractingReportingOverflow(
+                Int64(digit)
+            )
+            guard !productOverflows, !differenceOverflows else { return nil }
+            value = difference
         }
         guard !isNegative else { return value }
         return value == .min ? nil : -value

@@ -25,14 +25,16 @@ enum InlineArguments {
                 continue
             }
             index += 1
-            guard quoted(line, &index, by: byte, into: &argument) else { return nil }
+            guard readQuoted(line, &index, by: byte, into: &argument) else { return nil }
             // A closing quote ends the argument.
             return index == line.count || isBlank(line[index]) ? argument : nil
         }
         return argument
     }
 
-    private static func quoted(
+    /// Appends the unescaped text up to the closing quote. Returns `false` if that quote is
+    /// missing.
+    private static func readQuoted(
         _ line: [UInt8],
         _ index: inout Int,
         by quote: UInt8,
@@ -54,17 +56,17 @@ enum InlineArguments {
                     argument.append(byte)
                 }
             } else {
-                argument.append(escape(line, &index))
+                argument.append(readEscape(line, &index))
             }
         }
         return false
     }
 
     /// Returns the byte of an escape sequence; `index` is after the backslash.
-    private static func escape(_ line: [UInt8], _ index: inout Int) -> UInt8 {
+    private static func readEscape(_ line: [UInt8], _ index: inout Int) -> UInt8 {
         let byte = line[index]
         if byte == UInt8(ascii: "x"), index + 2 < line.count,
-            let high = hexadecimal(line[index + 1]), let low = hexadecimal(line[index + 2])
+            let high = hexDigitValue(line[index + 1]), let low = hexDigitValue(line[index + 2])
         {
             index += 3
             return high << 4 | low
@@ -80,7 +82,7 @@ enum InlineArguments {
         }
     }
 
-    private static func hexadecimal(_ byte: UInt8) -> UInt8? {
+    private static func hexDigitValue(_ byte: UInt8) -> UInt8? {
         switch byte {
         case 0x30...0x39: byte - 0x30
         case 0x41...0x46: byte - 0x41 + 10

@@ -15,17 +15,17 @@ struct ReceiveBuffer: Sendable {
 
     var count: Int { bytes.readableBytes }
 
-    /// Appends all of `more`. Small reads are copied, because the socket's large read buffer can
-    /// only be reused if no slice of it is retained. With TLS, a retained slice would even cause
-    /// the whole buffer to be copied before each read.
-    mutating func append(_ more: inout ByteBuffer) {
-        if count == 0, more.readableBytes > WireLimits.copiedBytesMax {
-            bytes = more
+    /// Moves all of `incoming` into the buffer. Small reads are copied, because the socket's large
+    /// read buffer can only be reused if no slice of it is retained. With TLS, a retained slice
+    /// would even cause the whole buffer to be copied before each read.
+    mutating func append(_ incoming: inout ByteBuffer) {
+        if count == 0, incoming.readableBytes > WireLimits.copiedBytesMax {
+            bytes = incoming
         } else {
-            if count == 0 { bytes = ByteBufferAllocator().buffer(capacity: more.readableBytes) }
-            bytes.writeImmutableBuffer(more)
+            if count == 0 { bytes = ByteBufferAllocator().buffer(capacity: incoming.readableBytes) }
+            bytes.writeImmutableBuffer(incoming)
         }
-        more = ByteBuffer()
+        incoming = ByteBuffer()
     }
 
     /// Returns the byte at `index`, which must be in bounds.
@@ -85,8 +85,8 @@ struct ReceiveBuffer: Sendable {
         let isShared = bytes.readerIndex > 0
         let isOversized = bytes.storageCapacity / 4 > count + WireLimits.idleBytesMax
         guard isShared || isOversized else { return }
-        var own = ByteBufferAllocator().buffer(capacity: count)
-        movedBytes += own.writeImmutableBuffer(bytes)
-        bytes = own
+        var compacted = ByteBufferAllocator().buffer(capacity: count)
+        movedBytes += compacted.writeImmutableBuffer(bytes)
+        bytes = compacted
     }
 }

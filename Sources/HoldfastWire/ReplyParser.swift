@@ -1,8 +1,10 @@
 // Parses a server's replies, RESP2 and RESP3. It is incremental and keeps nested aggregates on a
 // stack of its own: no recursion, and no byte is scanned twice however the stream is split.
 //
-//     value -> a line: a value, or an aggregate is opened, or -> payload -> value
-//     invalid bytes, or a reply over a limit -> failed
+//     value   -> value      after a scalar or the header of an aggregate
+//     value   -> payload    after the header of a string
+//     payload -> value      after the bytes of the string
+//     any     -> failed     after invalid bytes, or a reply over a limit
 //
 // It must never reserve memory because of a length alone, buffer more than one reply of the maximum
 // size, or continue after invalid bytes.
@@ -35,7 +37,7 @@ package struct ReplyParser: Sendable {
     }
 
     /// An aggregate whose elements are being read.
-    private struct Open: Sendable {
+    private struct PartialAggregate: Sendable {
         enum Kind: Sendable { case array, map, set, push, attribute }
 
         var kind: Kind
@@ -47,18 +49,18 @@ package struct ReplyParser: Sendable {
     private enum Token {
         case incomplete
         /// A string header was read; its payload follows.
-        case nothing
+        case stringHeader
         case value(RESPValue)
-        case open(Open.Kind, count: Int)
+        case open(PartialAggregate.Kind, count: Int)
     }
 
     private let limits: ReplyLimits
     private var input = ReceiveBuffer()
     private var state = State.value
     /// Open aggregates, the outermost first; never more than the depth limit.
-    private var stack: [Open] = []
+    private var stack: [PartialAggregate] = []
     /// How far the current line was searched for its end.
-    private var searched = 0
+    private var searchOffset = 0
     /// Bytes and elements of the current reply; both stay within their limits.
     private var replyBytes = 0
     private var replyElements = 0
@@ -102,7 +104,7 @@ package struct ReplyParser: Sendable {
             case .incomplete:
                 input.compact()
                 return nil
-            case .nothing: continue
+            case .stringHeader: continue
             case .value(let read): value = read
             case .open(let kind, let count):
                 guard count == 0 else {
@@ -111,19 +113,19 @@ package struct ReplyParser: Sendable {
                 }
                 value = Self.value(kind, [])
             }
-            if let whole = add(value) {
+            if let reply = add(value) {
                 replyBytes = 0
                 replyElements = 0
-                return whole
+                return reply
             }
         }
     }
 
     // MARK: Aggregates
 
-    private mutating func open(_ kind: Open.Kind, _ count: Int) throws(ReplyError) {
+    private mutating func open(_ kind: PartialAggregate.Kind, _ count: Int) throws(ReplyError) {
         guard stack.count < limits.depthMax else { throw .tooDeep }
-        var open = Open(kind: kind, remaining: count)
+        var open = PartialAggregate(kind: kind, remaining: count)
         open.elements.reserveCapacity(min(count, WireLimits.reservedElementsMax))
         stack.append(open)
     }
@@ -138,13 +140,14 @@ package struct ReplyParser: Sendable {
             stack[top].elements.append(element)
             stack[top].remaining -= 1
             guard stack[top].remaining == 0 else { return nil }
-            let done = stack.removeLast()
-            value = Self.value(done.kind, done.elements)
+            let completed = stack.removeLast()
+            value = Self.value(completed.kind, completed.elements)
         }
         return value
     }
 
-    private static func value(_ kind: Open.Kind, _ elements: [RESPValue]) -> RESPValue? {
+    private static func value(_ kind: PartialAggregate.Kind, _ elements: [RESPValue]) -> RESPValue?
+    {
         switch kind {
         case .array: .array(elements)
         case .set: .set(elements)
@@ -175,9 +178,9 @@ package struct ReplyParser: Sendable {
     /// depend on how the stream was split.
     private mutating func lineEnd() throws(ReplyError) -> Int? {
         let limit = limits.lineBytesMax + 1
-        let end = input.search(UInt8(ascii: "\r"), from: searched, to: limit)
-        scannedBytes += end - searched + 1
-        searched = end
+        let end = input.search(UInt8(ascii: "\r"), from: searchOffset, to: limit)
+        scannedBytes += end - searchOffset + 1
+        searchOffset = end
         guard end < limit else { throw .tooLarge }
         guard end + 1 < input.count else { return nil }
         guard end > 0, input.byte(at: end + 1) == UInt8(ascii: "\n") else { throw .badLine }
@@ -187,7 +190,7 @@ package struct ReplyParser: Sendable {
     /// Drops parsed bytes and counts them.
     private mutating func consumeBytes(_ count: Int) throws(ReplyError) {
         input.drop(count)
-        searched = 0
+        searchOffset = 0
         replyBytes += count
         guard replyBytes <= limits.replyBytesMax else { throw .tooLarge }
     }
@@ -196,19 +199,19 @@ package struct ReplyParser: Sendable {
         switch type {
         case UInt8(ascii: "$"), UInt8(ascii: "="), UInt8(ascii: "!"):
             return try openString(type, line)
-        case UInt8(ascii: "*"): return try aggregate(.array, line, width: 1)
-        case UInt8(ascii: "~"): return try aggregate(.set, line, width: 1)
-        case UInt8(ascii: "%"): return try aggregate(.map, line, width: 2)
-        case UInt8(ascii: "|"): return try aggregate(.attribute, line, width: 2)
+        case UInt8(ascii: "*"): return try aggregate(.array, line, elementsPerEntry: 1)
+        case UInt8(ascii: "~"): return try aggregate(.set, line, elementsPerEntry: 1)
+        case UInt8(ascii: "%"): return try aggregate(.map, line, elementsPerEntry: 2)
+        case UInt8(ascii: "|"): return try aggregate(.attribute, line, elementsPerEntry: 2)
         case UInt8(ascii: ">"):
             // A push is never nested.
             guard stack.isEmpty else { throw .badLine }
-            return try aggregate(.push, line, width: 1)
-        default: return .value(try simple(type, line))
+            return try aggregate(.push, line, elementsPerEntry: 1)
+        default: return .value(try readScalar(type, line))
         }
     }
 
-    private func simple(_ type: UInt8, _ line: Range<Int>) throws(ReplyError) -> RESPValue {
+    private func readScalar(_ type: UInt8, _ line: Range<Int>) throws(ReplyError) -> RESPValue {
         switch type {
         case UInt8(ascii: ":"):
             guard let number = input.number(in: line) else { throw .badLine }
@@ -242,16 +245,16 @@ package struct ReplyParser: Sendable {
     }
 
     private mutating func aggregate(
-        _ kind: Open.Kind,
+        _ kind: PartialAggregate.Kind,
         _ line: Range<Int>,
-        width: Int
+        elementsPerEntry: Int
     ) throws(ReplyError) -> Token {
         guard let count = input.number(in: line) else { throw .badLength }
         // RESP2 has a null array.
         if count == -1, kind == .array { return .value(.null) }
         guard count >= 0 else { throw .badLength }
         guard count <= limits.elementsMax else { throw .tooLarge }
-        let elements = Int(count) * width
+        let elements = Int(count) * elementsPerEntry
         guard replyElements + elements <= limits.elementsMax else { throw .tooLarge }
         replyElements += elements
         return .open(kind, count: elements)
@@ -268,7 +271,7 @@ package struct ReplyParser: Sendable {
             replyBytes + Int(length) <= limits.replyBytesMax
         else { throw .tooLarge }
         state = .payload(type: type, length: Int(length))
-        return .nothing
+        return .stringHeader
     }
 
     private mutating func readPayload(_ type: UInt8, _ length: Int) throws(ReplyError) -> Token {
@@ -279,6 +282,7 @@ package struct ReplyParser: Sendable {
         case UInt8(ascii: "$"): value = .bulk(input.copy(0..<length))
         case UInt8(ascii: "!"): value = .error(input.text(0..<length))
         default:
+            // A verbatim string starts with a three-character format and a colon, such as `txt:`.
             guard length >= 4, input.byte(at: 3) == UInt8(ascii: ":"),
                 input.copy(0..<3).allSatisfy({ (0x20...0x7e).contains($0) })
             else { throw .badLine }

@@ -70,16 +70,18 @@ package struct RequestFrame: Sendable {
         withBytes(index) { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// Returns whether an argument equals `word`, ignoring the case of ASCII letters. `word` must
-    /// be in upper case.
-    package func equals(_ index: Int, _ word: StaticString) -> Bool {
-        guard byteCount(index) == word.utf8CodeUnitCount else { return false }
+    /// Returns whether an argument equals `keyword`, ignoring the case of ASCII letters. `keyword`
+    /// must be in upper case.
+    package func equals(_ index: Int, _ keyword: StaticString) -> Bool {
+        guard byteCount(index) == keyword.utf8CodeUnitCount else { return false }
         return withBytes(index) { argument in
-            word.withUTF8Buffer { wanted in
+            keyword.withUTF8Buffer { expected in
                 for index in 0..<argument.count {
                     let byte = argument[index]
                     let isLowercase = byte >= UInt8(ascii: "a") && byte <= UInt8(ascii: "z")
-                    guard (isLowercase ? byte & 0xdf : byte) == wanted[index] else { return false }
+                    guard (isLowercase ? byte & 0xdf : byte) == expected[index] else {
+                        return false
+                    }
                 }
                 return true
             }

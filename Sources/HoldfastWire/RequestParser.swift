@@ -3,7 +3,7 @@
 // split.
 //
 //     idle -> (length -> payload) ... -> a request, or an error for one over a limit
-//     any framing error -> broken
+//     any framing error -> failed
 //
 // A request over a limit is skipped as it arrives, and the connection continues.
 //
@@ -29,18 +29,18 @@ package struct RequestParser: Sendable {
     private enum State: Sendable {
         /// Between requests. The header of a non-empty array leads to `length`.
         case idle
-        /// Before the length of the next of `remaining` arguments.
-        case length(remaining: Int)
-        /// In an argument: `left` bytes are missing, including its line end. Next: `length`, or
-        /// `idle` after the last argument.
-        case payload(left: Int, remaining: Int)
+        /// Before the length of the next of `argumentsLeft` arguments.
+        case length(argumentsLeft: Int)
+        /// In an argument, with `bytesLeft` bytes to read, including its line end. Next: `length`,
+        /// or `idle` after the last argument.
+        case payload(bytesLeft: Int, argumentsLeft: Int)
         /// Final state: `next()` always returns `nil`.
-        case broken
+        case failed
     }
 
     /// Whether the current request is returned or skipped.
     private enum Disposition: Sendable {
-        case kept
+        case accepted
         /// The request is over a limit. This error is returned once all of it has been skipped.
         case refused(String)
     }
@@ -48,7 +48,7 @@ package struct RequestParser: Sendable {
     private let limits: RequestLimits
     private var input = ReceiveBuffer()
     private var state = State.idle
-    private var disposition = Disposition.kept
+    private var disposition = Disposition.accepted
     /// Number of buffered bytes that are parsed: the current request so far.
     private var parsed = 0
     /// How far the input was searched for the end of the line at `parsed`; never less than
@@ -72,14 +72,14 @@ package struct RequestParser: Sendable {
     /// Appends all of `bytes`.
     package mutating func feed(_ bytes: inout ByteBuffer) {
         input.append(&bytes)
-        if case .broken = state { input = ReceiveBuffer() }
+        if case .failed = state { input = ReceiveBuffer() }
     }
 
     /// Returns the next request; `nil` if more bytes are needed.
     package mutating func next() -> ParsedRequest? {
         while true {
             switch advance() {
-            case .again: continue
+            case .progressed: continue
             case .finished(let result): return result
             case .incomplete:
                 input.compact()
@@ -89,23 +89,23 @@ package struct RequestParser: Sendable {
     }
 
     private enum Step {
-        case again
+        case progressed
         case incomplete
         case finished(ParsedRequest)
     }
 
     private mutating func advance() -> Step {
         switch state {
-        case .idle: readBeginning()
-        case .length(let remaining): readLength(remaining)
-        case .payload(let left, let remaining): readPayload(left, remaining)
-        case .broken: .incomplete
+        case .idle: readHeader()
+        case .length(let argumentsLeft): readLength(argumentsLeft)
+        case .payload(let bytesLeft, let argumentsLeft): readPayload(bytesLeft, argumentsLeft)
+        case .failed: .incomplete
         }
     }
 
     // MARK: The parts of a request
 
-    private mutating func readBeginning() -> Step {
+    private mutating func readHeader() -> Step {
         guard input.count > 0 else { return .incomplete }
         guard input.byte(at: 0) == UInt8(ascii: "*") else { return readInline() }
         switch readNumber() {
@@ -117,15 +117,15 @@ package struct RequestParser: Sendable {
             guard count > 0 else {
                 // As in Redis: an empty array is ignored, and so is a negative count.
                 dropParsed()
-                return .again
+                return .progressed
             }
             ranges.reserveCapacity(min(Int(count), WireLimits.reservedElementsMax))
-            state = .length(remaining: Int(count))
-            return .again
+            state = .length(argumentsLeft: Int(count))
+            return .progressed
         }
     }
 
-    private mutating func readLength(_ remaining: Int) -> Step {
+    private mutating func readLength(_ argumentsLeft: Int) -> Step {
         guard input.count > parsed else { return .incomplete }
         let type = input.byte(at: parsed)
         guard type == UInt8(ascii: "$") else {
@@ -140,14 +140,14 @@ package struct RequestParser: Sendable {
                 return fail("invalid bulk length")
             }
             recordArgument(Int(length))
-            state = .payload(left: Int(length) + 2, remaining: remaining)
-            return .again
+            state = .payload(bytesLeft: Int(length) + 2, argumentsLeft: argumentsLeft)
+            return .progressed
         }
     }
 
     /// Records the argument of `count` bytes that begins at `parsed`, or refuses the request.
     private mutating func recordArgument(_ count: Int) {
-        guard case .kept = disposition else { return dropParsed() }
+        guard case .accepted = disposition else { return dropParsed() }
         guard count <= limits.argumentBytesMax else {
             return refuse("string", limits.argumentBytesMax)
         }
@@ -157,24 +157,24 @@ package struct RequestParser: Sendable {
         ranges.append(RequestFrame.ArgumentRange(start: parsed, count: count))
     }
 
-    private mutating func readPayload(_ left: Int, _ remaining: Int) -> Step {
-        guard let left = skipped(left, remaining) else { return .incomplete }
-        guard input.count - parsed >= left else { return .incomplete }
-        let end = parsed + left
+    private mutating func readPayload(_ bytesLeft: Int, _ argumentsLeft: Int) -> Step {
+        guard let bytesLeft = discardIfRefused(bytesLeft, argumentsLeft) else { return .incomplete }
+        guard input.count - parsed >= bytesLeft else { return .incomplete }
+        let end = parsed + bytesLeft
         guard input.isLineEnd(at: end - 2) else {
             return fail("expected a line end after a bulk string")
         }
         parsed = end
         searched = end
-        guard remaining == 1 else {
-            state = .length(remaining: remaining - 1)
-            return .again
+        guard argumentsLeft == 1 else {
+            state = .length(argumentsLeft: argumentsLeft - 1)
+            return .progressed
         }
         state = .idle
         switch disposition {
-        case .kept: return .finished(.request(takeFrame()))
+        case .accepted: return .finished(.request(takeFrame()))
         case .refused(let text):
-            disposition = .kept
+            disposition = .accepted
             dropParsed()
             return .finished(.tooLarge(text))
         }
@@ -182,13 +182,13 @@ package struct RequestParser: Sendable {
 
     /// Drops the received part of an argument if the request is skipped. Returns the number of
     /// missing bytes, or `nil` if more than the line end is missing.
-    private mutating func skipped(_ left: Int, _ remaining: Int) -> Int? {
-        guard case .refused = disposition, left > 2 else { return left }
+    private mutating func discardIfRefused(_ bytesLeft: Int, _ argumentsLeft: Int) -> Int? {
+        guard case .refused = disposition, bytesLeft > 2 else { return bytesLeft }
         dropParsed()
-        let count = min(left - 2, input.count)
+        let count = min(bytesLeft - 2, input.count)
         input.drop(count)
-        state = .payload(left: left - count, remaining: remaining)
-        return left - count == 2 ? 2 : nil
+        state = .payload(bytesLeft: bytesLeft - count, argumentsLeft: argumentsLeft)
+        return bytesLeft - count == 2 ? 2 : nil
     }
 
     private mutating func readInline() -> Step {
@@ -205,9 +205,9 @@ package struct RequestParser: Sendable {
         guard let arguments = InlineArguments.split(line) else {
             return fail("unbalanced quotes in request")
         }
-        guard !arguments.isEmpty else { return .again }
+        guard !arguments.isEmpty else { return .progressed }
         guard !HTTPRequestLine.matches(arguments) else {
-            state = .broken
+            state = .failed
             input = ReceiveBuffer()
             return .finished(.webRequest)
         }
@@ -230,18 +230,18 @@ package struct RequestParser: Sendable {
         return frame
     }
 
-    private mutating func refuse(_ what: String, _ limit: Int) {
-        disposition = .refused(Self.sizeError(what, limit))
+    private mutating func refuse(_ kind: String, _ limit: Int) {
+        disposition = .refused(Self.sizeError(kind, limit))
         ranges = []
         dropParsed()
     }
 
-    private static func sizeError(_ what: String, _ limit: Int) -> String {
-        "ERR \(what) exceeds maximum allowed size (\(limit) bytes)"
+    private static func sizeError(_ kind: String, _ limit: Int) -> String {
+        "ERR \(kind) exceeds maximum allowed size (\(limit) bytes)"
     }
 
     private mutating func fail(_ text: String) -> Step {
-        state = .broken
+        state = .failed
         input = ReceiveBuffer()
         ranges = []
         return .finished(.protocolError("ERR Protocol error: " + text))

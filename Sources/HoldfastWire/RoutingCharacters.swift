@@ -2,6 +2,9 @@
 // crc(prefix + suffix) = crc(prefix + three zero bytes) XOR crc(suffix). So a single table from
 // 14-bit checksums to suffixes works for every prefix. About 16 suffixes produce each checksum; the
 // table holds the first, so each prefix and slot have one canonical suffix.
+//
+// Session ids end in such a suffix, so that Redis Cluster clients route them to the slot of their
+// user; see `SessionID`.
 
 enum RoutingCharacters {
     static let count = 3
@@ -22,8 +25,8 @@ enum RoutingCharacters {
 
     /// Returns the suffix that makes a prefix with the checksum `crc` hash to `slot`.
     static func characters(after crc: UInt16, for slot: UInt16) -> (UInt8, UInt8, UInt8) {
-        let whole = CRC16.update(crc, repeatElement(0, count: count))
-        let packed = table[Int(HashSlot.slot(ofChecksum: whole ^ slot))]
+        let fullCRC = CRC16.update(crc, repeatElement(0, count: count))
+        let packed = table[Int(HashSlot.slot(ofChecksum: fullCRC ^ slot))]
         let alphabet = alphabet
         return (
             alphabet[Int(packed >> 12)], alphabet[Int(packed >> 6 & 63)],
@@ -33,10 +36,10 @@ enum RoutingCharacters {
 
     /// Appends the suffix that makes `text` hash to `slot`.
     static func append(to text: inout [UInt8], for slot: UInt16) {
-        let end = characters(after: CRC16.update(0, text), for: slot)
-        text.append(end.0)
-        text.append(end.1)
-        text.append(end.2)
+        let suffix = characters(after: CRC16.update(0, text), for: slot)
+        text.append(suffix.0)
+        text.append(suffix.1)
+        text.append(suffix.2)
     }
 
     /// Returns the slot of `text`; `nil` unless it ends in the canonical suffix that `append` adds.
@@ -44,24 +47,26 @@ enum RoutingCharacters {
     static func slot(of text: UnsafeRawBufferPointer) -> UInt16? {
         let start = text.count - count
         let crc = CRC16.update(0, UnsafeRawBufferPointer(rebasing: text[..<start]))
-        let whole = CRC16.update(crc, UnsafeRawBufferPointer(rebasing: text[start...]))
-        let slot = HashSlot.slot(ofChecksum: whole)
-        let end = (text[start], text[start + 1], text[start + 2])
-        return end == characters(after: crc, for: slot) ? slot : nil
+        let fullCRC = CRC16.update(crc, UnsafeRawBufferPointer(rebasing: text[start...]))
+        let slot = HashSlot.slot(ofChecksum: fullCRC)
+        let suffix = (text[start], text[start + 1], text[start + 2])
+        return suffix == characters(after: crc, for: slot) ? slot : nil
     }
 
     /// For each slot, the first suffix that hashes to it, packed into 18 bits. A test checks that
     /// all 16,384 slots are covered. Computed once per process, in 262,144 steps.
     static let table: [UInt32] = {
-        let crcs = CRC16.table
+        let crcTable = CRC16.table
         var table = [UInt32](repeating: unset, count: HashSlot.count)
         var packed: UInt32 = 0
         for first in alphabet {
-            let one = CRC16.step(0, first, crcs)
+            let crcAfterFirst = CRC16.step(0, first, crcTable)
             for second in alphabet {
-                let two = CRC16.step(one, second, crcs)
+                let crcAfterSecond = CRC16.step(crcAfterFirst, second, crcTable)
                 for third in alphabet {
-                    let slot = Int(HashSlot.slot(ofChecksum: CRC16.step(two, third, crcs)))
+                    let slot = Int(
+                        HashSlot.slot(ofChecksum: CRC16.step(crcAfterSecond, third, crcTable))
+                    )
                     if table[slot] == unset { table[slot] = packed }
                     packed += 1
                 }

@@ -3,6 +3,9 @@
 //
 // A handle identifies a session, may be shown and logged, and gives no access. Parsing is strict:
 // each handle has exactly one text form, so most mistyped handles are rejected without a lookup.
+//
+// The routing characters make the text hash to the session's slot; see `RoutingCharacters`. In
+// binary form a handle has 19 * 6 = 114 random bits, followed by the 14-bit slot.
 
 package import Bytes
 
@@ -61,6 +64,7 @@ extension SessionHandle {
         let alphabet = RoutingCharacters.alphabet
         var rest = UInt128(high) << 64 | UInt128(low)
         for _ in 0..<Self.randomCount {
+            // The top six of the 128 bits are the next character.
             bytes.append(alphabet[Int(rest >> 122)])
             rest <<= 6
         }
