@@ -11,6 +11,7 @@ import Crypto
 import CryptoExtras
 import HoldfastWire
 
+/// A password hash with its scheme and, for scrypt, its salt.
 package struct PasswordVerifier: Hashable, Sendable {
     /// The stored text.
     package let text: String
@@ -24,32 +25,34 @@ package struct PasswordVerifier: Hashable, Sendable {
     package static func generate() -> (password: String, verifier: PasswordVerifier) {
         let bytes = (0..<32).map { _ in UInt8.random(in: 0...255) }
         let password = Base64URL.encode(bytes)
-        return (password, PasswordVerifier(text: "sha256$" + digest(Array(password.utf8))))
+        return (password, PasswordVerifier(text: "sha256$" + sha256Digest(Array(password.utf8))))
     }
 
     /// Creates a verifier for a password that a person has chosen. Takes about 100 ms.
     package static func of(chosen password: [UInt8]) -> PasswordVerifier {
         let salt = (0..<16).map { _ in UInt8.random(in: 0...255) }.hexadecimal
-        return PasswordVerifier(text: "scrypt$\(salt)$" + slowDigest(password, salt))
+        return PasswordVerifier(text: "scrypt$\(salt)$" + scryptDigest(password, salt))
     }
 
     /// Whether `matches` takes too long to run on an event loop.
     package var isSlow: Bool { text.hasPrefix("scrypt$") }
 
+    /// Returns whether the password is correct. Digests are compared in constant time.
     package func matches(_ password: [UInt8]) -> Bool {
         let parts = text.split(separator: "$", omittingEmptySubsequences: false).map(String.init)
         switch (parts.first, parts.count) {
-        case ("sha256", 2): return Self.digest(password).equals(parts[1])
-        case ("scrypt", 3): return Self.slowDigest(password, parts[1]).equals(parts[2])
+        case ("sha256", 2): return Self.sha256Digest(password).equalsInConstantTime(parts[1])
+        case ("scrypt", 3):
+            return Self.scryptDigest(password, parts[1]).equalsInConstantTime(parts[2])
         default: return false
         }
     }
 
-    private static func digest(_ password: [UInt8]) -> String {
+    private static func sha256Digest(_ password: [UInt8]) -> String {
         Array(SHA256.hash(data: password)).hexadecimal
     }
 
-    private static func slowDigest(_ password: [UInt8], _ salt: String) -> String {
+    private static func scryptDigest(_ password: [UInt8], _ salt: String) -> String {
         do {
             // About 100 ms and 32 MiB. This is less memory than OWASP recommends for scrypt,
             // because a node may check several passwords at once.
@@ -83,7 +86,7 @@ package struct PasswordFingerprinter: Sendable {
 }
 
 extension String {
-    fileprivate func equals(_ other: String) -> Bool {
+    fileprivate func equalsInConstantTime(_ other: String) -> Bool {
         Array(utf8).equalsInConstantTime(Array(other.utf8))
     }
 }

@@ -1,10 +1,15 @@
-// Implements the cryptography of sessions: SHA-256 of secrets; ids from the system's secure random
-// source (getrandom on Linux); encryption of a new id's secret with a key derived from the old id
-// (HKDF, RFC 5869; AES-256-GCM), authenticated with both handles so that it cannot be decrypted for
-// another rotation; and signatures of devices (ECDSA over P-256 with SHA-256). An encrypted secret
-// is:
+// Implements the cryptography of sessions; `SessionSecrets` documents each function.
 //
-//     version 1 (= 1) | nonce 12 | the secret's characters 46 | tag 16
+// - Secrets are hashed with SHA-256.
+// - Ids come from the system's secure random source (getrandom on Linux).
+// - Device signatures are ECDSA over P-256 with SHA-256.
+// - When an id is rotated, the new secret is encrypted with AES-256-GCM. The key is derived from
+//   the old secret (HKDF, RFC 5869). The handles (public halves) of both ids are the associated
+//   data, so the ciphertext is valid only for that rotation.
+//
+// Layout of an encrypted secret, with sizes in bytes:
+//
+//     version (1) | nonce (12) | ciphertext (46) | tag (16)
 
 package import Bytes
 import Commands
@@ -47,10 +52,10 @@ package struct SystemSecrets: SessionSecrets {
     }
 
     package func seal(_ new: SessionID, for old: SessionID) -> [UInt8] {
-        let context = Self.context(of: new.handle, for: old.handle)
+        let associatedData = Self.associatedData(of: new.handle, for: old.handle)
         do {
             let key = Self.key(of: old)
-            let box = try AES.GCM.seal(new.secret, using: key, authenticating: context)
+            let box = try AES.GCM.seal(new.secret, using: key, authenticating: associatedData)
             // `combined` (nonce, ciphertext, tag) is non-nil for the default 96-bit nonce.
             guard let combined = box.combined else { preconditionFailure("a nonce of 96 bits") }
             return [Self.sealVersion] + combined
@@ -64,10 +69,14 @@ package struct SystemSecrets: SessionSecrets {
         of handle: SessionHandle,
         for old: SessionID
     ) -> SessionID? {
-        let context = Self.context(of: handle, for: old.handle)
+        let associatedData = Self.associatedData(of: handle, for: old.handle)
         guard sealed.first == Self.sealVersion,
             let box = try? AES.GCM.SealedBox(combined: sealed.dropFirst()),
-            let secret = try? AES.GCM.open(box, using: Self.key(of: old), authenticating: context)
+            let secret = try? AES.GCM.open(
+                box,
+                using: Self.key(of: old),
+                authenticating: associatedData
+            )
         else { return nil }
         return SessionID(parsing: handle.ascii + [UInt8(ascii: ".")] + Array(secret))
     }
@@ -82,7 +91,7 @@ package struct SystemSecrets: SessionSecrets {
         )
     }
 
-    private static func context(of new: SessionHandle, for old: SessionHandle) -> [UInt8] {
+    private static func associatedData(of new: SessionHandle, for old: SessionHandle) -> [UInt8] {
         old.ascii + new.ascii
     }
 
