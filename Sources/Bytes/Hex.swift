@@ -11,17 +11,17 @@ package enum Hex {
     package static func bytes(_ digits: ArraySlice<UInt8>) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(digits.count / 2)
-        var upper: UInt8?
+        var pendingNibble: UInt8?
         for digit in digits {
             guard let value = value(digit) else { return nil }
-            if let half = upper {
-                bytes.append(half << 4 | value)
-                upper = nil
+            if let highNibble = pendingNibble {
+                bytes.append(highNibble << 4 | value)
+                pendingNibble = nil
             } else {
-                upper = value
+                pendingNibble = value
             }
         }
-        return upper == nil ? bytes : nil
+        return pendingNibble == nil ? bytes : nil
     }
 
     /// Returns the digit for a value below 16.

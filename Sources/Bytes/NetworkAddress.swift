@@ -22,11 +22,12 @@ package struct NetworkAddress: Hashable, Sendable {
 
     /// Returns whether the first `bits` (0...128) of both addresses are equal.
     package func agrees(with other: NetworkAddress, in bits: Int) -> Bool {
-        Self.mask(high ^ other.high, bits) == 0 && Self.mask(low ^ other.low, bits - 64) == 0
+        Self.leadingBits(high ^ other.high, bits) == 0
+            && Self.leadingBits(low ^ other.low, bits - 64) == 0
     }
 
     /// Returns the top `bits` bits of `word`, with `bits` clamped to 0...64.
-    private static func mask(_ word: UInt64, _ bits: Int) -> UInt64 {
+    private static func leadingBits(_ word: UInt64, _ bits: Int) -> UInt64 {
         bits <= 0 ? 0 : word >> UInt64(max(0, 64 - bits))
     }
 

@@ -16,18 +16,18 @@ package enum TerminalText {
     /// Escapes `bytes`, including invalid UTF-8, so that they print as one line.
     package static func line(_ bytes: [UInt8]) -> String {
         if let text = String(validating: bytes, as: UTF8.self) { return line(text) }
-        var shown = ""
+        var escaped = ""
         var rest = bytes[...]
         while let first = rest.first {
-            if let text = String(validating: rest.prefix(length(from: first)), as: UTF8.self) {
-                shown += line(text)
+            if let text = String(validating: rest.prefix(utf8Length(from: first)), as: UTF8.self) {
+                escaped += line(text)
                 rest = rest.dropFirst(text.utf8.count)
             } else {
-                shown += "\\x" + String(first, radix: 16)
+                escaped += "\\x" + String(first, radix: 16)
                 rest = rest.dropFirst()
             }
         }
-        return shown
+        return escaped
     }
 
     /// Returns whether a character controls the terminal or is invisible. The zero-width joiner and
@@ -51,7 +51,7 @@ package enum TerminalText {
     }
 
     /// Returns the length of a character from its first byte.
-    private static func length(from first: UInt8) -> Int {
+    private static func utf8Length(from first: UInt8) -> Int {
         switch first {
         case ..<0xe0: first < 0x80 ? 1 : 2
         case ..<0xf0: 3

@@ -12,17 +12,18 @@ package enum UserText {
         if let isBigEndian = isBigEndianUTF16(bytes) {
             bytes = try utf8(ofUTF16: bytes[2...], isBigEndian: isBigEndian)
         }
-        var lines = LineWriter(bytes)
+        var lines = LineNormalizer(bytes)
+        // Drop this reference, so that copy-on-write does not duplicate the storage.
         bytes = []
         bytes = try lines.finish()
     }
 
     /// Returns the normalized text.
     package static func string(_ bytes: consuming [UInt8]) throws(UserTextError) -> String {
-        var normal = bytes
-        try normalize(&normal)
-        if let text = String(validating: normal, as: UTF8.self) { return text }
-        let lines = normal.split(separator: lineFeed, omittingEmptySubsequences: false)
+        var normalized = bytes
+        try normalize(&normalized)
+        if let text = String(validating: normalized, as: UTF8.self) { return text }
+        let lines = normalized.split(separator: lineFeed, omittingEmptySubsequences: false)
         let valid = lines.prefix { String(validating: $0, as: UTF8.self) != nil }
         throw .notUTF8(line: valid.count + 1)
     }
@@ -49,13 +50,13 @@ package enum UserText {
         // Enough for any text: each unit takes at most three bytes. A growing array would leave
         // copies of keys in memory.
         text.reserveCapacity(bytes.count / 2 * 3)
-        let isBroken = transcode(
+        let isMalformed = transcode(
             units,
             from: UTF16.self,
             to: UTF8.self,
             stoppingOnError: true
         ) { text.append($0) }
-        guard !isBroken else { throw .brokenUTF16 }
+        guard !isMalformed else { throw .brokenUTF16 }
         return text
     }
 }
@@ -64,8 +65,9 @@ private let lineFeed = UInt8(ascii: "\n")
 private let carriageReturn = UInt8(ascii: "\r")
 
 /// Normalizes lines in place. The write position never passes the read position.
-private struct LineWriter {
+private struct LineNormalizer {
     private var bytes: [UInt8]
+    /// The write position: the number of normalized bytes so far.
     private var count = 0
     private var lineStart = 0
     private var lineNumber = 1
@@ -73,27 +75,27 @@ private struct LineWriter {
     init(_ bytes: [UInt8]) { self.bytes = bytes }
 
     mutating func finish() throws(UserTextError) -> [UInt8] {
-        var next = 0
-        while next < bytes.count {
-            let byte = bytes[next]
-            next += 1
+        var readIndex = 0
+        while readIndex < bytes.count {
+            let byte = bytes[readIndex]
+            readIndex += 1
             switch byte {
             case carriageReturn:
-                if next < bytes.count, bytes[next] == lineFeed { next += 1 }
+                if readIndex < bytes.count, bytes[readIndex] == lineFeed { readIndex += 1 }
                 endLine()
             case lineFeed:
                 endLine()
             case 0:
                 throw .zeroByte(line: lineNumber)
-            case 0xef where count == lineStart && bytes[next...].starts(with: [0xbb, 0xbf]):
+            case 0xef where count == lineStart && bytes[readIndex...].starts(with: [0xbb, 0xbf]):
                 // Concatenated files can have a byte order mark at the start of any line.
-                next += 2
+                readIndex += 2
             default:
                 bytes[count] = byte
                 count += 1
             }
         }
-        dropBlanks()
+        trimTrailingBlanks()
         while count > 0, bytes[count - 1] == lineFeed { count -= 1 }
         bytes.removeLast(bytes.count - count)
         if count > 0 { bytes.append(lineFeed) }
@@ -101,7 +103,7 @@ private struct LineWriter {
     }
 
     private mutating func endLine() {
-        dropBlanks()
+        trimTrailingBlanks()
         bytes[count] = lineFeed
         count += 1
         lineStart = count
@@ -109,7 +111,7 @@ private struct LineWriter {
     }
 
     /// Removes spaces and tabs from the end of the current line.
-    private mutating func dropBlanks() {
+    private mutating func trimTrailingBlanks() {
         while count > lineStart, [UInt8(ascii: " "), UInt8(ascii: "\t")].contains(bytes[count - 1])
         { count -= 1 }
     }
