@@ -6,17 +6,18 @@ import HoldfastWire
 
 /// The reply to a command on a session or key that cannot exist.
 package enum AbsentReply: Hashable, Sendable {
-    /// `SESSION VALIDATE`, `RENEW` and `ROTATE`.
+    /// A map with the status `unknown`, for `SESSION VALIDATE`, `RENEW` and `ROTATE`.
     case unknownSession
     case null
     case integer(Int64)
-    /// TYPE.
+    /// `none`, the reply of TYPE.
     case noType
 
     static let zero = AbsentReply.integer(0)
 }
 
 extension ReplyWriter {
+    /// Writes the reply for a session or key that does not exist.
     package mutating func absent(_ reply: AbsentReply) {
         switch reply {
         case .unknownSession:

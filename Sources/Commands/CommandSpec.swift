@@ -47,7 +47,7 @@ package struct CommandSpec: Sendable {
     package internal(set) var subcommands: [CommandSpec]
     /// Parses a request into an operation; `nil` if the command needs a subcommand.
     let read: Read?
-    /// The reply if a key or a session cannot exist; `nil` if that is an error.
+    /// The reply if the key is too long or the session id is malformed; `nil` to send an error.
     let absent: AbsentReply?
     private let packedName: CommandName?
 
@@ -58,8 +58,8 @@ package struct CommandSpec: Sendable {
         _ flags: [String] = [],
         _ keys: Keys = (0, 0, 0),
         _ summary: String = "",
-        by read: Read? = nil,
-        or absent: AbsentReply? = nil,
+        parser read: Read? = nil,
+        ifAbsent absent: AbsentReply? = nil,
         subcommands: [CommandSpec] = []
     ) {
         let names = subcommands.map { $0.name.uppercased() }
@@ -87,6 +87,7 @@ package struct CommandSpec: Sendable {
         self.init(name, arity, access, flags, (0, 0, 0), summary) { _ in { _ in .local(command) } }
     }
 
+    /// Returns whether `count` arguments satisfy the command's arity.
     func allows(_ count: Int) -> Bool { arity >= 0 ? count == arity : count >= -arity }
 
     /// Finds a subcommand by its name, ignoring case.
@@ -107,7 +108,7 @@ package struct CommandSpec: Sendable {
     }
 }
 
-/// A command's name in upper case, packed into two words (up to sixteen bytes), so that comparing
+/// A command's name in upper case, packed into two integers (up to 16 bytes), so that comparing
 /// names needs no allocation.
 struct CommandName: Hashable, Sendable {
     private var high: UInt64 = 0

@@ -43,16 +43,17 @@ package struct GlobPattern: Hashable, Sendable {
         let bytes = Array(text)
         var element = 0
         var index = 0
-        var retry: (element: Int, index: Int)?
+        // Where to resume after a mismatch: the latest star then consumes one more byte.
+        var backtrack: (element: Int, index: Int)?
         while index < bytes.count {
             if element < elements.count, elements[element] == .star {
-                retry = (element + 1, index)
+                backtrack = (element + 1, index)
                 element += 1
             } else if element < elements.count, isMatch(elements[element], bytes[index]) {
                 element += 1
                 index += 1
-            } else if let last = retry {
-                retry = (last.element, last.index + 1)
+            } else if let last = backtrack {
+                backtrack = (last.element, last.index + 1)
                 (element, index) = (last.element, last.index + 1)
             } else {
                 return false
@@ -64,7 +65,7 @@ package struct GlobPattern: Hashable, Sendable {
     private func isMatch(_ element: Element, _ byte: UInt8) -> Bool {
         let byte = Self.fold(byte, ignoresCase)
         return switch element {
-        case .byte(let wanted): wanted == byte
+        case .byte(let expected): expected == byte
         case .any: true
         case .star: false
         case .set(let ranges, let isNegated):
@@ -96,6 +97,7 @@ package struct GlobPattern: Hashable, Sendable {
         return .set(ranges, isNegated: isNegated)
     }
 
+    /// Converts an ASCII letter to lower case if case is ignored.
     private static func fold(_ byte: UInt8, _ ignoringCase: Bool) -> UInt8 {
         ignoringCase && byte >= 0x41 && byte <= 0x5a ? byte | 0x20 : byte
     }

@@ -9,33 +9,35 @@ package enum GroupReplies {
     /// Merges lists of policies: each policy at its highest revision, with the number of groups
     /// that have this revision and the total number of groups.
     package static func policies(_ parts: [RESPValue]) -> RESPValue? {
-        var found: [String: (revision: Int64, policy: [RESPPair], groups: Int64)] = [:]
+        var newestByName: [String: (revision: Int64, policy: [RESPPair], groups: Int64)] = [:]
         for part in parts {
             guard case .array(let policies) = part else { return nil }
             for policy in policies {
                 guard case .map(let pairs) = policy, let name = text("name", pairs),
                     case .integer(let revision)? = value("revision", pairs)
                 else { return nil }
-                guard let previous = found[name], previous.revision >= revision else {
-                    found[name] = (revision, pairs, 1)
+                guard let previous = newestByName[name], previous.revision >= revision else {
+                    newestByName[name] = (revision, pairs, 1)
                     continue
                 }
                 // Concurrent updates can share a revision, so count only identical policies.
-                if previous.policy == pairs { found[name]?.groups += 1 }
+                if previous.policy == pairs { newestByName[name]?.groups += 1 }
             }
         }
-        let sorted = found.sorted { $0.key < $1.key }
+        let sorted = newestByName.sorted { $0.key < $1.key }
         return .array(
             sorted.map { .map(withCounts($0.value.policy, $0.value.groups, of: parts.count)) }
         )
     }
 
-    private static func withCounts(_ policy: [RESPPair], _ groups: Int64, of all: Int) -> [RESPPair]
+    /// Sets a policy's `groups` field (groups with this revision) and `of` field (all groups).
+    private static func withCounts(_ policy: [RESPPair], _ groups: Int64, of total: Int)
+        -> [RESPPair]
     {
         policy.map { pair in
             switch pair.key {
             case bulk("groups"): RESPPair(key: pair.key, value: .integer(groups))
-            case bulk("of"): RESPPair(key: pair.key, value: .integer(Int64(all)))
+            case bulk("of"): RESPPair(key: pair.key, value: .integer(Int64(total)))
             default: pair
             }
         }
@@ -43,25 +45,26 @@ package enum GroupReplies {
 
     /// Concatenates the events of all groups, and builds a single cursor for the next read.
     package static func events(_ parts: [RESPValue], of cluster: UInt64) -> RESPValue? {
-        var last: [EventID] = []
+        var lastIDs: [EventID] = []
         var events: [RESPValue] = []
-        var lost: Int64 = 0
+        var lostGroups: Int64 = 0
         for part in parts {
+            // Each reply is [1 if events were missed, id of the last event, events].
             guard case .array(let parts) = part, parts.count == 3,
                 case .integer(let isLost) = parts[0], case .bulk(let text) = parts[1],
-                case .array(let own) = parts[2],
+                case .array(let groupEvents) = parts[2],
                 let id = EventID(String(decoding: text, as: UTF8.self))
             else { return nil }
-            last.append(id)
-            lost += isLost == 0 ? 0 : 1
-            events += own
+            lastIDs.append(id)
+            lostGroups += isLost == 0 ? 0 : 1
+            events += groupEvents
         }
         return .map([
             RESPPair(
                 key: bulk("cursor"),
-                value: bulk(EventCursor.after(last, cluster: cluster).text)
+                value: bulk(EventCursor.after(lastIDs, cluster: cluster).text)
             ),
-            RESPPair(key: bulk("lost"), value: .integer(lost)),
+            RESPPair(key: bulk("lost"), value: .integer(lostGroups)),
             RESPPair(key: bulk("events"), value: .array(events)),
         ])
     }

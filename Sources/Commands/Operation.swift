@@ -202,6 +202,7 @@ package struct ScanCursor: Sendable, Equatable {
 
     /// Returns `nil` if the number is not a valid cursor.
     package init?(rawValue: UInt64) {
+        // Of the top 16 bits, only bit 62 may be set.
         guard rawValue >> 48 & ~0x4000 == 0 else { return nil }
         group = Int(rawValue >> 32 & 0xffff)
         position = rawValue & 0xffff_ffff

@@ -24,6 +24,7 @@ extension ReplyWriter {
             pair("agent", policy.binding.agent.word)
             seconds("proof", policy.binding.proofEvery)
             pair("mismatch", policy.binding.action.word)
+            // "1 of 1 groups has this revision"; `GroupReplies` fills in the cluster's counts.
             pair("groups", 1)
             pair("of", 1)
         }
@@ -52,24 +53,26 @@ extension ReplyWriter {
     }
 
     /// Writes whether the reader has missed events (1 or 0), its new position, and the events.
-    mutating func events(_ wanted: EventsAction, of machine: borrowing SessionMachine) {
+    mutating func events(_ request: EventsAction, of machine: borrowing SessionMachine) {
         array(3)
         let last: EventID?
-        switch wanted.position {
+        switch request.position {
         case .start: last = nil
         case .after(let id): last = id
         case .end: last = machine.lastEvent
         }
-        let (count, withCluster) = (wanted.count, wanted.withCluster)
-        let found = machine.events(after: last, limit: count, withCluster: withCluster)
+        let (count, withCluster) = (request.count, request.withCluster)
+        let sinceCursor = machine.events(after: last, limit: count, withCluster: withCluster)
+        // If the cursor is outside the retained events, restart at the oldest event.
         let events =
-            found ?? machine.events(after: nil, limit: count, withCluster: withCluster) ?? []
-        integer(found == nil ? 1 : 0)
+            sinceCursor ?? machine.events(after: nil, limit: count, withCluster: withCluster) ?? []
+        integer(sinceCursor == nil ? 1 : 0)
         bulk((events.last?.id ?? machine.lastEvent).text)
         array(events.count)
         for event in events { self.event(event) }
     }
 
+    /// Writes one event as a map. Administrative events have a count instead of a handle.
     private mutating func event(_ event: SessionEvent) {
         let isOfSession = event.kind.isOfSession
         map(event.successor == nil ? 8 : 9)
@@ -91,6 +94,7 @@ extension ReplyWriter {
 }
 
 extension SessionEvent.Kind {
+    /// The kind's name in replies.
     package var word: String {
         switch self {
         case .created: "created"

@@ -15,7 +15,7 @@ extension ReplyWriter {
         case .notStored:
             if case .stored = reply { integer(0) } else { null() }
         case .integer(let count): integer(Int64(count))
-        case .value(let value): optional(value)
+        case .value(let value): bulkOrNull(value)
         case .created(let info, evicted: _): created(info, as: reply)
         case .renewed(let info): session(info, id: nil)
         case .rotated(let rotated): self.rotated(rotated, as: reply)
@@ -57,10 +57,10 @@ extension ReplyWriter {
         pair("handle", info.handle)
         pair("subject", info.subject)
         pair("version", Int64(clamping: info.version))
-        times(created: info.createdAt, idle: info.idleExpiresAt, expires: info.expiresAt)
+        timestamps(created: info.createdAt, idle: info.idleExpiresAt, expires: info.expiresAt)
     }
 
-    private mutating func times(
+    private mutating func timestamps(
         created: MachineTime,
         idle: MachineTime?,
         expires: MachineTime
@@ -74,19 +74,21 @@ extension ReplyWriter {
         pair(key, time.map { Int64(clamping: $0.millisecondsSince1970) })
     }
 
+    /// Writes the reply to a write whose session has expired or was revoked.
     private mutating func ended(_ end: SessionEnd, as reply: WriteReply) {
         let state = end == .expired ? "expired" : "revoked"
         switch reply {
         case .created:
             error("CONFLICT the session with this id is \(state); create a new id")
         case .field, .challenge: null()
-        default: ended(state)
+        default: statusMap(state)
         }
     }
 
+    /// Writes the reply to a write whose session does not exist.
     private mutating func unknown(as reply: WriteReply) {
         switch reply {
-        case .renewed, .rotated: ended("unknown")
+        case .renewed, .rotated: statusMap("unknown")
         case .field, .challenge: null()
         default: integer(0)
         }
@@ -131,7 +133,7 @@ extension ReplyWriter {
         now: MachineTime
     ) {
         switch read {
-        case .get(let key): optional(machine.get(key))
+        case .get(let key): bulkOrNull(machine.get(key))
         case .getMany(let keys):
             let values = keys.map { machine.get($0) }
             let bytes = values.reduce(0) { $0 + ($1?.count ?? 0) }
@@ -139,7 +141,7 @@ extension ReplyWriter {
                 return error("ERR \(RequestBounds.tooLargeReply)")
             }
             array(values.count)
-            for value in values { optional(value) }
+            for value in values { bulkOrNull(value) }
         case .exists(let keys):
             var count: Int64 = 0
             for key in keys where machine.exists(key) { count += 1 }
@@ -158,11 +160,11 @@ extension ReplyWriter {
         case .scan(let scan): page(machine.scan(from: scan.position, count: scan.count), scan)
         case .policies: policies(machine.policyList)
         case .users: users(machine.userList)
-        case .events(let wanted): events(wanted, of: machine)
+        case .events(let request): events(request, of: machine)
         }
     }
 
-    private mutating func optional(_ value: ArraySlice<UInt8>?) {
+    private mutating func bulkOrNull(_ value: ArraySlice<UInt8>?) {
         if let value { bulk(value) } else { null() }
     }
 
@@ -183,7 +185,7 @@ extension ReplyWriter {
             map(13)
             pair("handle", session.handle)
             pair("version", Int64(clamping: session.version))
-            times(
+            timestamps(
                 created: session.createdAt,
                 idle: session.idleExpiresAt,
                 expires: session.expiresAt
@@ -212,7 +214,7 @@ extension ReplyWriter {
         case .status: status(of: validation, action.fields, now)
         case .fields:
             guard case .valid(let session) = validation.status,
-                let fields = selected(session, action.fields)
+                let fields = selectedFields(session, action.fields)
             else { return null() }
             self.fields(fields)
         }
@@ -227,8 +229,8 @@ extension ReplyWriter {
         case .valid(let session): valid(session, selection, validation, now)
         case .mismatch(let session, let mismatch, let action):
             self.mismatch(session, mismatch, action)
-        case .expired: ended("expired")
-        case .unknown: ended("unknown")
+        case .expired: statusMap("expired")
+        case .unknown: statusMap("unknown")
         case .revoked(let tombstone):
             map(4)
             pair("status", "revoked")
@@ -242,7 +244,7 @@ extension ReplyWriter {
         }
     }
 
-    private mutating func ended(_ status: String) {
+    private mutating func statusMap(_ status: String) {
         map(1)
         pair("status", status)
     }
@@ -264,14 +266,16 @@ extension ReplyWriter {
         pair("handle", session.handle)
     }
 
+    /// Writes a valid session as a map of ten fixed entries and up to three optional ones.
     private mutating func valid(
         _ session: SessionView,
         _ selection: FieldSelection,
         _ validation: Validation,
         _ now: MachineTime
     ) {
-        let fields = selected(session, selection)
+        let fields = selectedFields(session, selection)
         let byOldID = validation.byOldID
+        // A rotated id in its grace period must not gain the rights of a later login.
         let login = byOldID.map { session.login.limited(to: $0) } ?? session.login
         let isRotationDue = validation.rotatesAt.map { $0 <= now } ?? false
         let mustRotate = byOldID != nil || isRotationDue
@@ -281,7 +285,7 @@ extension ReplyWriter {
         pair("subject", session.subject)
         pair("handle", session.handle)
         pair("version", Int64(clamping: session.version))
-        times(
+        timestamps(
             created: session.createdAt,
             idle: session.idleExpiresAt,
             expires: session.expiresAt
@@ -304,7 +308,7 @@ extension ReplyWriter {
         }
     }
 
-    private func selected(
+    private func selectedFields(
         _ session: SessionView,
         _ selection: FieldSelection
     ) -> [SessionField]? {

@@ -5,6 +5,9 @@
 //                                                     -> total size, tag, chunk at offset
 //
 // The tag identifies the file: a later file at the same path may be encrypted with another key.
+//
+// CUT ensures that the shard group has a current snapshot, and returns the term and index that
+// identify it. READ downloads that snapshot in chunks.
 
 import HoldfastWire
 
@@ -25,15 +28,16 @@ extension RequestReader {
         guard frame.count <= 8 else { throw .arity("holdfast|backup|read") }
         let command = BackupCommand.read(
             group: try group(frame, 3),
-            term: try natural(frame, 4),
-            index: try natural(frame, 5),
-            offset: try natural(frame, 6),
-            tag: frame.count == 8 ? try natural(frame, 7) : nil
+            term: try unsignedInteger(frame, 4),
+            index: try unsignedInteger(frame, 5),
+            offset: try unsignedInteger(frame, 6),
+            tag: frame.count == 8 ? try unsignedInteger(frame, 7) : nil
         )
         return .local(.backup(command))
     }
 
-    private func natural(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> UInt64 {
+    private func unsignedInteger(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> UInt64
+    {
         guard let number = UInt64(exactly: try integer(frame, index)) else { throw .notInteger }
         return number
     }

@@ -1,4 +1,5 @@
-// Parses commands that the node answers without a group.
+// Parses connection and server commands, such as PING, HELLO, INFO and COMMAND. `CommandTable`
+// gives their arity, which `RequestReader` checks before it calls these functions.
 
 import HoldfastWire
 
@@ -43,8 +44,8 @@ extension RequestReader {
                 hello.name = try clientName(frame, index + 1)
                 index += 2
             } else {
-                let word = Self.prefix(frame, index, 128)
-                throw RequestError("ERR Syntax error in HELLO option '\(word)'")
+                let option = Self.excerpt(frame, index, Self.excerptBytesMax)
+                throw RequestError("ERR Syntax error in HELLO option '\(option)'")
             }
         }
         return .local(.hello(hello))
@@ -54,6 +55,7 @@ extension RequestReader {
         .local(.client(.setName(try clientName(frame, 2))))
     }
 
+    /// Reads a connection name: at most 256 visible ASCII characters.
     private func clientName(
         _ frame: RequestFrame,
         _ index: Int
@@ -70,7 +72,7 @@ extension RequestReader {
     func dbsize(_ frame: RequestFrame) -> Operation { .multiGroup(.count) }
 
     func info(_ frame: RequestFrame) -> Operation {
-        .local(.info(texts(frame, from: 1).map { $0.lowercased() }))
+        .local(.info(strings(frame, from: 1).map { $0.lowercased() }))
     }
 
     func configGet(_ frame: RequestFrame) -> Operation {
@@ -78,7 +80,7 @@ extension RequestReader {
         return .local(.configGet(patterns))
     }
 
-    /// `SLOWLOG GET [count]`; -1 means all.
+    /// `SLOWLOG GET [count]`; the default is 10, as in Redis, and -1 means all.
     func slowLog(_ frame: RequestFrame) throws(RequestError) -> Operation {
         guard frame.count <= 3 else { throw .arity("slowlog|get") }
         guard frame.count == 3 else { return .local(.slowLog(.list(10))) }
@@ -90,7 +92,7 @@ extension RequestReader {
     }
 
     func latencyHistogram(_ frame: RequestFrame) -> Operation {
-        .local(.latency(.histogram(texts(frame, from: 2).map { $0.lowercased() })))
+        .local(.latency(.histogram(strings(frame, from: 2).map { $0.lowercased() })))
     }
 
     func keySlot(_ frame: RequestFrame) -> Operation {
@@ -100,15 +102,15 @@ extension RequestReader {
     func command(_ frame: RequestFrame) -> Operation { .local(.command(.all)) }
 
     func commandDocs(_ frame: RequestFrame) -> Operation {
-        .local(.command(.docs(texts(frame, from: 2))))
+        .local(.command(.docs(strings(frame, from: 2))))
     }
 
     func commandInfo(_ frame: RequestFrame) -> Operation {
-        let names = texts(frame, from: 2)
+        let names = strings(frame, from: 2)
         return .local(.command(names.isEmpty ? .all : .info(names)))
     }
 
-    private func texts(_ frame: RequestFrame, from start: Int) -> [String] {
+    private func strings(_ frame: RequestFrame, from start: Int) -> [String] {
         (start..<frame.count).map { frame.string($0) }
     }
 }

@@ -13,6 +13,7 @@ import HoldfastWire
 package import SessionMachine
 
 extension EventID {
+    /// Parses `index-ordinal`: a log index, and the number of the event within that entry.
     package init?(_ text: some StringProtocol) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let index = UInt64(parts[0]), let ordinal = UInt32(parts[1]) else {
@@ -93,14 +94,14 @@ package enum EventCursor: Equatable, Sendable {
     package func position(
         of group: Int,
         groupCount: Int,
-        cluster own: UInt64
+        cluster localCluster: UInt64
     ) -> EventPosition {
         switch self {
         case .start: return .start
         case .end: return .end
         case .after(let ids, let cluster):
-            let isOwn = cluster == own && ids.count == groupCount
-            return .after(isOwn ? ids[group] : .unreachable)
+            let isFromThisCluster = cluster == localCluster && ids.count == groupCount
+            return .after(isFromThisCluster ? ids[group] : .unreachable)
         }
     }
 }
@@ -131,8 +132,9 @@ extension RequestReader {
         try events(frame, from: 2, withCluster: true)
     }
 
-    /// Parses a log entry for the first group, which another node has already parsed and checked.
-    func logged(_ frame: RequestFrame) throws(RequestError) -> Operation {
+    /// Parses `HOLDFAST LOG`. Its argument is a state machine command in base64url, which another
+    /// node has already checked. The command goes to the group of slot 0.
+    func logEvent(_ frame: RequestFrame) throws(RequestError) -> Operation {
         do throws(DecodeError) {
             guard let bytes = Base64URL.decode(frame.bytes(2)) else {
                 throw .invalid("not base64url")
@@ -162,9 +164,9 @@ extension RequestReader {
             if frame.equals(index, "AFTER") {
                 cursorText = frame.string(index + 1)
             } else if frame.equals(index, "COUNT") {
-                let wanted = try integer(frame, index + 1)
-                guard wanted > 0 else { throw RequestError("ERR COUNT must be above 0") }
-                count = min(Int(clamping: wanted), Limits.eventsPerRead)
+                let requested = try integer(frame, index + 1)
+                guard requested > 0 else { throw RequestError("ERR COUNT must be above 0") }
+                count = min(Int(clamping: requested), Limits.eventsPerRead)
             } else {
                 throw .syntax
             }

@@ -2,6 +2,9 @@
 //
 // Options precede the fields, each at most once. So if a client sends both options, its fields can
 // have any name; if it sends none, the first field cannot have the name of an option.
+//
+// `IFVERSION` makes a write conditional on the session's version; 0 means any. `REQ` is a request
+// number that the session remembers, so that a retry is not applied twice.
 
 import HoldfastWire
 import SessionMachine
@@ -82,6 +85,7 @@ extension RequestReader {
         var request: RequestID?
     }
 
+    /// Reads the leading options, and advances `index` to the first field.
     private func fieldOptions(
         _ frame: RequestFrame,
         _ index: inout Int,

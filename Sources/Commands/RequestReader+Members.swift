@@ -10,16 +10,16 @@ import HoldfastWire
 /// A membership command. The numbers are checked only against the range of their type.
 package enum MembersCommand: Hashable, Sendable {
     case list
-    case add(group: UInt16, id: UInt64, contact: [UInt8], MemberEntry)
+    case add(group: UInt16, id: UInt64, contact: [UInt8], NewMemberRole)
     case promote(group: UInt16, id: UInt64)
     case remove(group: UInt16, id: UInt64)
 }
 
 /// The role of a new member.
-package enum MemberEntry: Hashable, Sendable {
-    /// It becomes a voter once it has caught up, replacing another node if one is named.
+package enum NewMemberRole: Hashable, Sendable {
+    /// The node becomes a voter once it has caught up, replacing another node if one is named.
     case voter(replacing: UInt64?)
-    /// It remains a learner until it is promoted.
+    /// The node remains a learner until it is promoted.
     case learner
 }
 
@@ -33,19 +33,20 @@ extension RequestReader {
     }
 
     func addMember(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        var entry = MemberEntry.voter(replacing: nil)
+        var role = NewMemberRole.voter(replacing: nil)
         if frame.count == 7, frame.equals(6, "LEARNER") {
-            entry = .learner
+            role = .learner
         } else if frame.count == 8, frame.equals(6, "REPLACES") {
-            entry = .voter(replacing: try nodeID(frame, 7))
+            role = .voter(replacing: try nodeID(frame, 7))
         } else if frame.count > 6 {
             throw .syntax
         }
         let group = try group(frame, 3)
         let id = try nodeID(frame, 4)
-        return .local(.members(.add(group: group, id: id, contact: frame.bytes(5), entry)))
+        return .local(.members(.add(group: group, id: id, contact: frame.bytes(5), role)))
     }
 
+    /// Reads the number of a shard group.
     func group(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> UInt16 {
         guard let group = UInt16(exactly: try integer(frame, index)) else { throw .notInteger }
         return group

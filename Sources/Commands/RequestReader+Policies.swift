@@ -49,7 +49,7 @@ extension RequestReader {
             guard index + 1 < end else { throw .syntax }
             if frame.equals(index, "REQ") {
                 command.request = try requestID(frame, index + 1)
-            } else if try !read(&command.note, frame, index) {
+            } else if try !readNoteOption(&command.note, frame, index) {
                 throw .syntax
             }
         }
@@ -85,8 +85,8 @@ extension RequestReader {
         _ index: Int
     ) throws(RequestError) -> ArraySlice<UInt8> {
         let name = frame.bytes(index)
-        let isName = name.allSatisfy { (0x21...0x7e).contains($0) }
-        guard 1...Limits.policyNameBytes ~= name.count, isName else {
+        let isVisibleASCII = name.allSatisfy { (0x21...0x7e).contains($0) }
+        guard 1...Limits.policyNameBytes ~= name.count, isVisibleASCII else {
             throw RequestError(
                 "ERR a policy's name has 1 to \(Limits.policyNameBytes) visible ASCII characters"
             )
@@ -110,8 +110,8 @@ extension RequestReader {
             } else if frame.equals(index, "MAX") {
                 policy.cap = try cap(frame, index + 1)
                 index += 1
-            } else if try !readTimes(frame, index, &policy) {
-                try readRules(frame, index, &policy)
+            } else if try !readDurationOption(frame, index, &policy) {
+                try readRuleOption(frame, index, &policy)
             }
             index += 2
         }
@@ -119,30 +119,31 @@ extension RequestReader {
     }
 
     /// Reads a duration option. Returns `false` for any other option.
-    private func readTimes(
+    private func readDurationOption(
         _ frame: RequestFrame,
         _ index: Int,
         _ policy: inout SessionPolicy
     ) throws(RequestError) -> Bool {
         if frame.equals(index, "IDLE") {
-            policy.idle = try seconds(frame, index + 1, from: 1)
+            policy.idle = try seconds(frame, index + 1, minimum: 1)
         } else if frame.equals(index, "TTL") {
-            policy.lifetime = try seconds(frame, index + 1, from: 1)
+            policy.lifetime = try seconds(frame, index + 1, minimum: 1)
         } else if frame.equals(index, "ROTATE") {
-            policy.rotateAfter = try seconds(frame, index + 1, from: 1)
+            policy.rotateAfter = try seconds(frame, index + 1, minimum: 1)
         } else if frame.equals(index, "GRACE") {
-            policy.grace = try seconds(frame, index + 1, from: 0)
+            policy.grace = try seconds(frame, index + 1, minimum: 0)
         } else if frame.equals(index, "REMEMBER") {
-            policy.remember = try seconds(frame, index + 1, from: 0)
+            policy.remember = try seconds(frame, index + 1, minimum: 0)
         } else if frame.equals(index, "PROOF") {
-            policy.binding.proofEvery = try seconds(frame, index + 1, from: 1)
+            policy.binding.proofEvery = try seconds(frame, index + 1, minimum: 1)
         } else {
             return false
         }
         return true
     }
 
-    private func readRules(
+    /// Reads `IP`, `AGENT`, `MISMATCH` or `REUSE`. Throws a syntax error for any other option.
+    private func readRuleOption(
         _ frame: RequestFrame,
         _ index: Int,
         _ policy: inout SessionPolicy
@@ -172,11 +173,11 @@ extension RequestReader {
     private func choice<Choice>(
         _ frame: RequestFrame,
         _ index: Int,
-        _ choices: [(word: StaticString, choice: Choice)]
+        _ choices: [(keyword: StaticString, choice: Choice)]
     ) throws(RequestError) -> Choice {
-        for (word, choice) in choices where frame.equals(index, word) { return choice }
-        let words = choices.map { "\($0.word)" }.joined(separator: ", ")
-        throw RequestError("ERR \(Self.prefix(frame, index - 1, 16)) must be one of \(words)")
+        for (keyword, choice) in choices where frame.equals(index, keyword) { return choice }
+        let keywords = choices.map { "\($0.keyword)" }.joined(separator: ", ")
+        throw RequestError("ERR \(Self.excerpt(frame, index - 1, 16)) must be one of \(keywords)")
     }
 
     /// Reads `OFF`, `EXACT`, or the number of leading bits that must match, such as `24/56` for
@@ -188,11 +189,11 @@ extension RequestReader {
         if frame.equals(index, "OFF") { return (0, 0) }
         if frame.equals(index, "EXACT") { return (32, 128) }
         let parts = frame.string(index).split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.count == 2, let four = UInt8(parts[0]), let six = UInt8(parts[1]),
-            1...32 ~= four, 1...128 ~= six
+        guard parts.count == 2, let ipv4Bits = UInt8(parts[0]), let ipv6Bits = UInt8(parts[1]),
+            1...32 ~= ipv4Bits, 1...128 ~= ipv6Bits
         else {
             throw RequestError("ERR IP must be OFF, EXACT or bits as 24/56 (IPv4/IPv6)")
         }
-        return (four, six)
+        return (ipv4Bits, ipv6Bits)
     }
 }

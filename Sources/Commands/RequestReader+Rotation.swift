@@ -1,6 +1,6 @@
-// Parses `SESSION ROTATE`. The new secret is encrypted here with a key derived from the old one. So
-// a client that presents the old id again during its grace period can get the same new id, and the
-// secret cannot be recovered from the data on disk.
+// Parses `SESSION ROTATE`, which replaces a session's id. The old id stays valid for a grace
+// period, in which a repeated rotation must return the same new id. So the new secret is stored,
+// encrypted with a key derived from the old secret: it cannot be recovered from the disk alone.
 
 import HoldfastWire
 import SessionMachine
@@ -9,7 +9,7 @@ extension RequestReader {
     /// `SESSION ROTATE id [ID new] [GRACE s] [AAL n] [IP a AGENT ua]`
     func rotate(_ frame: RequestFrame) throws(RequestError) -> Operation {
         let old = try presentedID(frame)
-        var given: SessionID?
+        var requestedID: SessionID?
         var grace = RequestBounds.defaultGraceSeconds
         var assurance: UInt8?
         var ip: ArraySlice<UInt8>?
@@ -17,8 +17,8 @@ extension RequestReader {
         for index in stride(from: 3, to: frame.count, by: 2) {
             guard index + 1 < frame.count else { throw .syntax }
             if frame.equals(index, "ID") {
-                given = try id(frame, index + 1)
-                guard given?.handle.slot == old.handle.slot else {
+                requestedID = try id(frame, index + 1)
+                guard requestedID?.handle.slot == old.handle.slot else {
                     throw RequestError(
                         "ERR the new id is in another slot; create it for the session's subject"
                     )
@@ -40,7 +40,7 @@ extension RequestReader {
                 throw .syntax
             }
         }
-        let new = given ?? secrets.mint(slot: old.handle.slot)
+        let new = requestedID ?? secrets.mint(slot: old.handle.slot)
         var rotate = RotateSession(
             handle: old.handle,
             digest: secrets.digest(ofSecret: old.secret),

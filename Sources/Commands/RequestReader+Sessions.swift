@@ -11,7 +11,8 @@ extension RequestReader {
     func create(_ frame: RequestFrame) throws(RequestError) -> Operation {
         let subject = try subject(frame)
         let slot = slot(frame, 2)
-        var given: SessionID?
+        var requestedID: SessionID?
+        // The handle and the digest are placeholders until the options are read.
         var create = CreateSession(
             handle: SessionHandle(high: 0, low: 0),
             digest: SecretDigest(0, 0, 0, 0),
@@ -21,8 +22,8 @@ extension RequestReader {
         while index < frame.count {
             guard index + 1 < frame.count else { throw .syntax }
             if frame.equals(index, "ID") {
-                given = try id(frame, index + 1)
-                guard given?.handle.slot == slot else {
+                requestedID = try id(frame, index + 1)
+                guard requestedID?.handle.slot == slot else {
                     throw RequestError("ERR the id was not created for this subject")
                 }
             } else if frame.equals(index, "SET") {
@@ -34,7 +35,7 @@ extension RequestReader {
             }
             index += 2
         }
-        let id = given ?? secrets.mint(slot: slot)
+        let id = requestedID ?? secrets.mint(slot: slot)
         create.handle = id.handle
         create.digest = secrets.digest(ofSecret: id.secret)
         try checkSize(create)
@@ -49,9 +50,9 @@ extension RequestReader {
         _ create: inout CreateSession
     ) throws(RequestError) -> Int {
         if frame.equals(index, "IDLE") {
-            create.idle = try seconds(frame, index + 1, from: 0)
+            create.idle = try seconds(frame, index + 1, minimum: 0)
         } else if frame.equals(index, "TTL") {
-            create.lifetime = try seconds(frame, index + 1, from: 1)
+            create.lifetime = try seconds(frame, index + 1, minimum: 1)
         } else if frame.equals(index, "IP") {
             create.ip = try label(frame, index + 1)
         } else if frame.equals(index, "AGENT") {
@@ -75,6 +76,7 @@ extension RequestReader {
         return 0
     }
 
+    /// Reads `n REJECT|EVICT`: the session limit of a subject, and the action at the limit.
     func cap(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> SubjectCap {
         guard index + 1 < frame.count else { throw .syntax }
         guard let count = UInt32(exactly: try integer(frame, index)), count > 0 else {
@@ -167,9 +169,9 @@ extension RequestReader {
         for index in stride(from: 3, to: frame.count, by: 2) {
             guard index + 1 < frame.count else { throw .syntax }
             if frame.equals(index, "IDLE") {
-                renew.idle = try seconds(frame, index + 1, from: 0)
+                renew.idle = try seconds(frame, index + 1, minimum: 0)
             } else if frame.equals(index, "TTL") {
-                renew.lifetime = try seconds(frame, index + 1, from: 1)
+                renew.lifetime = try seconds(frame, index + 1, minimum: 1)
             } else {
                 throw .syntax
             }
@@ -181,8 +183,8 @@ extension RequestReader {
     func revoke(_ frame: RequestFrame) throws(RequestError) -> Operation {
         let handle: SessionHandle
         var digest: SecretDigest?
-        if let bare = frame.withBytes(2, { SessionHandle($0) }) {
-            handle = bare
+        if let parsedHandle = frame.withBytes(2, { SessionHandle($0) }) {
+            handle = parsedHandle
         } else {
             let id = try presentedID(frame)
             handle = id.handle
@@ -190,8 +192,8 @@ extension RequestReader {
             digest = secrets.digest(ofSecret: id.secret)
         }
         var revoke = RevokeSession(handle: handle, digest: digest)
-        var other: SessionHandle?
-        try revocationOptions(frame, &revoke.note, except: &other, takesExcept: false)
+        var unusedExcept: SessionHandle?
+        try revocationOptions(frame, &revoke.note, except: &unusedExcept, takesExcept: false)
         return .keyed(slot: handle.slot, action: .write(.revoke(revoke), .revoked))
     }
 
@@ -215,7 +217,7 @@ extension RequestReader {
     ) throws(RequestError) {
         for index in stride(from: 3, to: frame.count, by: 2) {
             guard index + 1 < frame.count else { throw .syntax }
-            if try read(&note, frame, index) { continue }
+            if try readNoteOption(&note, frame, index) { continue }
             if takesExcept, frame.equals(index, "EXCEPT") {
                 if let handle = frame.withBytes(index + 1, { SessionHandle($0) }) {
                     except = handle
@@ -229,7 +231,7 @@ extension RequestReader {
     }
 
     /// Reads `REASON r` or `BY actor` at `index`; returns `false` if it is another option.
-    func read(
+    func readNoteOption(
         _ note: inout RevocationNote,
         _ frame: RequestFrame,
         _ index: Int
@@ -246,6 +248,7 @@ extension RequestReader {
 
     // MARK: Arguments
 
+    /// Reads the subject: the id of the user that a session belongs to.
     private func subject(_ frame: RequestFrame) throws(RequestError) -> [UInt8] {
         let subject = frame.bytes(2)
         guard 1...RequestBounds.subjectBytesMax ~= subject.count else {
@@ -256,6 +259,7 @@ extension RequestReader {
         return subject
     }
 
+    /// Reads an authentication assurance level (AAL) of NIST SP 800-63B.
     func assurance(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> UInt8 {
         guard let level = UInt8(exactly: try integer(frame, index)), 1...3 ~= level else {
             throw RequestError("ERR AAL must be 1, 2 or 3")
@@ -281,6 +285,7 @@ extension RequestReader {
         frame.bytes(index)[...].prefix(utf8Bytes: RequestBounds.agentBytesMax)
     }
 
+    /// Reads a short text for display, such as a device name or a revocation reason.
     func label(
         _ frame: RequestFrame,
         _ index: Int
@@ -296,12 +301,12 @@ extension RequestReader {
     func seconds(
         _ frame: RequestFrame,
         _ index: Int,
-        from lowest: Int64
+        minimum: Int64
     ) throws(RequestError) -> Milliseconds {
         let seconds = try integer(frame, index)
-        guard lowest...RequestBounds.secondsMax ~= seconds else {
+        guard minimum...RequestBounds.secondsMax ~= seconds else {
             throw RequestError(
-                "ERR \(Self.prefix(frame, index - 1, 16)) must be \(lowest) to "
+                "ERR \(Self.excerpt(frame, index - 1, 16)) must be \(minimum) to "
                     + "\(RequestBounds.secondsMax) seconds"
             )
         }

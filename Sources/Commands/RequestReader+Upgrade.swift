@@ -4,6 +4,8 @@
 //     HOLDFAST UPGRADE FINALIZE [LEVEL n]     in all groups, by default to the latest level
 //
 // Between nodes FINALIZE ends with `SLOT n` and applies only to that slot's group.
+//
+// The level selects the formats and features that the cluster uses; see `ClusterLevel`.
 
 package import Bytes
 import HoldfastWire

@@ -8,6 +8,8 @@
 //     HOLDFAST USERS REMOVE name
 //
 // The first group stores the users. A node that forwards a command to it appends `SLOT 0`.
+//
+// A verifier is a password hash; see `PasswordVerifier`.
 
 import HoldfastWire
 package import SessionMachine
@@ -109,8 +111,9 @@ extension RequestReader {
         _ index: Int
     ) throws(RequestError) -> ArraySlice<UInt8> {
         let verifier = frame.bytes(index)
-        let kinds = ["sha256$", "scrypt$"].map { Array($0.utf8) }
-        guard verifier.count <= Limits.verifierBytes, kinds.contains(where: verifier.starts) else {
+        let schemes = ["sha256$", "scrypt$"].map { Array($0.utf8) }
+        guard verifier.count <= Limits.verifierBytes, schemes.contains(where: verifier.starts)
+        else {
             throw RequestError("ERR invalid password verifier; create it with 'holdfast users'")
         }
         return verifier[...]

@@ -154,10 +154,10 @@ extension RequestReader {
         let condition = try expireCondition(frame)
         let milliseconds = try milliseconds(count, unit, name)
         // A time in the past deletes the key, as in Redis.
-        let whole = Milliseconds(UInt64(max(0, milliseconds)))
+        let clamped = Milliseconds(UInt64(max(0, milliseconds)))
         let time: ExpiryTime =
             isAbsolute
-            ? .at(MachineTime(millisecondsSince1970: whole.count)) : .after(whole)
+            ? .at(MachineTime(millisecondsSince1970: clamped.count)) : .after(clamped)
         return .keyed(
             slot: slot(frame, 1),
             action: .write(.expire(key, time, condition), .integer)
@@ -178,7 +178,8 @@ extension RequestReader {
             } else if frame.equals(index, "LT") {
                 lt = true
             } else {
-                throw RequestError("ERR Unsupported option \(Self.prefix(frame, index, 128))")
+                let option = Self.excerpt(frame, index, Self.excerptBytesMax)
+                throw RequestError("ERR Unsupported option \(option)")
             }
         }
         if nx, xx || gt || lt {

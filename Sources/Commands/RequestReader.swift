@@ -66,7 +66,7 @@ package struct RequestReader: Sendable {
     /// Finds the command or subcommand of a request, and checks the number of arguments.
     package func command(_ frame: RequestFrame) throws(RequestError) -> CommandSpec {
         guard var spec = frame.withBytes(0, { CommandTable.spec(named: $0) }) else {
-            throw Self.unknown(frame)
+            throw Self.unknownCommand(frame)
         }
         var index = 1
         while !spec.subcommands.isEmpty, index < frame.count {
@@ -75,7 +75,7 @@ package struct RequestReader: Sendable {
             }
             guard let next = frame.withBytes(index, { spec.subcommand($0) }) else {
                 guard spec.allows(frame.count) else { break }
-                let word = Self.prefix(frame, index, 128)
+                let word = Self.excerpt(frame, index, Self.excerptBytesMax)
                 let path = Self.path(frame, index).uppercased()
                 throw RequestError("ERR unknown subcommand '\(word)'. Try \(path) HELP.")
             }
@@ -118,19 +118,24 @@ package struct RequestReader: Sendable {
         (0..<index).map { frame.string($0).lowercased() }.joined(separator: separator)
     }
 
-    private static func unknown(_ frame: RequestFrame) -> RequestError {
+    private static func unknownCommand(_ frame: RequestFrame) -> RequestError {
         var arguments = ""
         for index in 1..<frame.count {
-            guard arguments.utf8.count < 128 else { break }
-            arguments += "'\(prefix(frame, index, 128 - arguments.utf8.count))' "
+            guard arguments.utf8.count < Self.excerptBytesMax else { break }
+            let available = Self.excerptBytesMax - arguments.utf8.count
+            arguments += "'\(excerpt(frame, index, available))' "
         }
-        let name = prefix(frame, 0, 128)
+        let name = excerpt(frame, 0, Self.excerptBytesMax)
         return RequestError(
             "ERR unknown command '\(name)', with args beginning with: \(arguments)"
         )
     }
 
-    static func prefix(_ frame: RequestFrame, _ index: Int, _ count: Int) -> String {
+    /// Maximum number of bytes of a request that an error reply quotes, as in Redis.
+    static let excerptBytesMax = 128
+
+    /// Returns the first `count` bytes of an argument, to quote in an error reply.
+    static func excerpt(_ frame: RequestFrame, _ index: Int, _ count: Int) -> String {
         frame.withBytes(index) { String(decoding: $0.prefix(count), as: UTF8.self) }
     }
 
