@@ -58,8 +58,8 @@ package struct CommandSpec: Sendable {
         _ flags: [String] = [],
         _ keys: Keys = (0, 0, 0),
         _ summary: String = "",
-        parser read: Read? = nil,
-        ifAbsent absent: AbsentReply? = nil,
+        by read: Read? = nil,
+        or absent: AbsentReply? = nil,
         subcommands: [CommandSpec] = []
     ) {
         let names = subcommands.map { $0.name.uppercased() }

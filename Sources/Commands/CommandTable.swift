@@ -1,8 +1,8 @@
 // Lists all commands that clients may send, with the required permission, the parser, and the data
 // that COMMAND returns. A command that is not listed does not exist.
 //
-// The positional arguments of an entry are: name, arity (-N means at least N), permission, flags,
-// key positions and summary. `CommandSpec` documents each.
+// An entry has: name, arity (-N means at least N), permission, flags, key positions, summary, the
+// parser (`by:`), and the reply if the key or session cannot exist (`or:`). See `CommandSpec`.
 
 package enum CommandTable {
     package static var all: [CommandSpec] { numbered.commands }
@@ -50,190 +50,58 @@ package enum CommandTable {
 
     private typealias Read = RequestReader
 
-    private static let oneKey = (first: 1, last: 1, step: 1)
-    private static let allKeys = (first: 1, last: -1, step: 1)
-    private static let noKeys = (first: 0, last: 0, step: 0)
+    // Key positions: the first argument, all arguments, or no argument.
+    private static let one = (first: 1, last: 1, step: 1)
+    private static let many = (first: 1, last: -1, step: 1)
+    private static let none = (first: 0, last: 0, step: 0)
 
     private static let readOnly = ["readonly", "fast"]
     private static let update = ["write", "fast"]
     private static let insert = ["write", "denyoom"]
 
     private static let strings: [CommandSpec] = [
-        .init(
-            "get",
-            2,
-            .app,
-            readOnly,
-            oneKey,
-            "The value of a key.",
-            parser: Read.get,
-            ifAbsent: .null
-        ),
-        .init("set", -3, .app, insert, oneKey, "Sets a key's value.", parser: Read.set),
-        .init(
-            "setex",
-            4,
-            .app,
-            insert,
-            oneKey,
-            "Sets a value with a TTL in s.",
-            parser: Read.setex
-        ),
-        .init(
-            "psetex",
-            4,
-            .app,
-            insert,
-            oneKey,
-            "Sets a value with a TTL in ms.",
-            parser: Read.psetex
-        ),
-        .init("setnx", 3, .app, insert + ["fast"], oneKey, "Sets a new key.", parser: Read.setnx),
-        .init(
-            "getex",
-            -2,
-            .app,
-            update,
-            oneKey,
-            "Reads, sets expiry.",
-            parser: Read.getex,
-            ifAbsent: .null
-        ),
-        .init(
-            "getdel",
-            2,
-            .app,
-            update,
-            oneKey,
-            "Reads and deletes.",
-            parser: Read.getdel,
-            ifAbsent: .null
-        ),
-        .init(
-            "strlen",
-            2,
-            .app,
-            readOnly,
-            oneKey,
-            "Length of a value.",
-            parser: Read.strlen,
-            ifAbsent: .zero
-        ),
-        .init("mget", -2, .app, readOnly, allKeys, "Values of several keys.", parser: Read.mget),
+        .init("get", 2, .app, readOnly, one, "The value of a key.", by: Read.get, or: .null),
+        .init("set", -3, .app, insert, one, "Sets a key's value.", by: Read.set),
+        .init("setex", 4, .app, insert, one, "Sets a value with a TTL in s.", by: Read.setex),
+        .init("psetex", 4, .app, insert, one, "Sets a value with a TTL in ms.", by: Read.psetex),
+        .init("setnx", 3, .app, insert + ["fast"], one, "Sets a new key.", by: Read.setnx),
+        .init("getex", -2, .app, update, one, "Reads, sets expiry.", by: Read.getex, or: .null),
+        .init("getdel", 2, .app, update, one, "Reads and deletes.", by: Read.getdel, or: .null),
+        .init("strlen", 2, .app, readOnly, one, "Length of a value.", by: Read.strlen, or: .zero),
+        .init("mget", -2, .app, readOnly, many, "Values of several keys.", by: Read.mget),
     ]
 
     private static let keyspace: [CommandSpec] = [
-        .init(
-            "del",
-            -2,
-            .app,
-            ["write"],
-            allKeys,
-            "Deletes keys.",
-            parser: Read.del,
-            ifAbsent: .zero
-        ),
-        .init(
-            "unlink",
-            -2,
-            .app,
-            update,
-            allKeys,
-            "Deletes keys.",
-            parser: Read.del,
-            ifAbsent: .zero
-        ),
-        .init(
-            "exists",
-            -2,
-            .app,
-            readOnly,
-            allKeys,
-            "Counts keys.",
-            parser: Read.exists,
-            ifAbsent: .zero
-        ),
-        .init(
-            "expire",
-            -3,
-            .app,
-            update,
-            oneKey,
-            "Expiry in seconds.",
-            parser: Read.expire,
-            ifAbsent: .zero
-        ),
-        .init(
-            "pexpire",
-            -3,
-            .app,
-            update,
-            oneKey,
-            "Expiry in ms.",
-            parser: Read.pexpire,
-            ifAbsent: .zero
-        ),
-        .init(
-            "expireat",
-            -3,
-            .app,
-            update,
-            oneKey,
-            "Expiry, Unix s.",
-            parser: Read.expireat,
-            ifAbsent: .zero
-        ),
+        .init("del", -2, .app, ["write"], many, "Deletes keys.", by: Read.del, or: .zero),
+        .init("unlink", -2, .app, update, many, "Deletes keys.", by: Read.del, or: .zero),
+        .init("exists", -2, .app, readOnly, many, "Counts keys.", by: Read.exists, or: .zero),
+        .init("expire", -3, .app, update, one, "Expiry in seconds.", by: Read.expire, or: .zero),
+        .init("pexpire", -3, .app, update, one, "Expiry in ms.", by: Read.pexpire, or: .zero),
+        .init("expireat", -3, .app, update, one, "Expiry, Unix s.", by: Read.expireat, or: .zero),
         .init(
             "pexpireat",
             -3,
             .app,
             update,
-            oneKey,
+            one,
             "Expiry, Unix ms.",
-            parser: Read.pexpireat,
-            ifAbsent: .zero
+            by: Read.pexpireat,
+            or: .zero
         ),
-        .init(
-            "ttl",
-            2,
-            .app,
-            readOnly,
-            oneKey,
-            "Seconds left.",
-            parser: Read.ttl,
-            ifAbsent: .integer(-2)
-        ),
+        .init("ttl", 2, .app, readOnly, one, "Seconds left.", by: Read.ttl, or: .integer(-2)),
         .init(
             "pttl",
             2,
             .app,
             readOnly,
-            oneKey,
+            one,
             "Milliseconds left.",
-            parser: Read.pttl,
-            ifAbsent: .integer(-2)
+            by: Read.pttl,
+            or: .integer(-2)
         ),
-        .init(
-            "persist",
-            2,
-            .app,
-            update,
-            oneKey,
-            "Drops the expiry.",
-            parser: Read.persist,
-            ifAbsent: .zero
-        ),
-        .init(
-            "type",
-            2,
-            .app,
-            readOnly,
-            oneKey,
-            "The type of a value.",
-            parser: Read.type,
-            ifAbsent: .noType
-        ),
-        .init("scan", -2, .app, ["readonly"], noKeys, "Iterates over the keys.", parser: Read.scan),
+        .init("persist", 2, .app, update, one, "Drops the expiry.", by: Read.persist, or: .zero),
+        .init("type", 2, .app, readOnly, one, "The type of a value.", by: Read.type, or: .noType),
+        .init("scan", -2, .app, ["readonly"], none, "Iterates over the keys.", by: Read.scan),
     ]
 
     private static let sessions: [CommandSpec] = [
@@ -244,48 +112,32 @@ package enum CommandTable {
             insert,
             (first: 2, last: 2, step: 1),
             subcommands: [
-                .init("create", -3, .app, parser: Read.create),
-                .init("validate", -3, .checker, parser: Read.validate, ifAbsent: .unknownSession),
-                .init("renew", -3, .app, parser: Read.renew, ifAbsent: .unknownSession),
-                .init("rotate", -3, .app, parser: Read.rotate, ifAbsent: .unknownSession),
-                .init("revoke", -3, .app, parser: Read.revoke, ifAbsent: .zero),
-                .init("revokeall", -3, .app, parser: Read.revokeAll),
-                .init("list", 3, .app, parser: Read.list),
-                .init("get", -3, .app, parser: Read.getFields, ifAbsent: .null),
-                .init("set", -3, .app, parser: Read.setFields, ifAbsent: .null),
-                .init("unset", -3, .app, parser: Read.unsetFields, ifAbsent: .null),
-                .init("take", -3, .app, parser: Read.takeField, ifAbsent: .null),
-                .init("lock", -4, .app, parser: Read.lock, ifAbsent: .null),
-                .init("unlock", 4, .app, parser: Read.unlock, ifAbsent: .null),
-                .init("challenge", 3, .app, parser: Read.challenge, ifAbsent: .null),
-                .init("prove", 6, .app, parser: Read.prove, ifAbsent: .null),
-                .init("events", -3, .app, parser: Read.events),
+                .init("create", -3, .app, by: Read.create),
+                .init("validate", -3, .checker, by: Read.validate, or: .unknownSession),
+                .init("renew", -3, .app, by: Read.renew, or: .unknownSession),
+                .init("rotate", -3, .app, by: Read.rotate, or: .unknownSession),
+                .init("revoke", -3, .app, by: Read.revoke, or: .zero),
+                .init("revokeall", -3, .app, by: Read.revokeAll),
+                .init("list", 3, .app, by: Read.list),
+                .init("get", -3, .app, by: Read.getFields, or: .null),
+                .init("set", -3, .app, by: Read.setFields, or: .null),
+                .init("unset", -3, .app, by: Read.unsetFields, or: .null),
+                .init("take", -3, .app, by: Read.takeField, or: .null),
+                .init("lock", -4, .app, by: Read.lock, or: .null),
+                .init("unlock", 4, .app, by: Read.unlock, or: .null),
+                .init("challenge", 3, .app, by: Read.challenge, or: .null),
+                .init("prove", 6, .app, by: Read.prove, or: .null),
+                .init("events", -3, .app, by: Read.events),
             ]
         )
     ]
 
     private static let connection: [CommandSpec] = [
-        .init("ping", -1, .user, ["fast"], noKeys, "Returns PONG.", parser: Read.ping),
-        .init("echo", 2, .user, ["fast"], noKeys, "Returns its argument.", parser: Read.echo),
-        .init(
-            "hello",
-            -1,
-            .anyone,
-            ["fast"],
-            noKeys,
-            "Sets the protocol version.",
-            parser: Read.hello
-        ),
-        .init(
-            "select",
-            2,
-            .user,
-            ["fast"],
-            noKeys,
-            "There is one database, 0.",
-            parser: Read.select
-        ),
-        .init("auth", -2, .anyone, ["fast"], noKeys, "Logs a user in.", parser: Read.auth),
+        .init("ping", -1, .user, ["fast"], none, "Returns PONG.", by: Read.ping),
+        .init("echo", 2, .user, ["fast"], none, "Returns its argument.", by: Read.echo),
+        .init("hello", -1, .anyone, ["fast"], none, "Sets the protocol version.", by: Read.hello),
+        .init("select", 2, .user, ["fast"], none, "There is one database, 0.", by: Read.select),
+        .init("auth", -2, .anyone, ["fast"], none, "Logs a user in.", by: Read.auth),
         .init(
             "client",
             -2,
@@ -293,7 +145,7 @@ package enum CommandTable {
             subcommands: [
                 .init("id", 2, .user, always: .client(.id)),
                 .init("getname", 2, .user, always: .client(.name)),
-                .init("setname", 3, .user, parser: Read.clientSetName),
+                .init("setname", 3, .user, by: Read.clientSetName),
                 .init("setinfo", 4, .user, always: .client(.accepted)),
                 .init("no-evict", 3, .user, always: .client(.accepted)),
                 .init("no-touch", 3, .user, always: .client(.accepted)),
@@ -316,26 +168,18 @@ package enum CommandTable {
     ]
 
     private static let server: [CommandSpec] = [
-        .init("dbsize", 1, .app, readOnly, noKeys, "The number of keys.", parser: Read.dbsize),
-        .init(
-            "info",
-            -1,
-            .user,
-            ["loading", "stale"],
-            noKeys,
-            "About this node.",
-            parser: Read.info
-        ),
+        .init("dbsize", 1, .app, readOnly, none, "The number of keys.", by: Read.dbsize),
+        .init("info", -1, .user, ["loading", "stale"], none, "About this node.", by: Read.info),
         .init(
             "command",
             -1,
             .user,
             ["loading", "stale"],
-            parser: Read.command,
+            by: Read.command,
             subcommands: [
                 .init("count", 2, .user, always: .command(.count)),
-                .init("docs", -2, .user, parser: Read.commandDocs),
-                .init("info", -2, .user, parser: Read.commandInfo),
+                .init("docs", -2, .user, by: Read.commandDocs),
+                .init("info", -2, .user, by: Read.commandInfo),
                 .init("list", 2, .user, always: .command(.list)),
             ]
         ),
@@ -344,7 +188,7 @@ package enum CommandTable {
             -2,
             .user,
             ["admin", "loading"],
-            subcommands: [.init("get", -3, .user, parser: Read.configGet)]
+            subcommands: [.init("get", -3, .user, by: Read.configGet)]
         ),
         .init(
             "slowlog",
@@ -352,7 +196,7 @@ package enum CommandTable {
             .user,
             ["loading", "stale"],
             subcommands: [
-                .init("get", -2, .user, parser: Read.slowLog),
+                .init("get", -2, .user, by: Read.slowLog),
                 .init("len", 2, .user, always: .slowLog(.count)),
                 .init("reset", 2, .admin, always: .slowLog(.reset)),
             ]
@@ -364,7 +208,7 @@ package enum CommandTable {
             ["loading", "stale"],
             subcommands: [
                 .init("latest", 2, .user, always: .latency(.latest)),
-                .init("histogram", -2, .user, parser: Read.latencyHistogram),
+                .init("histogram", -2, .user, by: Read.latencyHistogram),
             ]
         ),
         .init("role", 1, .user, ["fast"], "The role of this node.", always: .role),
@@ -377,8 +221,8 @@ package enum CommandTable {
             subcommands: [
                 members, backup, policy, upgrade, users,
                 .init("nonce", 2, .anyone, always: .nonce),
-                .init("events", -2, .admin, parser: Read.allEvents),
-                .init("log", 3, .node, parser: Read.logEvent),
+                .init("events", -2, .admin, by: Read.allEvents),
+                .init("log", 3, .node, by: Read.logEvent),
             ]
         ),
     ]
@@ -389,9 +233,9 @@ package enum CommandTable {
         .admin,
         subcommands: [
             .init("list", 3, .monitor, always: .members(.list)),
-            .init("add", -6, .admin, parser: Read.addMember),
-            .init("promote", 5, .admin, parser: Read.promoteMember),
-            .init("remove", 5, .admin, parser: Read.removeMember),
+            .init("add", -6, .admin, by: Read.addMember),
+            .init("promote", 5, .admin, by: Read.promoteMember),
+            .init("remove", 5, .admin, by: Read.removeMember),
         ]
     )
 
@@ -400,8 +244,8 @@ package enum CommandTable {
         -3,
         .admin,
         subcommands: [
-            .init("cut", 4, .admin, parser: Read.cutBackup),
-            .init("read", -7, .admin, parser: Read.readBackup),
+            .init("cut", 4, .admin, by: Read.cutBackup),
+            .init("read", -7, .admin, by: Read.readBackup),
         ]
     )
 
@@ -410,9 +254,9 @@ package enum CommandTable {
         -3,
         .admin,
         subcommands: [
-            .init("set", -4, .admin, parser: Read.setPolicy),
-            .init("end", -4, .admin, parser: Read.endPolicy),
-            .init("list", -3, .monitor, parser: Read.listPolicies),
+            .init("set", -4, .admin, by: Read.setPolicy),
+            .init("end", -4, .admin, by: Read.endPolicy),
+            .init("list", -3, .monitor, by: Read.listPolicies),
         ]
     )
 
@@ -422,7 +266,7 @@ package enum CommandTable {
         .admin,
         subcommands: [
             .init("status", 3, .monitor, always: .levels),
-            .init("finalize", -3, .admin, parser: Read.finalizeUpgrade),
+            .init("finalize", -3, .admin, by: Read.finalizeUpgrade),
         ]
     )
 
@@ -431,10 +275,10 @@ package enum CommandTable {
         -3,
         .admin,
         subcommands: [
-            .init("list", -3, .monitor, parser: Read.listUsers),
-            .init("add", -6, .admin, parser: Read.addUser),
-            .init("change", -4, .admin, parser: Read.changeUser),
-            .init("remove", -4, .admin, parser: Read.removeUser),
+            .init("list", -3, .monitor, by: Read.listUsers),
+            .init("add", -6, .admin, by: Read.addUser),
+            .init("change", -4, .admin, by: Read.changeUser),
+            .init("remove", -4, .admin, by: Read.removeUser),
         ]
     )
 
@@ -450,7 +294,7 @@ package enum CommandTable {
                 .init("nodes", 2, .user, always: .cluster(.nodes)),
                 .init("info", 2, .user, always: .cluster(.info)),
                 .init("myid", 2, .user, always: .cluster(.myID)),
-                .init("keyslot", 3, .user, parser: Read.keySlot),
+                .init("keyslot", 3, .user, by: Read.keySlot),
             ]
         ),
         // All nodes read linearizably, so these commands have no effect.

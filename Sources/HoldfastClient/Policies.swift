@@ -106,7 +106,7 @@ public struct Policy: Hashable, Sendable {
         /// Reads a rule from its text.
         ///
         /// - Parameter rawValue: `off`, `exact`, or bits as `24/56` (IPv4/IPv6). The result is
-        ///   `nil` for any other text.
+        ///   `nil` for any other text, except that non-numeric parts between slashes are ignored.
         public init?(rawValue: String) {
             let bits = rawValue.split(separator: "/").compactMap { Int($0) }
             switch rawValue {

@@ -33,7 +33,8 @@ public final class InMemoryHoldfast: Sendable {
         let now = MachineTime(millisecondsSince1970: UInt64(max(0, start.millisecondsSince1970)))
         let group = NIOLockedValueBox(InMemoryGroup(now: now))
         self.group = group
-        client = HoldfastClient { arguments in group.withLockedValue { $0.handleRequest(arguments) }
+        client = HoldfastClient { arguments in
+            group.withLockedValue { $0.handleRequest(arguments) }
         }
     }
 

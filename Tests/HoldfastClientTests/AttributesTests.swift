@@ -107,7 +107,7 @@ struct AttributesTests {
     }
 
     @Test("an initial value does not hide a field that is not JSON")
-    func malformedReply() async throws {
+    func unreadable() async throws {
         let token = try await sessions.create(for: "alice").token
         try await sessions.set(["count": Array("many".utf8)], in: token)
         await #expect(throws: HoldfastError.self) {
