@@ -191,17 +191,15 @@ extension Policy {
     fileprivate var report: Report { Report(rows) }
 
     fileprivate var rows: [(name: String, value: Report.Value)] {
-        func seconds(_ duration: Duration?, or placeholder: String) -> Report.Value {
-            duration.map { .number($0.components.seconds) } ?? .unset(placeholder: placeholder)
+        func seconds(_ duration: Duration?) -> Report.Value {
+            duration.map { .number($0.components.seconds) } ?? .none
         }
         return [
-            ("name", .text(name)), ("idle", seconds(idle, or: "unlimited")),
-            ("ttl", seconds(lifetime, or: "unlimited")),
-            ("max", cap.map { .text($0.text) } ?? .unset(placeholder: "unlimited")),
-            ("rotate", seconds(rotateAfter, or: "never")),
-            ("grace", seconds(grace, or: "default")), ("reuse", .text(reuse.rawValue)),
-            ("remember", seconds(remember, or: "default")), ("ip", .text(address.rawValue)),
-            ("agent", .text(agent.rawValue)), ("proof", seconds(proofEvery, or: "never")),
+            ("name", .text(name)), ("idle", seconds(idle)), ("ttl", seconds(lifetime)),
+            ("max", cap.map { .text($0.text) } ?? .none), ("rotate", seconds(rotateAfter)),
+            ("grace", seconds(grace)), ("reuse", .text(reuse.rawValue)),
+            ("remember", seconds(remember)), ("ip", .text(address.rawValue)),
+            ("agent", .text(agent.rawValue)), ("proof", seconds(proofEvery)),
             ("mismatch", .text(mismatch.rawValue)),
         ]
     }

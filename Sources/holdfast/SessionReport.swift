@@ -14,8 +14,7 @@ struct Report {
         case number(Int64)
         /// A time, printed relative to now, and in JSON as milliseconds since 1970.
         case time(Timestamp)
-        /// No value: printed as the placeholder, and in JSON as `null`.
-        case unset(placeholder: String)
+        case none
         case fields(SessionFields)
         case bytes([UInt8])
     }
@@ -51,10 +50,7 @@ struct Report {
             ("created-at", .time(session.createdAt)), ("issued-at", .time(session.issuedAt)),
             ("logged-in-at", .time(session.loggedInAt)),
             ("last-used-at", .time(session.lastUsedAt)),
-            (
-                "idle-expires-at",
-                session.idleExpiresAt.map { .time($0) } ?? .unset(placeholder: "never")
-            ),
+            ("idle-expires-at", session.idleExpiresAt.map { .time($0) } ?? .none),
             ("expires-at", .time(session.expiresAt)), ("ip", .text(session.ip)),
             ("agent", .text(session.agent)), ("device", .text(session.device)),
             ("aal", .number(Int64(session.assurance))),
@@ -74,10 +70,7 @@ struct Report {
         [
             ("handle", .text(state.handle.rawValue)), ("subject", .text(state.subject)),
             ("version", .number(state.version)), ("created-at", .time(state.createdAt)),
-            (
-                "idle-expires-at",
-                state.idleExpiresAt.map { .time($0) } ?? .unset(placeholder: "never")
-            ),
+            ("idle-expires-at", state.idleExpiresAt.map { .time($0) } ?? .none),
             ("expires-at", .time(state.expiresAt)),
         ]
     }
@@ -90,7 +83,7 @@ struct Report {
             case .bytes(let bytes): return [name + TerminalText.line(bytes)]
             case .number(let number): return [name + "\(number)"]
             case .time(let time): return [name + Self.relativeText(time)]
-            case .unset(let placeholder): return [name + placeholder]
+            case .none: return [name + "never"]
             case .fields(let fields):
                 return fields.map { "  " + $0.name.padded(16) + TerminalText.line($0.value) }
             }
@@ -105,7 +98,7 @@ struct Report {
                 case .bytes(let bytes): String(decoding: bytes, as: UTF8.self).quoted
                 case .number(let number): "\(number)"
                 case .time(let time): "\(time.millisecondsSince1970)"
-                case .unset: "null"
+                case .none: "null"
                 case .fields(let fields): Report(fields: fields).json
                 }
             return row.name.quoted + ":" + value
