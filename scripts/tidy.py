@@ -96,7 +96,7 @@ PHRASES = {
     "whoever": "the node, client or caller that does it",
 }
 MODULE_BANNED = {
-    "holdfast": {r"(?<!Swift\.)\bprint\(": "say(), which shows no terminal what it would obey"},
+    "holdfast": {r"(?<!Swift\.)\bprint\(": "printOutput(), which shows no terminal what it would obey"},
 }
 FUNCTION = re.compile(r"^(\s*)(?:@\w+(?:\([^)]*\))?\s+)*(?:[a-z]+(?:\([a-z]+\))?\s+)*(?:func\b|init[?(<])")
 
@@ -224,7 +224,7 @@ PLANTED = [
     ("Sources/RaftCore/A.swift", "// x\nlet a = try! b()\n", "thrown error"),
     ("Sources/RaftCore/A.swift", "// " + "x" * 100 + "\n", "columns"),
     ("Sources/RaftCore/A.swift", "// x\n" * 601, "lines; at most"),
-    ("Sources/holdfast/A.swift", "// x\nprint(session.agent)\n", "use say()"),
+    ("Sources/holdfast/A.swift", "// x\nprint(session.agent)\n", "use printOutput()"),
     ("Tests/RaftCoreTests/A.swift", "    func a() {\n" + "\n" * 70 + "    }\n", "a function of"),
 ]
 

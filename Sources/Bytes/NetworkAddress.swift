@@ -21,7 +21,7 @@ package struct NetworkAddress: Hashable, Sendable {
     package var isIPv4: Bool { high == 0 && low >> 32 == 0xffff }
 
     /// Returns whether the first `bits` (0...128) of both addresses are equal.
-    package func agrees(with other: NetworkAddress, in bits: Int) -> Bool {
+    package func sharesPrefix(with other: NetworkAddress, bits: Int) -> Bool {
         Self.leadingBits(high ^ other.high, bits) == 0
             && Self.leadingBits(low ^ other.low, bits - 64) == 0
     }
@@ -126,5 +126,7 @@ package struct NetworkRange: Hashable, Sendable {
         self.bits = bits + offset
     }
 
-    package func contains(_ other: NetworkAddress) -> Bool { address.agrees(with: other, in: bits) }
+    package func contains(_ other: NetworkAddress) -> Bool {
+        address.sharesPrefix(with: other, bits: bits)
+    }
 }

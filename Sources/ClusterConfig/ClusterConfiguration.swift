@@ -18,7 +18,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
     package var limits: ServerLimits
     package var reads: Reads
     package var snapshot: SnapshotSettings
-    package var space: SpaceMarks
+    package var space: FreeSpaceThresholds
     package var atRest: AtRest
     /// `nil` if the file has no such section; connections are then unencrypted.
     package var transport: Transport?
@@ -166,7 +166,7 @@ package struct ServerLimits: Hashable, Sendable {
 }
 
 /// How much of a disk must be free, in bytes.
-package struct SpaceMarks: Hashable, Sendable {
+package struct FreeSpaceThresholds: Hashable, Sendable {
     /// Below this much free space, commands that add data are refused.
     package var low: UInt64
     /// The minimum free space for any write; less than `low`. It must cover one write to the log,

@@ -164,7 +164,7 @@ extension ClusterConfiguration {
     /// Reads the free-space thresholds in the `disk` section.
     private static func space(
         _ root: inout YAMLMapping
-    ) throws(ConfigurationError) -> SpaceMarks {
+    ) throws(ConfigurationError) -> FreeSpaceThresholds {
         let mebibyte = 1024 * 1024
         // Enough for the log and a snapshot of a small group.
         var low = 256 * mebibyte
@@ -185,7 +185,7 @@ extension ClusterConfiguration {
                 throw section.error("reserve", "must be less than 'disk.low'")
             }
         }
-        return SpaceMarks(
+        return FreeSpaceThresholds(
             low: UInt64(low),
             reserve: UInt64(reserve),
             ballast: UInt64(ballast)

@@ -20,7 +20,7 @@ package enum Access: Sendable {
     case node
 
     /// Whether the command is accepted on the cluster port only.
-    package var isForOperators: Bool { [.admin, .monitor, .node].contains(self) }
+    package var requiresClusterPort: Bool { [.admin, .monitor, .node].contains(self) }
 }
 
 /// A command, or a subcommand of one.

@@ -265,7 +265,7 @@ package enum CommandTable {
         -3,
         .admin,
         subcommands: [
-            .init("status", 3, .monitor, always: .levels),
+            .init("status", 3, .monitor, always: .upgradeStatus),
             .init("finalize", -3, .admin, by: Read.finalizeUpgrade),
         ]
     )

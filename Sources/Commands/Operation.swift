@@ -145,7 +145,7 @@ package enum MultiGroupOperation: Sendable {
     case scan(ScanCursor, ScanAction)
     case policy(PolicyCommand)
     /// Returns at most `count` events of each group.
-    case events(EventCursor, count: Int, withCluster: Bool)
+    case events(EventCursor, count: Int, includesAdminEvents: Bool)
     case raiseLevel(ClusterLevel)
     case users(UsersRequest)
 
@@ -233,7 +233,7 @@ package enum LocalCommand: Sendable {
     case cluster(ClusterQuery)
     case members(MembersCommand)
     /// `HOLDFAST UPGRADE STATUS`.
-    case levels
+    case upgradeStatus
     case backup(BackupCommand)
     case absent(AbsentReply)
     case authenticate(Credentials)

@@ -19,11 +19,11 @@ extension ReplyWriter {
             seconds("rotate", policy.rotateAfter)
             seconds("grace", policy.grace)
             pair("reuse", policy.reuse == .end ? "end" : "report")
-            seconds("remember", policy.remember)
+            seconds("remember", policy.tombstoneRetention)
             pair("ip-bits", "\(policy.binding.ipv4Bits)/\(policy.binding.ipv6Bits)")
-            pair("agent", policy.binding.agent.word)
+            pair("agent", policy.binding.agent.wireName)
             seconds("proof", policy.binding.proofEvery)
-            pair("mismatch", policy.binding.action.word)
+            pair("mismatch", policy.binding.action.wireName)
             // "1 of 1 groups has this revision"; `GroupReplies` fills in the cluster's counts.
             pair("groups", 1)
             pair("of", 1)
@@ -35,7 +35,7 @@ extension ReplyWriter {
         for user in users {
             map(3)
             pair("name", user.name)
-            pair("role", user.role.word)
+            pair("role", user.role.name)
             pair("state", user.isEnabled ? "on" : "off")
         }
     }
@@ -61,11 +61,19 @@ extension ReplyWriter {
         case .after(let id): last = id
         case .end: last = machine.lastEvent
         }
-        let (count, withCluster) = (request.count, request.withCluster)
-        let sinceCursor = machine.events(after: last, limit: count, withCluster: withCluster)
+        let (count, includesAdminEvents) = (request.count, request.includesAdminEvents)
+        let sinceCursor = machine.events(
+            after: last,
+            limit: count,
+            includesAdminEvents: includesAdminEvents
+        )
         // If the cursor is outside the retained events, restart at the oldest event.
         let events =
-            sinceCursor ?? machine.events(after: nil, limit: count, withCluster: withCluster) ?? []
+            sinceCursor ?? machine.events(
+                after: nil,
+                limit: count,
+                includesAdminEvents: includesAdminEvents
+            ) ?? []
         integer(sinceCursor == nil ? 1 : 0)
         bulk((events.last?.id ?? machine.lastEvent).text)
         array(events.count)
@@ -74,12 +82,12 @@ extension ReplyWriter {
 
     /// Writes one event as a map. Administrative events have a count instead of a handle.
     private mutating func event(_ event: SessionEvent) {
-        let isOfSession = event.kind.isOfSession
+        let isSessionEvent = event.kind.isSessionEvent
         map(event.successor == nil ? 8 : 9)
         pair("id", event.id.text)
-        pair("kind", event.kind.word)
+        pair("kind", event.kind.wireName)
         pair("at", event.time)
-        if isOfSession {
+        if isSessionEvent {
             pair("handle", event.handle)
         } else {
             pair("count", Int64(clamping: event.count))
@@ -95,7 +103,7 @@ extension ReplyWriter {
 
 extension SessionEvent.Kind {
     /// The kind's name in replies.
-    package var word: String {
+    package var wireName: String {
         switch self {
         case .created: "created"
         case .renewed: "renewed"
@@ -126,7 +134,7 @@ extension SessionEvent.Kind {
 }
 
 extension Binding.AgentRule {
-    fileprivate var word: String {
+    fileprivate var wireName: String {
         switch self {
         case .off: "off"
         case .family: "family"
@@ -136,7 +144,7 @@ extension Binding.AgentRule {
 }
 
 extension Binding.Action {
-    var word: String {
+    var wireName: String {
         switch self {
         case .refuse: "refuse"
         case .stepUp: "step-up"

@@ -113,7 +113,7 @@ extension ReplyWriter {
         case .unbound(let missing):
             error(
                 "ERR the policy binds the session to a value that is missing or invalid: "
-                    + missing.words
+                    + missing.names
             )
         case .bound:
             error("ERR the policy refuses the session from this origin; log in again")
@@ -259,8 +259,8 @@ extension ReplyWriter {
         let mayStepUp = action == .stepUp
         map(mayStepUp ? 5 : 3)
         pair("status", "mismatch")
-        pair("mismatch", mismatch.words)
-        pair("action", action.word)
+        pair("mismatch", mismatch.names)
+        pair("action", action.wireName)
         guard mayStepUp else { return }
         pair("subject", session.subject)
         pair("handle", session.handle)
@@ -274,11 +274,11 @@ extension ReplyWriter {
         _ now: MachineTime
     ) {
         let fields = selectedFields(session, selection)
-        let byOldID = validation.byOldID
+        let rotatedIDLogin = validation.rotatedIDLogin
         // A rotated id in its grace period must not gain the rights of a later login.
-        let login = byOldID.map { session.login.limited(to: $0) } ?? session.login
+        let login = rotatedIDLogin.map { session.login.limited(to: $0) } ?? session.login
         let isRotationDue = validation.rotatesAt.map { $0 <= now } ?? false
-        let mustRotate = byOldID != nil || isRotationDue
+        let mustRotate = rotatedIDLogin != nil || isRotationDue
         let warning = validation.warning
         map(10 + (fields == nil ? 0 : 1) + (mustRotate ? 1 : 0) + (warning == nil ? 0 : 1))
         pair("status", "valid")
@@ -294,7 +294,7 @@ extension ReplyWriter {
         pair("logged-in-at", login.at)
         pair("aal", Int64(login.assurance))
         if mustRotate { pair("rotate", 1) }
-        if let warning { pair("mismatch", warning.words) }
+        if let warning { pair("mismatch", warning.names) }
         guard let fields else { return }
         bulk("fields")
         self.fields(fields)

@@ -14,14 +14,14 @@ import HoldfastWire
 /// A step of a backup. The numbers are checked only against the range of their type.
 package enum BackupCommand: Hashable, Sendable {
     /// Ensures that there is a snapshot with everything acknowledged so far.
-    case cut(group: UInt16)
+    case snapshot(group: UInt16)
     /// Reads part of a snapshot file.
     case read(group: UInt16, term: UInt64, index: UInt64, offset: UInt64, tag: UInt64?)
 }
 
 extension RequestReader {
     func cutBackup(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        .local(.backup(.cut(group: try group(frame, 3))))
+        .local(.backup(.snapshot(group: try group(frame, 3))))
     }
 
     func readBackup(_ frame: RequestFrame) throws(RequestError) -> Operation {

@@ -111,12 +111,12 @@ package struct EventsAction: Sendable {
     package var position: EventPosition
     package var count: Int
     /// Whether to include administrative events.
-    package var withCluster: Bool
+    package var includesAdminEvents: Bool
 
-    package init(position: EventPosition, count: Int, withCluster: Bool) {
+    package init(position: EventPosition, count: Int, includesAdminEvents: Bool) {
         self.position = position
         self.count = count
-        self.withCluster = withCluster
+        self.includesAdminEvents = includesAdminEvents
     }
 }
 
@@ -125,11 +125,11 @@ extension RequestReader {
         guard frame.equals(2, "*") else {
             throw RequestError("ERR events can only be read for all subjects: SESSION EVENTS * ...")
         }
-        return try events(frame, from: 3, withCluster: false)
+        return try events(frame, from: 3, includesAdminEvents: false)
     }
 
     func allEvents(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        try events(frame, from: 2, withCluster: true)
+        try events(frame, from: 2, includesAdminEvents: true)
     }
 
     /// Parses `HOLDFAST LOG`. Its argument is a state machine command in base64url, which another
@@ -143,7 +143,7 @@ extension RequestReader {
             let command = try Command(from: &reader)
             try reader.expectEnd()
             switch command {
-            case .asked, .report: return .keyed(slot: 0, action: .write(command, .policy))
+            case .audited, .report: return .keyed(slot: 0, action: .write(command, .policy))
             default: throw .invalid("not a command that records an event")
             }
         } catch {
@@ -154,7 +154,7 @@ extension RequestReader {
     private func events(
         _ frame: RequestFrame,
         from first: Int,
-        withCluster: Bool
+        includesAdminEvents: Bool
     ) throws(RequestError) -> Operation {
         let (slot, end) = try trailingSlot(frame)
         var cursorText = "0"
@@ -176,10 +176,16 @@ extension RequestReader {
         )
         guard let slot else {
             guard let cursor = EventCursor(cursorText) else { throw invalid }
-            return .multiGroup(.events(cursor, count: count, withCluster: withCluster))
+            return .multiGroup(
+                .events(cursor, count: count, includesAdminEvents: includesAdminEvents)
+            )
         }
         guard let position = EventPosition(cursorText) else { throw invalid }
-        let action = EventsAction(position: position, count: count, withCluster: withCluster)
+        let action = EventsAction(
+            position: position,
+            count: count,
+            includesAdminEvents: includesAdminEvents
+        )
         return .keyed(slot: slot, action: .read(.events(action)))
     }
 }

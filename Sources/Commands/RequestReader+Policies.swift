@@ -133,7 +133,7 @@ extension RequestReader {
         } else if frame.equals(index, "GRACE") {
             policy.grace = try seconds(frame, index + 1, minimum: 0)
         } else if frame.equals(index, "REMEMBER") {
-            policy.remember = try seconds(frame, index + 1, minimum: 0)
+            policy.tombstoneRetention = try seconds(frame, index + 1, minimum: 0)
         } else if frame.equals(index, "PROOF") {
             policy.binding.proofEvery = try seconds(frame, index + 1, minimum: 1)
         } else {

@@ -137,7 +137,7 @@ extension RequestReader {
         var index = 3
         while index < frame.count {
             if frame.equals(index, "NOTOUCH") {
-                validate.purpose = .look
+                validate.purpose = .peek
             } else if frame.equals(index, "IP"), index + 1 < frame.count {
                 validate.client.ip = try label(frame, index + 1)
                 index += 1

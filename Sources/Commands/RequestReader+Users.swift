@@ -100,8 +100,8 @@ extension RequestReader {
 
     private func role(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> UserRole {
         let word = frame.string(index).lowercased()
-        guard let role = UserRole(word: word) else {
-            throw RequestError("ERR the role must be one of \(UserRole.words)")
+        guard let role = UserRole(name: word) else {
+            throw RequestError("ERR the role must be one of \(UserRole.allNames)")
         }
         return role
     }
@@ -127,12 +127,12 @@ extension UserRole {
         name.starts(with: "holdfast-".utf8)
     }
 
-    package init?(word: String) {
-        guard let role = Self.allCases.first(where: { $0.word == word }) else { return nil }
+    package init?(name: String) {
+        guard let role = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = role
     }
 
-    package static var words: String { allCases.map(\.word).joined(separator: ", ") }
+    package static var allNames: String { allCases.map(\.name).joined(separator: ", ") }
 
     /// Returns whether users with this role may send a command.
     package func allows(_ access: Access) -> Bool {

@@ -98,7 +98,7 @@ package struct BackupRun {
                 await waitBeforeRetry()
             }
             guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
-            let status = await ClusterStatus.ask(cluster)
+            let status = await ClusterStatus.fetch(cluster)
             guard let leader = status.leader(of: group),
                 let node = cluster.nodes.first(where: { $0.number == leader.id })
             else { continue }
@@ -284,7 +284,7 @@ package struct BackupRun {
     ) async throws(CopyError) -> RESPValue {
         let reply: RESPValue
         do {
-            reply = try await NodeProbe.ask(
+            reply = try await NodeProbe.send(
                 node,
                 arguments,
                 using: encryption,

@@ -100,7 +100,7 @@ package struct DataCheck: Sendable {
         guard report.groupsWithoutSnapshot > 0, report.rows > 0 || !report.isReadable else {
             return nil
         }
-        let file = Founders(directory: path)
+        let file = InitialMembersFile(directory: path)
         do throws(StartError) {
             guard try file.read() == nil else { return nil }
             throw file.unusable("missing")

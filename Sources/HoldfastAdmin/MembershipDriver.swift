@@ -94,7 +94,7 @@ package struct MembershipDriver {
 
     /// Checks all groups, sends the next commands, and returns the progress of each group.
     package mutating func step() async -> [GroupProgress] {
-        let view = await MembershipView.ask(cluster)
+        let view = await MembershipView.fetch(cluster)
         var progress: [GroupProgress] = []
         for (number, group) in view.groups.enumerated() {
             guard let group else {
@@ -139,7 +139,7 @@ package struct MembershipDriver {
 
     private func send(_ arguments: [String], to leader: NodeConfiguration) async -> GroupProgress {
         do {
-            let reply = try await NodeProbe.ask(
+            let reply = try await NodeProbe.send(
                 leader,
                 ["HOLDFAST", "MEMBERS"] + arguments,
                 using: cluster.encryption

@@ -206,7 +206,7 @@ package struct Restore {
 
     /// Writes each group's snapshot and initial log state, and the node's metadata files.
     private func populate(_ store: LogStore, from backup: BackupReader) throws -> Summary {
-        _ = try store.recover(lostGroups: .areFatal, load: { _ in })
+        _ = try store.recover(lostGroups: .fail, load: { _ in })
         let members = Membership(bootstrap: configuration.nodes)
         var summary = Summary(
             cluster: backup.header.cluster.text,
@@ -235,7 +235,7 @@ package struct Restore {
             incarnation: store.incarnation
         )
         try PeersFile(directory: stagingDirectory).write(KnownPeers(own: hello))
-        try Founders(directory: stagingDirectory).write(members)
+        try InitialMembersFile(directory: stagingDirectory).write(members)
         let record = RestoreRecord(
             fingerprint: LogStore.fingerprint(of: state.bytes),
             backup: .init(

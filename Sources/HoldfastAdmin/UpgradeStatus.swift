@@ -58,7 +58,7 @@ package struct UpgradeStatus: Sendable {
         var status = Node(name: node.name)
         do throws(ProbeError) {
             let arguments = ["HOLDFAST", "UPGRADE", "STATUS"]
-            let reply = try await NodeProbe.ask(node, arguments, using: encryption)
+            let reply = try await NodeProbe.send(node, arguments, using: encryption)
             switch reply {
             case .error(let text) where text.hasPrefix("ERR unknown subcommand"):
                 // The first release does not have this command.
@@ -90,7 +90,7 @@ package struct UpgradeStatus: Sendable {
             throw ProbeError(description: "no node answers")
         }
         let arguments = ["HOLDFAST", "UPGRADE", "FINALIZE"]
-        let reply = try await NodeProbe.ask(
+        let reply = try await NodeProbe.send(
             cluster.nodes[index],
             arguments,
             using: cluster.encryption,

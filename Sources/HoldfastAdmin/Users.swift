@@ -62,14 +62,14 @@ package struct Users: Sendable {
         var problems: [String] = []
         for node in cluster.nodes {
             do {
-                _ = try await NodeProbe.ask(node, ["PING"], using: cluster.encryption)
+                _ = try await NodeProbe.send(node, ["PING"], using: cluster.encryption)
             } catch {
                 problems.append("\(node.name): \(error)")
                 continue
             }
             let reply: RESPValue
             do {
-                reply = try await NodeProbe.ask(
+                reply = try await NodeProbe.send(
                     node,
                     ["HOLDFAST", "USERS"] + arguments,
                     using: cluster.encryption,

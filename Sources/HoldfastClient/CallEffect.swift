@@ -11,7 +11,7 @@ package enum CallEffect: Hashable, Sendable {
     case idempotent
     /// A second execution could do harm, such as overwriting what another client wrote in between.
     /// Retried only if it is certain that nothing was done.
-    case once
+    case atMostOnce
 }
 
 /// Why an attempt got no reply.

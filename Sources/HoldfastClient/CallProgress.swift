@@ -1,6 +1,6 @@
 // Decides how a call continues after each attempt. In: replies, failures and the time. Out: finish,
 // fail or retry. It does no I/O and reads no clock. It must never report `notDone` if any attempt
-// may have taken effect, and never retry a `once` call after such an attempt.
+// may have taken effect, and never retry an `atMostOnce` call after such an attempt.
 
 import HoldfastWire
 import NIOCore
@@ -136,7 +136,7 @@ struct CallProgress {
         jitter: Int
     ) -> Action {
         mayHaveTakenEffect = true
-        guard effect != .once else {
+        guard effect != .atMostOnce else {
             return .fail(HoldfastError(.outcomeUnknown, outcome: .unknown, message: reason))
         }
         return retry(avoiding: address, reason, now: now, jitter: jitter)

@@ -13,7 +13,7 @@ extension HoldfastClient {
         /// write may be applied twice and overwrite another client's later write.
         case always
 
-        fileprivate var effect: CallEffect { self == .always ? .idempotent : .once }
+        fileprivate var effect: CallEffect { self == .always ? .idempotent : .atMostOnce }
     }
 
     /// Reads a value.
@@ -75,7 +75,7 @@ extension HoldfastClient {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Bool {
         let arguments = try setArguments(key, value, timeToLive) + [Array("NX".utf8)]
-        switch try await send(arguments, key, .once, deadline) {
+        switch try await send(arguments, key, .atMostOnce, deadline) {
         case .status: return true
         case .null: return false
         default: throw .malformedReply("SET NX")

@@ -52,9 +52,13 @@ struct InMemoryGroup {
         case .policy(.list):
             return mergedReply(execute(PolicyCommand.list.action), GroupReplies.policies)
         case .policy(let command): return execute(command.action)
-        case .events(let cursor, let count, let withCluster):
+        case .events(let cursor, let count, let includesAdminEvents):
             let position = cursor.position(of: 0, groupCount: 1, cluster: 0)
-            let action = EventsAction(position: position, count: count, withCluster: withCluster)
+            let action = EventsAction(
+                position: position,
+                count: count,
+                includesAdminEvents: includesAdminEvents
+            )
             return mergedReply(execute(.read(.events(action)))) { GroupReplies.events($0, of: 0) }
         case .users(let request): return execute(request.action)
         case .raiseLevel(let level):
@@ -84,7 +88,7 @@ struct InMemoryGroup {
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))
             }
             writer.validation(
-                runValidation(validate, validate.purpose.logged),
+                runValidation(validate, validate.purpose.afterLogging),
                 for: validate,
                 now: now
             )

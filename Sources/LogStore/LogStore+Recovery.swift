@@ -14,7 +14,7 @@ package enum LostGroups: Sendable {
     /// The groups are reset, and repair their logs from other nodes.
     case reset
     /// Startup fails, because there is no other replica.
-    case areFatal
+    case fail
 }
 
 extension LogStore {

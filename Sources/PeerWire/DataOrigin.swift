@@ -14,7 +14,7 @@
 /// The origin of a node's data.
 package enum DataOrigin: Hashable, Sendable {
     /// The cluster started empty, or the origin is unknown.
-    case founded
+    case bootstrapped
     /// The node has no data yet: it waits to be added, and then gets the data of the others.
     case joining
     /// A backup. `state` is the fingerprint of the whole restored state.
@@ -32,7 +32,7 @@ package enum DataOrigin: Hashable, Sendable {
     /// Decodes the origin number from a hello.
     init(number: UInt64) {
         switch number {
-        case 0: self = .founded
+        case 0: self = .bootstrapped
         case 1: self = .joining
         default: self = .restored(state: number)
         }
@@ -40,7 +40,7 @@ package enum DataOrigin: Hashable, Sendable {
 
     var number: UInt64 {
         switch self {
-        case .founded: 0
+        case .bootstrapped: 0
         case .joining: 1
         case .restored(let state): state
         }
@@ -51,8 +51,8 @@ package enum DataOrigin: Hashable, Sendable {
     func isCompatible(with peer: DataOrigin, isKnown: Bool) -> Bool {
         switch (self, peer) {
         case (.restored(let own), .restored(let other)): own == other
-        case (.restored, .founded), (.founded, .restored): isKnown
-        case (.joining, _), (_, .joining), (.founded, .founded): true
+        case (.restored, .bootstrapped), (.bootstrapped, .restored): isKnown
+        case (.joining, _), (_, .joining), (.bootstrapped, .bootstrapped): true
         }
     }
 }

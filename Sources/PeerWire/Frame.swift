@@ -31,20 +31,20 @@ package struct Notice: Hashable, Sendable {
     /// The send time on the sender's clock, in milliseconds since 1970.
     package var time: UInt64
     /// The receiver's incarnation (the id of its data directory) as the sender has recorded it.
-    package var met: Incarnation?
+    package var recordedIncarnation: Incarnation?
 
     package init(
         from: NodeID,
         to: NodeID,
         isLowOnSpace: Bool,
         time: UInt64,
-        met: Incarnation?
+        recordedIncarnation: Incarnation?
     ) {
         self.from = from
         self.to = to
         self.isLowOnSpace = isLowOnSpace
         self.time = time
-        self.met = met
+        self.recordedIncarnation = recordedIncarnation
     }
 }
 

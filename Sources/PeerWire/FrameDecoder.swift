@@ -86,7 +86,7 @@ package struct FrameDecoder: Sendable {
                     to: NodeID(try reader.readVarint()),
                     isLowOnSpace: try reader.readFlag(),
                     time: try reader.readUInt64(),
-                    met: Incarnation(rawValue: try reader.readUInt64())
+                    recordedIncarnation: Incarnation(rawValue: try reader.readUInt64())
                 )
             )
         }

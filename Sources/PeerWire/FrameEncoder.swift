@@ -26,7 +26,7 @@ package enum Encoding: Hashable, Sendable {
     /// request of a repairing node, or an append with a membership entry. It is treated as lost,
     /// which Raft allows for any message: the sender retries until the peer is upgraded. So after a
     /// membership change, the group continues without any member that runs an older release.
-    case inexpressible
+    case unsupportedByPeer
 }
 
 /// Encodes the frames of one link, in a version that its receiver supports.
@@ -75,7 +75,9 @@ package struct FrameEncoder: Sendable {
         case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .appendRequest,
             .appendResponse, .timeoutNow, .snapshotChunk, .snapshotResponse, .fingerprint,
             .repairRequest, .repairResponse, .lossCheckRequest, .lossCheckResponse:
-            if version == .v1, CodecVersion(neededBy: message.body) > .v1 { return .inexpressible }
+            if version == .v1, CodecVersion(neededBy: message.body) > .v1 {
+                return .unsupportedByPeer
+            }
             write(message, group, version, into: &buffer)
             return .written
         }
@@ -86,14 +88,14 @@ package struct FrameEncoder: Sendable {
         _ notice: Notice,
         into buffer: inout ByteBuffer
     ) -> Encoding {
-        guard version >= .v2 else { return .inexpressible }
+        guard version >= .v2 else { return .unsupportedByPeer }
         begin(.notice, version)
         scratch.write(cluster)
         scratch.writeVarint(notice.from.rawValue)
         scratch.writeVarint(notice.to.rawValue)
         scratch.write(notice.isLowOnSpace)
         scratch.write(notice.time)
-        scratch.write(notice.met?.rawValue ?? 0)
+        scratch.write(notice.recordedIncarnation?.rawValue ?? 0)
         finish(into: &buffer)
         return .written
     }
@@ -110,11 +112,11 @@ package struct FrameEncoder: Sendable {
         } else {
             for (group, message) in deferred { write(message, group, version, into: &urgent) }
         }
-        dropTurn()
+        discardDeferred()
     }
 
     /// Drops the deferred heartbeats after their connection has closed.
-    package mutating func dropTurn() {
+    package mutating func discardDeferred() {
         deferred.beats.removeAll(keepingCapacity: true)
         deferred.answers.removeAll(keepingCapacity: true)
     }

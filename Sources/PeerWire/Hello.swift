@@ -52,7 +52,7 @@ package struct Hello: Hashable, Sendable {
         version: CodecVersion,
         level: ClusterLevel = .first,
         incarnation: Incarnation?,
-        origin: DataOrigin = .founded
+        origin: DataOrigin = .bootstrapped
     ) {
         self.cluster = cluster
         self.node = node
@@ -74,7 +74,7 @@ extension Hello {
 
     /// Whether any field cannot be expressed in a version 1 hello.
     var needsSupplement: Bool {
-        version > .v1 || level > .first || incarnation != nil || origin != .founded
+        version > .v1 || level > .first || incarnation != nil || origin != .bootstrapped
     }
 
     /// Returns the message that follows the hello to `peer`.

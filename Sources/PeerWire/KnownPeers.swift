@@ -146,7 +146,7 @@ extension Admission.Refusal {
             """
         case .otherOrigin(let id, .restored, .restored):
             """
-            node \(id.rawValue) was restored from another backup than this node, or with other \
+            node \(id.rawValue) and this node were restored from different backups, or with other \
             flags, another list of ended sessions or another configuration. Stop the wrong one, \
             move its data directory away, and run 'holdfast restore' for it exactly as for \
             the other nodes

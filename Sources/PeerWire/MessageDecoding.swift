@@ -49,7 +49,7 @@ extension ByteReader {
         case .snapshotResponse:
             let position = try readPosition()
             return .snapshotResponse(
-                SnapshotResponse(position: position, wanted: try readOffset())
+                SnapshotResponse(position: position, nextOffset: try readOffset())
             )
         case .fingerprint:
             let index = try readIndex()

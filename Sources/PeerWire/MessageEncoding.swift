@@ -51,7 +51,7 @@ extension ByteWriter {
             write(chunk)
         case .snapshotResponse(let response):
             write(response.position)
-            writeVarint(response.wanted)
+            writeVarint(response.nextOffset)
         case .fingerprint(let fingerprint):
             writeVarint(fingerprint.index.rawValue)
             write(fingerprint.value)

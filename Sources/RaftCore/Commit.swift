@@ -6,7 +6,7 @@ extension RaftNode {
     /// entries are committed indirectly because of the Log Matching Property."
     mutating func advanceLeaderCommit() {
         precondition(role == .leader)
-        guard let reached = quorum.reached(by: leading.progress.lazy.map(\.match)),
+        guard let reached = quorum.reached(by: leaderState.progress.lazy.map(\.match)),
             reached > commit, log.term(at: reached) == term
         else { return }
         advanceCommit(to: reached)
@@ -17,23 +17,23 @@ extension RaftNode {
         guard index > commit else { return }
         precondition(index <= log.last.index, "committed entries are in the log")
         if role == .leader {
-            leading.uncommittedBytes -= log.payloadBytes(after: commit, through: index)
+            leaderState.uncommittedBytes -= log.payloadBytes(after: commit, through: index)
         }
         commit = index
     }
 
     /// Whether this leader knows every entry that was committed before its term: it does as soon as
     /// it has committed an entry of its own term (section 8).
-    package var hasCommittedInTerm: Bool { role == .leader && commit >= leading.termStart }
+    package var hasCommittedInTerm: Bool { role == .leader && commit >= leaderState.termStart }
 
     /// Updates the leader's own progress from its disk, not from its memory. The followers can be a
     /// majority without the leader (dissertation section 10.2.1).
     mutating func recordOwnDurableLog() {
         guard role == .leader else { return }
         // A leader that is being removed counts only the others (dissertation section 4.2.2).
-        if let index = leading.progressIndex(of: id) {
-            leading.progress[index].match = log.durable
-            leading.progress[index].next = log.last.index.next
+        if let index = leaderState.progressIndex(of: id) {
+            leaderState.progress[index].match = log.durable
+            leaderState.progress[index].next = log.last.index.next
         }
         advanceLeaderCommit()
     }

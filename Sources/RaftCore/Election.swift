@@ -29,7 +29,7 @@ extension RaftNode {
             if role != .follower, !canCampaign { becomeFollower(term: term, leader: nil) }
             return
         }
-        if role != .follower { isCutOff = !isAnsweredByMajority }
+        if role != .follower { isPartitioned = !isAnsweredByMajority }
         startPreVote(&effects)
     }
 
@@ -58,20 +58,20 @@ extension RaftNode {
         guard !isDiskStalled else { return becomeFollower(term: term, leader: nil) }
         if electionElapsed >= configuration.electionTicks {
             electionElapsed = 0
-            leading.lastIndexAtQuorumCheck = log.last.index
-            leading.transfer = nil
+            leaderState.lastIndexAtQuorumCheck = log.last.index
+            leaderState.transfer = nil
             guard checkQuorum() else {
-                isCutOff = true
+                isPartitioned = true
                 becomeFollower(term: term, leader: nil)
                 return
             }
         }
-        leading.heartbeatElapsed += 1
-        if leading.heartbeatElapsed >= configuration.heartbeatTicks {
-            leading.heartbeatElapsed = 0
+        leaderState.heartbeatElapsed += 1
+        if leaderState.heartbeatElapsed >= configuration.heartbeatTicks {
+            leaderState.heartbeatElapsed = 0
             broadcastHeartbeat(&effects)
             probeStalledFollowers(&effects)
-            leading.retryStalledTransfers()
+            leaderState.retryStalledTransfers()
         }
     }
 
@@ -80,11 +80,11 @@ extension RaftNode {
     private mutating func checkQuorum() -> Bool {
         let ownID = id
         let isReached = quorum.isReached(
-            by: leading.progress.lazy.map { $0.id == ownID || $0.isActive }
+            by: leaderState.progress.lazy.map { $0.id == ownID || $0.isActive }
         )
-        for index in leading.progress.indices {
-            leading.progress[index].wasActive = leading.progress[index].isActive
-            leading.progress[index].isActive = false
+        for index in leaderState.progress.indices {
+            leaderState.progress[index].wasActive = leaderState.progress[index].isActive
+            leaderState.progress[index].isActive = false
         }
         return isReached
     }
@@ -134,8 +134,8 @@ extension RaftNode {
         }
         role = .follower
         leader = newLeader
-        failedReads += leading.reads.tokens
-        leading = LeaderState()
+        failedReads += leaderState.reads.tokens
+        leaderState = LeaderState()
         resetElectionTimer()
     }
 
@@ -185,7 +185,7 @@ extension RaftNode {
         electionElapsed = 0
         let start = log.last.index.next
         log.append(Entry(term: term, index: start, content: .noop))
-        leading = LeaderState(
+        leaderState = LeaderState(
             // Section 5.3: nextIndex starts just after the last entry of the leader's log.
             progress: membership.members.map { Progress(id: $0.id, next: start) },
             termStart: start,

@@ -30,7 +30,7 @@ extension RaftNode {
         case .candidate: return vote == id ? nil : "a candidate has not voted for itself"
         case .follower, .preCandidate:
             if leader == id { return "a node that does not lead follows itself" }
-            return leading.progress.isEmpty ? nil : "a node that does not lead tracks progress"
+            return leaderState.progress.isEmpty ? nil : "a node that does not lead tracks progress"
         }
     }
 
@@ -38,10 +38,10 @@ extension RaftNode {
         if leader != id { return "a leader follows another node" }
         if vote != id { return "a leader has not voted for itself" }
         if sawStaleCandidate { return "a leader remembers a stale candidate" }
-        if leading.progress.map(\.id) != membership.members.map(\.id) {
+        if leaderState.progress.map(\.id) != membership.members.map(\.id) {
             return "progress does not match the members"
         }
-        for follower in leading.progress {
+        for follower in leaderState.progress {
             if follower.match >= follower.next { return "match is not before next" }
             if follower.match > log.last.index { return "match is after the end of the log" }
             if follower.id == id, follower.match > log.durable {
@@ -49,25 +49,26 @@ extension RaftNode {
             }
         }
         var queueNumbers: Set<UInt64> = []
-        for case .snapshot(let transfer) in leading.progress.map(\.state) {
+        for case .snapshot(let transfer) in leaderState.progress.map(\.state) {
             if !queueNumbers.insert(transfer.queueNumber).inserted {
                 return "two transfers have the same queue number"
             }
-            if transfer.queueNumber > leading.lastQueueNumber {
+            if transfer.queueNumber > leaderState.lastQueueNumber {
                 return "a transfer has a queue number that was never assigned"
             }
             if transfer.mark.position.index < log.base.index {
                 return "a transfer ends before the start of the log"
             }
         }
-        if leading.termStart > log.base.index, log.term(at: leading.termStart) != term {
+        if leaderState.termStart > log.base.index, log.term(at: leaderState.termStart) != term {
             return "the term does not start with its own entry"
         }
         var bytes = 0
         for entry in log.slice(after: commit, through: log.last.index) {
             bytes += entry.payloadBytes
         }
-        return bytes == leading.uncommittedBytes ? nil : "the count of uncommitted bytes is wrong"
+        return bytes == leaderState.uncommittedBytes
+            ? nil : "the count of uncommitted bytes is wrong"
     }
 
     /// Checks that the membership in force is the newest one of the snapshot and the log.

@@ -11,21 +11,21 @@ struct Transfer: Hashable, Sendable {
 extension RaftNode {
     mutating func transferLeadership(to target: NodeID, _ effects: inout Effects) {
         guard role == .leader, target != id, membership.isVoter(target) else { return }
-        if leading.transfer?.target == target { return }
+        if leaderState.transfer?.target == target { return }
         // The transfer times out at the next quorum check; a new target must not extend it.
-        if leading.transfer == nil { electionElapsed = 0 }
-        leading.transfer = Transfer(target: target, isTimeoutNowSent: false)
+        if leaderState.transfer == nil { electionElapsed = 0 }
+        leaderState.transfer = Transfer(target: target, isTimeoutNowSent: false)
         sendTimeoutNowIfCaughtUp(&effects)
     }
 
     /// Sends TimeoutNow, once, when the target has the whole log. This ends the leader's lease.
     mutating func sendTimeoutNowIfCaughtUp(_ effects: inout Effects) {
-        guard role == .leader, let pending = leading.transfer, !pending.isTimeoutNowSent,
-            let index = leading.progressIndex(of: pending.target),
-            leading.progress[index].match == log.last.index
+        guard role == .leader, let pending = leaderState.transfer, !pending.isTimeoutNowSent,
+            let index = leaderState.progressIndex(of: pending.target),
+            leaderState.progress[index].match == log.last.index
         else { return }
-        leading.transfer?.isTimeoutNowSent = true
-        leading.isLeaseForfeited = true
+        leaderState.transfer?.isTimeoutNowSent = true
+        leaderState.isLeaseForfeited = true
         effects.send.append(envelope(to: pending.target, .timeoutNow))
     }
 

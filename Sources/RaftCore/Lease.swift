@@ -36,13 +36,13 @@ extension RaftNode {
     /// The time until which no other leader can be elected; `nil` if there is no lease.
     package var leaseEnd: Instant? {
         guard case .lease(let drift) = configuration.reads, role == .leader,
-            leading.transfer == nil, !leading.isLeaseForfeited, hasCommittedInTerm
+            leaderState.transfer == nil, !leaderState.isLeaseForfeited, hasCommittedInTerm
         else { return nil }
         // A leader does not vote for others while it leads.
         let ownID = id
         let now = now
         let confirmed = quorum.reached(
-            by: leading.progress.lazy.map { $0.id == ownID ? now : $0.confirmedAt }
+            by: leaderState.progress.lazy.map { $0.id == ownID ? now : $0.confirmedAt }
         )
         guard let confirmed, confirmed > .zero else { return nil }
         return confirmed.advanced(
@@ -53,7 +53,7 @@ extension RaftNode {
     /// Fails the lease reads in `effects` if this node has since sent TimeoutNow or stepped down:
     /// the reads could be served after another node was elected.
     func withdrawLeaseReads(_ effects: inout Effects) {
-        guard leading.isLeaseForfeited || role != .leader else { return }
+        guard leaderState.isLeaseForfeited || role != .leader else { return }
         for readable in effects.readable where readable.validUntil != nil {
             effects.unreadable.append(readable.token)
         }

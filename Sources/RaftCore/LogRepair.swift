@@ -101,7 +101,7 @@ extension RaftNode {
         _ effects: inout Effects
     ) {
         guard let index = markActive(follower) else { return }
-        let match = leading.progress[index].match
+        let match = leaderState.progress[index].match
         let acknowledged = LogPosition(term: log.term(at: match) ?? .zero, index: match)
         let response = LossCheckResponse(token: request.token, acknowledged: acknowledged)
         effects.send.append(envelope(to: follower, .lossCheckResponse(response)))
@@ -159,8 +159,8 @@ extension RaftNode {
         _ effects: inout Effects
     ) {
         guard let index = markActive(follower) else { return }
-        if leading.progress[index].match > request.agreed {
-            leading.progress[index].lost(after: request.agreed)
+        if leaderState.progress[index].match > request.agreed {
+            leaderState.progress[index].lost(after: request.agreed)
         }
         let response = RepairResponse(token: request.token, last: log.last.index)
         effects.send.append(envelope(to: follower, .repairResponse(response)))

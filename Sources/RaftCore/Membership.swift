@@ -27,7 +27,7 @@ package enum MemberRole: UInt8, Hashable, Sendable {
     package var isLearner: Bool { self == .learner || self == .joining }
     /// Whether the member votes in one of the two configurations of a joint phase. Outside of a
     /// joint phase only the new configuration exists.
-    package func votes(in voterSet: Half) -> Bool {
+    package func votes(in voterSet: VoterSet) -> Bool {
         switch self {
         case .learner, .joining: false
         case .voter: true
@@ -38,7 +38,7 @@ package enum MemberRole: UInt8, Hashable, Sendable {
 }
 
 /// The two configurations of a joint membership.
-package enum Half: Hashable, Sendable {
+package enum VoterSet: Hashable, Sendable {
     case old
     case new
 }

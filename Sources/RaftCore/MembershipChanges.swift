@@ -35,7 +35,7 @@ extension RaftNode {
     private var reasonToRefuseChanges: MembershipRefusal? {
         guard role == .leader else { return .notLeader(leader) }
         let isPreviousChangeDone = history.currentIndex <= commit && !membership.isJoint
-        return isPreviousChangeDone && hasCommittedInTerm && leading.transfer == nil
+        return isPreviousChangeDone && hasCommittedInTerm && leaderState.transfer == nil
             ? nil : .inProgress
     }
 
@@ -86,7 +86,7 @@ extension RaftNode {
     private mutating func appendMembership(_ membership: Membership) {
         let entry = Entry(term: term, index: log.last.index.next, content: .membership(membership))
         log.append(entry)
-        leading.uncommittedBytes += entry.payloadBytes
+        leaderState.uncommittedBytes += entry.payloadBytes
         if history.append(entry) { membershipChanged() }
     }
 
@@ -94,10 +94,10 @@ extension RaftNode {
     mutating func membershipChanged() {
         quorum = Quorum(membership)
         guard role == .leader else { return }
-        let before = leading.progress
+        let before = leaderState.progress
         // A new member is sent the entry that adds it. Otherwise nothing would probe it while the
         // group is idle.
-        leading.progress = membership.members.map { member in
+        leaderState.progress = membership.members.map { member in
             before.first { $0.id == member.id }
                 ?? Progress(id: member.id, next: history.currentIndex)
         }
@@ -117,7 +117,7 @@ extension RaftNode {
             return
         } else if !membership.isVoter(id) {
             leaveGroup(&effects)
-        } else if leading.transfer == nil, let id = learnerToPromote {
+        } else if leaderState.transfer == nil, let id = learnerToPromote {
             let promoted = membership.promoting(id)
             if isReachable(promoted) { appendMembership(promoted) }
         }
@@ -146,7 +146,7 @@ extension RaftNode {
         guard let follower = progressOf(id), case .replicate = follower.state else { return false }
         let isLagSmall = lag(of: id) <= configuration.limits.promotionLagMax
         return follower.isRecentlyActive
-            && (isLagSmall || follower.match >= leading.lastIndexAtQuorumCheck)
+            && (isLagSmall || follower.match >= leaderState.lastIndexAtQuorumCheck)
     }
 
     private func lag(of id: NodeID) -> Int {
@@ -158,10 +158,10 @@ extension RaftNode {
     /// over at once.
     private mutating func leaveGroup(_ effects: inout Effects) {
         broadcastHeartbeat(&effects)
-        let voters = leading.progress.filter { membership.isVoter($0.id) }
+        let voters = leaderState.progress.filter { membership.isVoter($0.id) }
         // On a tie, prefer the voter that was already sent TimeoutNow: a second candidate would
         // split the vote.
-        let transferTarget = leading.transfer.flatMap { $0.isTimeoutNowSent ? $0.target : nil }
+        let transferTarget = leaderState.transfer.flatMap { $0.isTimeoutNowSent ? $0.target : nil }
         func rank(_ voter: Progress) -> (Int, LogIndex, Int) {
             (voter.isRecentlyActive ? 1 : 0, voter.match, voter.id == transferTarget ? 1 : 0)
         }
@@ -171,7 +171,9 @@ extension RaftNode {
         becomeFollower(term: term, leader: nil)
     }
 
-    private func progressOf(_ id: NodeID) -> Progress? { leading.progress.first { $0.id == id } }
+    private func progressOf(_ id: NodeID) -> Progress? {
+        leaderState.progress.first { $0.id == id }
+    }
 }
 
 extension Membership {

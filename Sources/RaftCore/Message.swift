@@ -160,11 +160,11 @@ package struct SnapshotResponse: Hashable, Sendable {
     package var position: LogPosition
     /// The next offset that the receiver needs; it has all earlier bytes. 0 restarts the transfer.
     /// A completed installation is reported separately, with `AppendResponse.accepted`.
-    package var wanted: UInt64
+    package var nextOffset: UInt64
 
-    package init(position: LogPosition, wanted: UInt64) {
+    package init(position: LogPosition, nextOffset: UInt64) {
         self.position = position
-        self.wanted = wanted
+        self.nextOffset = nextOffset
     }
 }
 

@@ -34,7 +34,7 @@ package struct Quorum: Hashable, Sendable {
     private func reached<Value: Comparable>(
         by values: some Collection<Value>,
         size: Int,
-        in voterSet: Half
+        in voterSet: VoterSet
     ) -> Value? {
         var best: Value?
         for (member, candidate) in zip(members, values) where member.role.votes(in: voterSet) {

@@ -33,7 +33,7 @@ package struct RaftNode: Sendable {
     /// The leader of `term`, if this node has received a message from it.
     package internal(set) var leader: NodeID?
     /// Whether this node has no leader and, when it last tried, did not reach a majority.
-    package internal(set) var isCutOff = false
+    package internal(set) var isPartitioned = false
     /// Invariant: never decreases, and never exceeds the last entry of the log.
     package internal(set) var commit: LogIndex
 
@@ -55,7 +55,7 @@ package struct RaftNode: Sendable {
     var ballot = Ballot()
 
     /// The leader's state; empty in other roles.
-    var leading = LeaderState()
+    var leaderState = LeaderState()
     /// Read barriers of a leadership that ended; reported at the next flush.
     var failedReads: [ReadToken] = []
     /// Snapshot bytes that may still be sent in this tick.
@@ -157,11 +157,11 @@ package struct RaftNode: Sendable {
 
     /// The progress of each member, in the order of the membership. Empty if this node does not
     /// lead.
-    package var progress: [Progress] { leading.progress }
+    package var progress: [Progress] { leaderState.progress }
 
     /// Whether leadership is being transferred: proposals are refused until the transfer succeeds
     /// or times out.
-    package var isTransferring: Bool { leading.transfer != nil }
+    package var isTransferring: Bool { leaderState.transfer != nil }
 
     var hardState: HardState {
         HardState(term: term, vote: vote, commit: commit, isRepairing: isRepairing)
@@ -219,7 +219,7 @@ package struct RaftNode: Sendable {
             appliedReported = commit
             effects.applyThrough = commit
         }
-        if leader != nil { isCutOff = false }
+        if leader != nil { isPartitioned = false }
         let leadership = Leadership(role: role, term: term, leader: leader)
         if leadership != lastReported {
             lastReported = leadership

@@ -32,16 +32,16 @@ struct ReadQueue: Sendable {
 extension RaftNode {
     /// Confirms a barrier at once if the leader holds a lease; otherwise queues it for a round.
     mutating func read(_ token: ReadToken, _ effects: inout Effects) {
-        guard role == .leader, leading.reads.count < configuration.limits.waitingReadsMax else {
+        guard role == .leader, leaderState.reads.count < configuration.limits.waitingReadsMax else {
             effects.unreadable.append(token)
             return
         }
         if let leaseEnd, leaseEnd > now {
             effects.readable.append(Readable(token: token, index: commit, validUntil: leaseEnd))
         } else if hasCommittedInTerm {
-            leading.reads.next.append(ReadQueue.PendingRead(token: token, index: commit))
+            leaderState.reads.next.append(ReadQueue.PendingRead(token: token, index: commit))
         } else {
-            leading.reads.beforeFirstCommit.append(token)
+            leaderState.reads.beforeFirstCommit.append(token)
         }
     }
 
@@ -50,20 +50,20 @@ extension RaftNode {
         effects.unreadable.append(contentsOf: failedReads)
         failedReads.removeAll(keepingCapacity: true)
         guard role == .leader else { return }
-        if hasCommittedInTerm, !leading.reads.beforeFirstCommit.isEmpty {
-            for token in leading.reads.beforeFirstCommit {
-                leading.reads.next.append(ReadQueue.PendingRead(token: token, index: commit))
+        if hasCommittedInTerm, !leaderState.reads.beforeFirstCommit.isEmpty {
+            for token in leaderState.reads.beforeFirstCommit {
+                leaderState.reads.next.append(ReadQueue.PendingRead(token: token, index: commit))
             }
-            leading.reads.beforeFirstCommit.removeAll(keepingCapacity: true)
+            leaderState.reads.beforeFirstCommit.removeAll(keepingCapacity: true)
         }
         // A removed member may have reduced the majority since the round started.
         confirmReads(&effects)
-        guard leading.reads.inRound.isEmpty, !leading.reads.next.isEmpty else { return }
+        guard leaderState.reads.inRound.isEmpty, !leaderState.reads.next.isEmpty else { return }
         // Send only to the followers that confirmed the previous reads first, if they still form a
         // majority, because each message costs both sides as much as the read itself. If one of
         // them does not respond, the next regular heartbeat goes to all followers, confirms the
         // reads and updates `isInReadQuorum`.
-        let hasReadQuorum = quorum.isReached(by: leading.progress.lazy.map(\.isInReadQuorum))
+        let hasReadQuorum = quorum.isReached(by: leaderState.progress.lazy.map(\.isInReadQuorum))
         broadcastHeartbeat(toReadQuorumOnly: hasReadQuorum, &effects)
         // A leader that is the only voter is the majority.
         confirmReads(&effects)
@@ -71,18 +71,19 @@ extension RaftNode {
 
     /// Serves the barriers in `inRound` if a majority has confirmed their round.
     mutating func confirmReads(_ effects: inout Effects) {
-        guard !leading.reads.inRound.isEmpty else { return }
-        let awaitedRound = leading.reads.awaitedRound
-        guard let confirmed = quorum.reached(by: leading.progress.lazy.map(\.round)),
+        guard !leaderState.reads.inRound.isEmpty else { return }
+        let awaitedRound = leaderState.reads.awaitedRound
+        guard let confirmed = quorum.reached(by: leaderState.progress.lazy.map(\.round)),
             confirmed >= awaitedRound
         else { return }
-        for index in leading.progress.indices {
-            leading.progress[index].isInReadQuorum = leading.progress[index].round >= awaitedRound
+        for index in leaderState.progress.indices {
+            leaderState.progress[index].isInReadQuorum =
+                leaderState.progress[index].round >= awaitedRound
         }
-        for waiting in leading.reads.inRound {
+        for waiting in leaderState.reads.inRound {
             effects.readable.append(Readable(token: waiting.token, index: waiting.index))
         }
-        leading.reads.inRound.removeAll(keepingCapacity: true)
+        leaderState.reads.inRound.removeAll(keepingCapacity: true)
     }
 }
 

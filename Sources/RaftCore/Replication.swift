@@ -16,25 +16,25 @@ extension RaftNode {
         }
         let entry = Entry(term: term, index: log.last.index.next, content: .command(payload))
         log.append(entry)
-        leading.uncommittedBytes += entry.payloadBytes
+        leaderState.uncommittedBytes += entry.payloadBytes
         effects.accepted.append(Accepted(token: token, position: entry.position))
     }
 
     private func refusal(of payload: ArraySlice<UInt8>) -> Refusal? {
         guard role == .leader else { return .notLeader(leader) }
-        if leading.transfer != nil { return .transferring }
+        if leaderState.transfer != nil { return .transferring }
         // With nothing uncommitted, accept a proposal of any size, or it could never succeed.
         let isOverLimit =
-            leading.uncommittedBytes + payload.count > configuration.limits.uncommittedBytesMax
-        return isOverLimit && leading.uncommittedBytes > 0 ? .overloaded : nil
+            leaderState.uncommittedBytes + payload.count > configuration.limits.uncommittedBytesMax
+        return isOverLimit && leaderState.uncommittedBytes > 0 ? .overloaded : nil
     }
 
     /// Sends each follower the entries that it lacks, as far as its window allows.
     mutating func replicate(_ effects: inout Effects) {
         guard role == .leader else { return }
-        for index in leading.progress.indices where leading.progress[index].id != id {
-            while leading.progress[index].next <= log.last.index,
-                leading.progress[index].canSend(configuration.limits)
+        for index in leaderState.progress.indices where leaderState.progress[index].id != id {
+            while leaderState.progress[index].next <= log.last.index,
+                leaderState.progress[index].canSend(configuration.limits)
             {
                 sendAppend(to: index, &effects)
             }
@@ -44,7 +44,7 @@ extension RaftNode {
     /// Sends one AppendEntries to the follower at `index` in `progress`, or starts a snapshot
     /// transfer.
     private mutating func sendAppend(to index: Int, _ effects: inout Effects) {
-        let follower = leading.progress[index]
+        let follower = leaderState.progress[index]
         let previous = follower.next.previous
         guard let previousTerm = log.term(at: previous) else {
             // The entries that the follower needs are compacted.
@@ -68,17 +68,17 @@ extension RaftNode {
             commit: commit
         )
         effects.send.append(envelope(to: follower.id, .appendRequest(request)))
-        leading.progress[index].sent(through: entries.last?.index ?? previous, bytes: bytes)
+        leaderState.progress[index].sent(through: entries.last?.index ?? previous, bytes: bytes)
     }
 
     /// Starts a round of heartbeats (`ReadIndex.swift`). Responses to it confirm that this node was
     /// still the leader when the round was sent.
     mutating func broadcastHeartbeat(toReadQuorumOnly: Bool = false, _ effects: inout Effects) {
-        leading.startRound(of: id, at: now)
-        for follower in leading.progress
+        leaderState.startRound(of: id, at: now)
+        for follower in leaderState.progress
         where follower.id != id && (follower.isInReadQuorum || !toReadQuorumOnly) {
             let followerCommit = min(commit, follower.match)
-            let heartbeat = Heartbeat(commit: followerCommit, round: leading.rounds.newest)
+            let heartbeat = Heartbeat(commit: followerCommit, round: leaderState.rounds.newest)
             effects.send.append(envelope(to: follower.id, .heartbeat(heartbeat)))
         }
     }
@@ -88,9 +88,9 @@ extension RaftNode {
     /// state. If the outstanding entries have been compacted, starts a snapshot transfer instead:
     /// with a full window, `replicate` would never notice that the follower needs one.
     mutating func probeStalledFollowers(_ effects: inout Effects) {
-        for index in leading.progress.indices where leading.progress[index].id != id {
-            let follower = leading.progress[index]
-            leading.progress[index].matchAtHeartbeat = follower.match
+        for index in leaderState.progress.indices where leaderState.progress[index].id != id {
+            let follower = leaderState.progress[index]
+            leaderState.progress[index].matchAtHeartbeat = follower.match
             guard case .replicate = follower.state, follower.match < follower.next.previous,
                 follower.match == follower.matchAtHeartbeat
             else { continue }
@@ -116,12 +116,12 @@ extension RaftNode {
         case .accepted(let match):
             // No follower can have more entries than this leader sent it in this term.
             guard match <= log.last.index else { return }
-            leading.progress[index].accepted(match, base: log.base.index)
+            leaderState.progress[index].accepted(match, base: log.base.index)
             advanceLeaderCommit()
             sendTimeoutNowIfCaughtUp(&effects)
         case .rejected(let previous, let hint):
             let agreement = log.lastPosition(atOrBefore: hint.index, termAtMost: hint.term)
-            leading.progress[index].rejected(previous: previous, retryAfter: agreement.index)
+            leaderState.progress[index].rejected(previous: previous, retryAfter: agreement.index)
         case .stale:
             break
         }
@@ -133,16 +133,18 @@ extension RaftNode {
         _ effects: inout Effects
     ) {
         guard let index = markActive(follower) else { return }
-        leading.progress[index].resumeProbe()
-        leading.confirm(response.round, by: index)
+        leaderState.progress[index].resumeProbe()
+        leaderState.confirm(response.round, by: index)
         confirmReads(&effects)
     }
 
     /// Records that a follower has sent a message to this leader. Returns its index in `progress`;
     /// `nil` if this node does not lead, or if the follower is not a member.
     mutating func markActive(_ follower: NodeID) -> Int? {
-        guard role == .leader, let index = leading.progressIndex(of: follower) else { return nil }
-        leading.progress[index].isActive = true
+        guard role == .leader, let index = leaderState.progressIndex(of: follower) else {
+            return nil
+        }
+        leaderState.progress[index].isActive = true
         return index
     }
 }

@@ -88,7 +88,7 @@ extension RaftNode {
         from sender: NodeID,
         _ effects: inout Effects
     ) {
-        let answer = SnapshotResponse(position: position, wanted: offset)
+        let answer = SnapshotResponse(position: position, nextOffset: offset)
         effects.send.append(envelope(to: sender, .snapshotResponse(answer)))
     }
 
@@ -162,7 +162,7 @@ extension RaftNode {
     package func strandsFollower(snapshotAt index: LogIndex) -> Bool {
         guard role == .leader else { return false }
         let target = compactionTarget(of: index)
-        return leading.progress.contains { follower in
+        return leaderState.progress.contains { follower in
             guard follower.id != id, follower.isRecentlyActive, let last = follower.expectedMatch
             else {
                 return false

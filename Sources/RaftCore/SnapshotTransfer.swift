@@ -43,12 +43,12 @@ package struct SnapshotTransfer: Hashable, Sendable {
 extension RaftNode {
     /// Starts a snapshot transfer, because the entries that the follower needs are compacted.
     mutating func startSnapshot(to index: Int) {
-        leading.progress[index].state = .snapshot(nextTransfer())
+        leaderState.progress[index].state = .snapshot(nextTransfer())
     }
 
     /// Creates a transfer of the newest snapshot at the back of the queue.
     private mutating func nextTransfer() -> SnapshotTransfer {
-        SnapshotTransfer(mark: snapshot, queueNumber: leading.nextQueueNumber())
+        SnapshotTransfer(mark: snapshot, queueNumber: leaderState.nextQueueNumber())
     }
 
     /// Requests chunks from the driver, within the limits on streams and on bytes per tick.
@@ -56,7 +56,7 @@ extension RaftNode {
         guard role == .leader else { return }
         var lastServed: UInt64 = 0
         for _ in 0..<configuration.limits.snapshotStreamsMax {
-            guard let next = leading.transfer(after: lastServed) else { return }
+            guard let next = leaderState.transfer(after: lastServed) else { return }
             lastServed = next.transfer.queueNumber
             guard case .waiting = next.transfer.phase, snapshotBudget > 0 else { continue }
             fetchChunk(for: next.index, next.transfer, &effects)
@@ -70,13 +70,13 @@ extension RaftNode {
     ) {
         var transfer = transfer
         transfer.phase = .fetching
-        leading.progress[index].state = .snapshot(transfer)
+        leaderState.progress[index].state = .snapshot(transfer)
         let bytesMax = configuration.limits.snapshotChunkBytesMax
         // Charge the budget now, so that several requests in one tick cannot overspend it.
         snapshotBudget -= bytesMax
         effects.fetch.append(
             SnapshotFetch(
-                follower: leading.progress[index].id,
+                follower: leaderState.progress[index].id,
                 mark: transfer.mark,
                 offset: transfer.acknowledged,
                 bytesMax: bytesMax
@@ -90,8 +90,8 @@ extension RaftNode {
         _ chunk: FetchedChunk,
         _ effects: inout Effects
     ) {
-        guard role == .leader, let index = leading.progressIndex(of: fetch.follower),
-            case .snapshot(var transfer) = leading.progress[index].state,
+        guard role == .leader, let index = leaderState.progressIndex(of: fetch.follower),
+            case .snapshot(var transfer) = leaderState.progress[index].state,
             transfer.mark == fetch.mark, transfer.acknowledged == fetch.offset
         else { return }
         // Accept the chunk even if the read was so slow that the transfer was requeued.
@@ -115,7 +115,7 @@ extension RaftNode {
         case .gone:
             transfer = nextTransfer()
         }
-        leading.progress[index].state = .snapshot(transfer)
+        leaderState.progress[index].state = .snapshot(transfer)
     }
 
     /// Advances, rewinds or restarts a transfer, according to the offset that the follower
@@ -126,19 +126,19 @@ extension RaftNode {
         _ effects: inout Effects
     ) {
         guard let index = markActive(follower) else { return }
-        guard case .snapshot(var transfer) = leading.progress[index].state,
+        guard case .snapshot(var transfer) = leaderState.progress[index].state,
             transfer.mark.position == response.position
         else { return }
         switch transfer.phase {
-        case .sent(let end, let isLast) where response.wanted == end:
+        case .sent(let end, let isLast) where response.nextOffset == end:
             transfer.heartbeatsIdle = 0
             transfer.acknowledged = end
             // After the last chunk, wait for the follower to acknowledge the whole snapshot.
             if !isLast { transfer.phase = .waiting }
-        case .sent where response.wanted == transfer.acknowledged:
+        case .sent where response.nextOffset == transfer.acknowledged:
             // A duplicate of the response that requested the chunk in flight.
             return
-        case .sent(_, let isLast) where response.wanted == 0:
+        case .sent(_, let isLast) where response.nextOffset == 0:
             // The follower restarted, or found the complete snapshot damaged. If the leader's copy
             // is damaged too, resending it would fail forever. So request a new snapshot and let
             // `retryStalledTransfers` resume the transfer later.
@@ -151,25 +151,25 @@ extension RaftNode {
         case .sent:
             // The offsets disagree, perhaps because a duplicate of an old response rewound the
             // transfer. Adopt the follower's offset, which it reports after each chunk.
-            transfer.acknowledged = response.wanted
+            transfer.acknowledged = response.nextOffset
             transfer.phase = .waiting
         case .waiting, .fetching:
             // The follower stored the chunk so slowly that the transfer was requeued.
-            guard let chunk = transfer.lastSent, chunk.end == response.wanted,
+            guard let chunk = transfer.lastSent, chunk.end == response.nextOffset,
                 chunk.end > transfer.acknowledged
             else { return }
             transfer.heartbeatsIdle = 0
             transfer.acknowledged = chunk.end
             transfer.phase = chunk.isLast ? .sent(end: chunk.end, isLast: true) : .waiting
         }
-        leading.progress[index].state = .snapshot(transfer)
+        leaderState.progress[index].state = .snapshot(transfer)
     }
 
     /// Switches each transfer to the newest snapshot if no chunk is acknowledged yet, or if the
     /// entries that follow its current snapshot have been compacted.
     mutating func switchTransfersToNewestSnapshot() {
-        for index in leading.progress.indices {
-            guard case .snapshot(let transfer) = leading.progress[index].state,
+        for index in leaderState.progress.indices {
+            guard case .snapshot(let transfer) = leaderState.progress[index].state,
                 transfer.mark != snapshot
             else { continue }
             guard transfer.acknowledged == 0 else {
@@ -179,7 +179,7 @@ extension RaftNode {
             // A waiting transfer keeps its queue number, and a stalled one stays stalled.
             var renewed = SnapshotTransfer(mark: snapshot, queueNumber: transfer.queueNumber)
             renewed.heartbeatsIdle = transfer.heartbeatsIdle
-            leading.progress[index].state = .snapshot(renewed)
+            leaderState.progress[index].state = .snapshot(renewed)
         }
     }
 }

@@ -37,7 +37,7 @@ extension Replica {
         case .write(let submitted):
             // Level 1 does not record the requesting user, so strip the user from the command.
             let omitsRequester = machine.level == .first && submitted.level == .first
-            let command = omitsRequester ? submitted.plain : submitted
+            let command = omitsRequester ? submitted.withoutRequester : submitted
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             if isMemoryFull, command.addsState { return effects.answer(token, .noMemory) }

@@ -34,7 +34,7 @@ extension Replica {
             let validation = machine.validate(
                 proof,
                 now: machine.time,
-                purpose: proof.purpose.logged
+                purpose: proof.purpose.afterLogging
             )
             effects.answer(token, .validated(validation, validUntil: nil))
         }
@@ -61,8 +61,8 @@ extension Replica {
             )
             var commandIndex = 0
             while let command = try entry.next() {
-                if case .raiseLevel(let level) = command.plain, level > latestLevel {
-                    stop(.newerLevel(group, level, understood: latestLevel))
+                if case .raiseLevel(let level) = command.withoutRequester, level > latestLevel {
+                    stop(.newerLevel(group, level, supported: latestLevel))
                     return true
                 }
                 let outcome = machine.apply(command)

@@ -21,12 +21,12 @@ extension Replica {
 
     /// The reason for refusing a write at the group's level; `nil` if it is allowed.
     func refusal(of command: Command) -> Answer? {
-        guard case .raiseLevel(let targetLevel) = command.plain else {
+        guard case .raiseLevel(let targetLevel) = command.withoutRequester else {
             return command.level > machine.level ? .levelTooLow(needed: command.level) : nil
         }
         // `raiseLevel` itself does not exist at level 1.
         let outdatedMembers = members(below: max(targetLevel, .second))
-        return outdatedMembers.isEmpty ? nil : .notUnderstood(by: outdatedMembers)
+        return outdatedMembers.isEmpty ? nil : .levelUnsupported(by: outdatedMembers)
     }
 
     /// The members that do not support a level, as far as this node knows.
@@ -65,7 +65,7 @@ extension Command {
     package var level: ClusterLevel {
         switch self {
         case .raiseLevel(let level): level
-        case .asked(let command, by: _): command.level
+        case .audited(let command, by: _): command.level
         case .user, .report: .second
         case .create, .touch, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
             .rotate, .lock, .unlock, .misuse, .challenge, .prove, .setPolicy, .endPolicy, .set,

@@ -28,8 +28,8 @@ extension Replica {
             position: LogPosition(term: term, index: applied),
             membership: membership
         )
-        snapshots.cut(at: applied)
-        effects.cut = SnapshotCut(mark: mark, machine: machine)
+        snapshots.started(at: applied)
+        effects.snapshotToWrite = SnapshotCapture(mark: mark, machine: machine)
     }
 
     /// Requests a snapshot that covers the entry at `index`, which must be applied. `raft.snapshot`
@@ -42,13 +42,13 @@ extension Replica {
     /// Requests a new snapshot, even at the same entry, because the newest is unreadable.
     package mutating func snapshotLost() { snapshots.request() }
 
-    /// Records that the snapshot of `effects.cut` is durable, so the log up to it can be removed.
+    /// Records that `effects.snapshotToWrite` is durable, so the log up to it can be removed.
     package mutating func snapshotStored(_ mark: SnapshotMark) {
         snapshots.stored()
         raft.step(.snapshotStored(mark), into: &raftEffects)
     }
 
-    /// Records that the snapshot of `effects.cut` was abandoned: it was superseded by a newer one
+    /// Records that `effects.snapshotToWrite` was abandoned: it was superseded by a newer one
     /// from the leader, or the disk was full. The log stays. The next snapshot is created when it
     /// is due, or after a pause if a follower needs one.
     package mutating func snapshotAbandoned() { snapshots.abandoned(in: ticks) }
@@ -68,7 +68,7 @@ extension Replica {
     /// ignored if this replica has committed later entries meanwhile.
     package mutating func snapshotReceived(_ mark: SnapshotMark, _ machine: SessionMachine) {
         raft.step(.snapshotReceived(mark), into: &raftEffects)
-        if raftEffects.restore == mark { received = SnapshotCut(mark: mark, machine: machine) }
+        if raftEffects.restore == mark { received = SnapshotCapture(mark: mark, machine: machine) }
     }
 
     /// Records that the received snapshot at `position` is invalid.

@@ -77,7 +77,7 @@ package struct Replica: Sendable {
     var barriers = ReadBarriers()
     var snapshots: SnapshotPolicy
     /// A received snapshot that the core will load at the end of the turn.
-    var received: SnapshotCut?
+    var received: SnapshotCapture?
     /// This replica's recent fingerprints.
     var checkpoints: Checkpoints
     /// The fingerprints that a leader has collected from all replicas.
@@ -171,7 +171,7 @@ package struct Replica: Sendable {
         ticks += 1
         // Without a majority this node can neither lead nor learn the outcome of a write. An early
         // error lets clients try another node.
-        let waitMax = raft.isCutOff ? 2 * raft.configuration.electionTicks : .max
+        let waitMax = raft.isPartitioned ? 2 * raft.configuration.electionTicks : .max
         let parkingCutoff = ticks - min(tuning.parkingTicks, waitMax)
         let pendingCutoff = ticks - min(tuning.pendingTicks, waitMax)
         for token in parkedRequests.expire(before: parkingCutoff) {

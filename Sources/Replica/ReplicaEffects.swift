@@ -13,7 +13,7 @@ package enum StopReason: Hashable, Sendable {
     /// A committed entry cannot be decoded by this build.
     case undecodableEntry(GroupID, LogPosition)
     /// The group is at a higher level than this build supports.
-    case newerLevel(GroupID, ClusterLevel, understood: ClusterLevel)
+    case newerLevel(GroupID, ClusterLevel, supported: ClusterLevel)
     /// After this entry, the state differed from that of a majority of the group.
     case diverged(GroupID, LogIndex)
     /// Data in memory has changed since it was written.
@@ -33,9 +33,9 @@ extension StopReason: CustomStringConvertible {
         case .undecodableEntry(let group, let position):
             "this version cannot read entry \(position.index.rawValue) of group "
                 + "\(group.rawValue). Start the version of holdfastd that wrote it."
-        case .newerLevel(let group, let level, let understood):
+        case .newerLevel(let group, let level, let supported):
             "group \(group.rawValue) is at level \(level), and this version only supports levels "
-                + "up to \(understood). Start the version of holdfastd that the other nodes run. "
+                + "up to \(supported). Start the version of holdfastd that the other nodes run. "
                 + "This node's data is unchanged."
         case .diverged(let group, let index):
             "the state of group \(group.rawValue) after entry \(index.rawValue) differs from the "
@@ -50,7 +50,7 @@ extension StopReason: CustomStringConvertible {
 
 /// A request to snapshot the state machine as of `mark`. `machine` shares memory with the live
 /// state machine (copy-on-write), so release it promptly.
-package struct SnapshotCut: Sendable {
+package struct SnapshotCapture: Sendable {
     package var mark: SnapshotMark
     package var machine: SessionMachine
 
@@ -74,7 +74,7 @@ package struct ReplicaEffects: Sendable {
     package var membership: Membership?
     /// A snapshot to create. Call `snapshotStored` when it is durable, or `snapshotAbandoned`. One
     /// at a time.
-    package var cut: SnapshotCut?
+    package var snapshotToWrite: SnapshotCapture?
     /// Chunks to read from this node's snapshot. Call `fetched` with each.
     package var fetch: [SnapshotFetch] = []
     /// Chunks of a leader's snapshot to store in order. Call `chunkStored` after each. After the
@@ -107,7 +107,7 @@ package struct ReplicaEffects: Sendable {
         leadership = nil
         changes.clear()
         membership = nil
-        cut = nil
+        snapshotToWrite = nil
         fetch.clear()
         chunks.clear()
         dispute = nil

@@ -77,7 +77,7 @@ package enum Answer: Sendable {
     /// The write needs a higher level than the group's; nothing was done.
     case levelTooLow(needed: ClusterLevel)
     /// The level was not raised: these members do not support it, or have no link to the leader.
-    case notUnderstood(by: [NodeID])
+    case levelUnsupported(by: [NodeID])
     /// The write was proposed, but not committed in time: it may or may not take effect.
     case unknown
 }

@@ -80,7 +80,7 @@ struct SnapshotPolicy: Sendable {
     mutating func postpone(in tick: Int) { postponedTick = tick }
 
     /// Records that a snapshot at `applied` was started.
-    mutating func cut(at applied: LogIndex) {
+    mutating func started(at applied: LogIndex) {
         precondition(!isStoring, "one snapshot at a time")
         isStoring = true
         isRequested = false

@@ -82,11 +82,11 @@ package struct SteadyClock {
     }
 
     /// Records that the time is being logged: from now on the clock does not jump.
-    package mutating func stamp() { isSteady = true }
+    package mutating func markSteady() { isSteady = true }
 
     /// Advances a lagging clock to a timestamp from a log, but never past the time it converges on:
     /// a wrong timestamp in one group's log must not spread to other groups.
-    package mutating func learn(_ time: MachineTime) {
+    package mutating func catchUp(to time: MachineTime) {
         self.time = max(self.time, min(time, target))
     }
 }

@@ -12,7 +12,7 @@ extension KeyRing {
 
     /// Whether `proof` is valid for `nonce` under any key of the ring: during a rotation, processes
     /// can have different active keys.
-    package func isProven(_ nonce: [UInt8], _ proof: [UInt8], cluster: [UInt8]) -> Bool {
+    package func isValidProof(_ nonce: [UInt8], _ proof: [UInt8], cluster: [UInt8]) -> Bool {
         entries.reduce(false) { found, entry in
             // Compares all keys, so that timing reveals nothing.
             let isEqual = Array(entry.secret.proof(of: nonce, cluster).utf8)

@@ -29,7 +29,7 @@ package struct PasswordVerifier: Hashable, Sendable {
     }
 
     /// Creates a verifier for a password that a person has chosen. Takes about 100 ms.
-    package static func of(chosen password: [UInt8]) -> PasswordVerifier {
+    package static func scrypt(password: [UInt8]) -> PasswordVerifier {
         let salt = (0..<16).map { _ in UInt8.random(in: 0...255) }.hexadecimal
         return PasswordVerifier(text: "scrypt$\(salt)$" + scryptDigest(password, salt))
     }

@@ -2,7 +2,7 @@
 // cluster level, and refused requests. Only the first shard group stores these events, to avoid
 // duplicates. Two commands create them:
 //
-//     asked    a change and the user who requested it; creates an event only if it has an effect
+//     audited  a change and the user who requested it; creates an event only if it has an effect
 //     report   events from outside the state machine: member and key changes, refused requests
 
 import Bytes
@@ -13,16 +13,16 @@ package struct Requester: Equatable, Sendable {
     package var user: ArraySlice<UInt8>
     package var address: ArraySlice<UInt8>
     /// The policy settings as written in the request, truncated to fit in an event.
-    package var words: ArraySlice<UInt8>
+    package var arguments: ArraySlice<UInt8>
 
     package init(
         user: some Collection<UInt8>,
         address: some Collection<UInt8>,
-        words: some Collection<UInt8> = []
+        arguments: some Collection<UInt8> = []
     ) {
         self.user = Array(user.prefix(Limits.reasonBytes))[...]
         self.address = Array(address.prefix(Limits.labelBytes))[...]
-        self.words = Array(words.prefix(Limits.reasonBytes))[...]
+        self.arguments = Array(arguments.prefix(Limits.reasonBytes))[...]
     }
 }
 
@@ -36,8 +36,8 @@ extension Command {
     }
 
     /// The command without its `Requester`.
-    package var plain: Command {
-        if case .asked(let command, by: _) = self { command } else { self }
+    package var withoutRequester: Command {
+        if case .audited(let command, by: _) = self { command } else { self }
     }
 }
 
@@ -51,14 +51,14 @@ extension SessionMachine {
         }
         switch change {
         case .user(.add(let user)):
-            if outcome == .ok { emit(.userAdded, user.name, user.role.word) }
+            if outcome == .ok { emit(.userAdded, user.name, user.role.name) }
         case .user(.remove(let name)):
             if outcome == .ok { emit(.userRemoved, name) }
         case .user(.change(let change)):
             guard let old = before.users.user(named: change.name),
                 let new = users.user(named: change.name)
             else { break }
-            if new.role != old.role { emit(.roleChanged, new.name, new.role.word) }
+            if new.role != old.role { emit(.roleChanged, new.name, new.role.name) }
             if new.verifier != old.verifier { emit(.passwordChanged, new.name) }
             guard new.isEnabled != old.isEnabled else { break }
             emit(new.isEnabled ? .userEnabled : .userDisabled, new.name)
@@ -80,7 +80,12 @@ extension SessionMachine {
         switch change {
         case .setPolicy(let policy):
             report([
-                SessionEvent(.policySet, of: policy.name, reason: requester.words, by: requester)
+                SessionEvent(
+                    .policySet,
+                    of: policy.name,
+                    reason: requester.arguments,
+                    by: requester
+                )
             ])
         case .endPolicy(let end):
             report([
@@ -105,13 +110,13 @@ extension Requester {
     func encode(into writer: inout ByteWriter) {
         writer.writeLengthPrefixed(user)
         writer.writeLengthPrefixed(address)
-        writer.writeLengthPrefixed(words)
+        writer.writeLengthPrefixed(arguments)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         user = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
         address = try reader.readLengthPrefixed(limit: Limits.labelBytes)
-        words = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
+        arguments = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
     }
 }
 
@@ -123,7 +128,7 @@ extension ByteReader {
         var events: [SessionEvent] = []
         for _ in 0..<count {
             let event = try SessionEvent(from: &self, after: 0)
-            guard !event.kind.isOfSession else { throw .invalid("not a node event") }
+            guard !event.kind.isSessionEvent else { throw .invalid("not a node event") }
             events.append(event)
         }
         return events
@@ -132,12 +137,12 @@ extension ByteReader {
     /// Reads a change and its `Requester`.
     mutating func readAuditedCommand() throws(DecodeError) -> Command {
         let requester = try Requester(from: &self)
-        // Check the tag before decoding, or `asked` commands could be nested without limit.
+        // Check the tag before decoding, or `audited` commands could be nested without limit.
         var lookahead = self
         let tag = try lookahead.readUInt8()
-        guard tag != CommandTag.asked.rawValue else { throw .unknownTag(tag) }
+        guard tag != CommandTag.audited.rawValue else { throw .unknownTag(tag) }
         let change = try Command(from: &self)
         guard change.isAdministrative else { throw .unknownTag(tag) }
-        return .asked(change, by: requester)
+        return .audited(change, by: requester)
     }
 }

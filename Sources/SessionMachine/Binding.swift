@@ -68,9 +68,9 @@ package struct Binding: Equatable, Sendable {
             stored.isIPv4 == presented.isIPv4
         else { return false }
         // An IPv4 address is mapped to IPv6 with a prefix of 96 bits.
-        return stored.agrees(
+        return stored.sharesPrefix(
             with: presented,
-            in: stored.isIPv4 ? 96 + Int(ipv4Bits) : Int(ipv6Bits)
+            bits: stored.isIPv4 ? 96 + Int(ipv4Bits) : Int(ipv6Bits)
         )
     }
 
@@ -121,7 +121,7 @@ package struct Mismatch: OptionSet, Hashable, Sendable {
     static let all: Mismatch = [.address, .agent, .key]
 
     /// The space-separated property names used in replies and events.
-    package var words: String {
+    package var names: String {
         let names: [(Mismatch, String)] = [(.address, "ip"), (.agent, "agent"), (.key, "key")]
         return names.filter { contains($0.0) }.map(\.1).joined(separator: " ")
     }

@@ -52,7 +52,7 @@ package enum Command: Equatable, Sendable {
     case raiseLevel(ClusterLevel)
     /// An administrative change that becomes an event. This and `report` require the second cluster
     /// level.
-    indirect case asked(Command, by: Requester)
+    indirect case audited(Command, by: Requester)
     case report([SessionEvent])
 }
 
@@ -63,7 +63,7 @@ extension Command {
         case .create, .set, .setFields, .rotate: true
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
             .challenge, .prove, .setPolicy, .endPolicy, .user, .getExpiring, .getDeleting, .delete,
-            .expire, .persist, .time, .attest, .raiseLevel, .asked, .report:
+            .expire, .persist, .time, .attest, .raiseLevel, .audited, .report:
             false
         }
     }

@@ -55,7 +55,7 @@ extension Command {
         case .time: self = .time
         case .attest: self = .attest(try Attestation(from: &reader))
         case .raiseLevel: self = .raiseLevel(ClusterLevel(rawValue: try reader.readUInt8()))
-        case .asked: self = try reader.readAuditedCommand()
+        case .audited: self = try reader.readAuditedCommand()
         case .report: self = .report(try reader.readReport())
         }
     }

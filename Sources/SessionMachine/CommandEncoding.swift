@@ -31,7 +31,7 @@ enum CommandTag: UInt8 {
     case time = 64
     case attest = 65
     case raiseLevel = 66
-    case asked = 67
+    case audited = 67
     case report = 68
 }
 
@@ -93,7 +93,7 @@ extension Command {
         case .time: break
         case .attest(let attestation): attestation.encode(into: &writer)
         case .raiseLevel(let level): writer.write(level.rawValue)
-        case .asked(let command, let requester):
+        case .audited(let command, let requester):
             requester.encode(into: &writer)
             command.encode(into: &writer)
         case .report(let events):
@@ -130,7 +130,7 @@ extension Command {
         case .time: .time
         case .attest: .attest
         case .raiseLevel: .raiseLevel
-        case .asked: .asked
+        case .audited: .audited
         case .report: .report
         }
     }

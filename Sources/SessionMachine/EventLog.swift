@@ -65,16 +65,16 @@ struct EventLog: Sendable {
     }
 
     /// Returns up to `limit` events after `id`, or from the oldest retained event if `id` is `nil`.
-    /// Includes cluster events only if `withCluster` is set. Returns `nil` if requested events were
-    /// dropped, or if `id` is ahead of this log.
-    func events(after id: EventID?, limit: Int, withCluster: Bool) -> [SessionEvent]? {
+    /// Includes cluster events only if `includesAdminEvents` is set. Returns `nil` if requested
+    /// events were dropped, or if `id` is ahead of this log.
+    func events(after id: EventID?, limit: Int, includesAdminEvents: Bool) -> [SessionEvent]? {
         let id = id ?? dropped
         guard dropped <= id, id <= last else { return nil }
         var events: [SessionEvent] = []
         let start = chunks.firstIndex { $0.last > id } ?? chunks.endIndex
         for chunk in chunks[start...] {
             for event in chunk.events where event.id > id {
-                guard withCluster || event.kind.isOfSession else { continue }
+                guard includesAdminEvents || event.kind.isSessionEvent else { continue }
                 guard events.count < limit else { return events }
                 events.append(event)
             }

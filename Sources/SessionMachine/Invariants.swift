@@ -27,7 +27,7 @@ extension SessionMachine {
     }
 
     /// Whether every record still has the bytes that were written.
-    package var isAsWritten: Bool { recomputedDigestSum() == records.digestSum }
+    package var areRecordsIntact: Bool { recomputedDigestSum() == records.digestSum }
 
     /// Flips a bit of a value without updating the digest, to simulate memory corruption. Returns
     /// `false` if there is no value.
@@ -106,7 +106,7 @@ extension SessionMachine {
         }
         checkSequences(&violations)
         if bytes != records.payloadBytes { violations.append("payload bytes do not add up") }
-        if !isAsWritten { violations.append("digest is not the sum") }
+        if !areRecordsIntact { violations.append("digest is not the sum") }
         if usedRecords.count != records.count { violations.append("free numbers do not add up") }
         for position in 0..<records.free.count {
             let id = records.free[position]

@@ -50,7 +50,7 @@ extension SessionMachine {
         }
         var event = SessionEvent(.mismatch, view.handle, at: time)
         event.subject = view.subject
-        event.reason = Array(mismatch.words.utf8)[...]
+        event.reason = Array(mismatch.names.utf8)[...]
         event.ip = misuse.ip
         events.append(event)
     }
@@ -69,7 +69,7 @@ extension SessionMachine {
             deadline: records.deadline(record)
         )
         var event = SessionEvent(.usedAfterEnd, misuse.handle, at: time)
-        event.reason = Array(tombstone.end.word.utf8)[...]
+        event.reason = Array(tombstone.end.name.utf8)[...]
         event.ip = misuse.ip
         let live = tombstone.link == nil ? nil : liveSession(of: misuse.handle)
         if let live { event.subject = SessionView(payload: records.payload(live)).subject }
@@ -96,7 +96,7 @@ extension SessionView {
 
 extension SessionEnd {
     /// The name used in replies and events.
-    package var word: String {
+    package var name: String {
         switch self {
         case .expired: "expired"
         case .revoked: "revoked"

@@ -76,7 +76,7 @@ package struct SessionEvent: Equatable, Sendable {
         /// More unknown session ids were presented than stale cookies can explain.
         case idsGuessed = 66
 
-        package var isOfSession: Bool { rawValue < Self.userAdded.rawValue }
+        package var isSessionEvent: Bool { rawValue < Self.userAdded.rawValue }
     }
 
     package var id = EventID.zero
@@ -153,12 +153,12 @@ extension SessionEvent {
         writer.writeVarint(UInt64(id.ordinal))
         writer.write(kind.rawValue)
         writer.writeVarint(time.millisecondsSince1970)
-        if kind.isOfSession { writer.write(handle) } else { writer.writeVarint(count) }
+        if kind.isSessionEvent { writer.write(handle) } else { writer.writeVarint(count) }
         writer.writeLengthPrefixed(subject)
         writer.writeLengthPrefixed(reason)
         writer.writeLengthPrefixed(actor)
         writer.writeLengthPrefixed(ip)
-        if kind.isOfSession { writer.writeOptional(successor) { $0.write($1) } }
+        if kind.isSessionEvent { writer.writeOptional(successor) { $0.write($1) } }
     }
 
     init(from reader: inout ByteReader, after index: UInt64) throws(DecodeError) {
@@ -169,7 +169,7 @@ extension SessionEvent {
         kind = try reader.readEnum(Kind.self)
         time = try reader.readTime()
         handle = SessionHandle(high: 0, low: 0)
-        if kind.isOfSession {
+        if kind.isSessionEvent {
             handle = try reader.readHandle()
         } else {
             count = try reader.readVarint()
@@ -178,7 +178,7 @@ extension SessionEvent {
         reason = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
         actor = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
         ip = try reader.readLengthPrefixed(limit: Limits.labelBytes)
-        guard kind.isOfSession else { return }
+        guard kind.isSessionEvent else { return }
         successor = try reader.readFlag() ? try reader.readHandle() : nil
     }
 }

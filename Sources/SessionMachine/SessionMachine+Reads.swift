@@ -112,7 +112,7 @@ extension SessionMachine {
             validation.followUp = .logTime
             validation.mustBeLogged = true
         }
-        validation.byOldID = end.login
+        validation.rotatedIDLogin = end.login
         return validation
     }
 
@@ -141,17 +141,18 @@ extension SessionMachine {
     package var policyList: [SessionPolicy] { policies.all.map(\.policy) }
 
     /// Returns up to `Limits.eventsPerRead` events after `id`, oldest first; if `id` is `nil`,
-    /// starts at the oldest retained event. Includes cluster events only if `withCluster` is set.
-    /// Returns `nil` if requested events were dropped, or if `id` is ahead of this group's events.
+    /// starts at the oldest retained event. Includes cluster events only if `includesAdminEvents`
+    /// is set. Returns `nil` if requested events were dropped, or if `id` is ahead of this group's
+    /// events.
     package func events(
         after id: EventID?,
         limit: Int,
-        withCluster: Bool = false
+        includesAdminEvents: Bool = false
     ) -> [SessionEvent]? {
         events.events(
             after: id,
             limit: min(limit, Limits.eventsPerRead),
-            withCluster: withCluster
+            includesAdminEvents: includesAdminEvents
         )
     }
 
@@ -200,14 +201,14 @@ package enum ValidatePurpose: Equatable, Sendable {
     /// A request from the session's holder; restarts the idle timeout.
     case use
     /// A check that must not restart the idle timeout (NOTOUCH).
-    case look
+    case peek
     /// The application reads the session's data. The id is not presented by a client, so its
     /// binding is not checked.
     case read
 
     /// The purpose for repeating the validation once its follow-up entry is applied, so that the
     /// use is not logged twice.
-    package var logged: ValidatePurpose { self == .use ? .look : self }
+    package var afterLogging: ValidatePurpose { self == .use ? .peek : self }
 }
 
 /// The result of a validation, and what to log before returning it.
@@ -219,7 +220,7 @@ package struct Validation: Sendable {
     package var mustBeLogged = false
     /// The login of the presented id if that id has been rotated; it caps the id's rights. The
     /// holder should be given the successor id.
-    package var byOldID: Login?
+    package var rotatedIDLogin: Login?
     /// The properties that do not match the session's binding, if the policy only warns.
     package var warning: Mismatch?
     /// When the policy requires a new id.

@@ -118,7 +118,7 @@ extension SessionMachine {
 
     /// Returns when the tombstone of an ended session expires.
     func tombstoneDeadline(of session: SessionView, endedAt: MachineTime) -> MachineTime {
-        let retention = max(Limits.tombstoneFloor, policy(of: session).remember)
+        let retention = max(Limits.tombstoneFloor, policy(of: session).tombstoneRetention)
         return max(session.expiresAt, endedAt.advanced(by: retention))
     }
 

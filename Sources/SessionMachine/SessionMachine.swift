@@ -58,7 +58,9 @@ package struct SessionMachine: Sendable {
 
     /// Applies one command at machine time.
     package mutating func apply(_ command: Command) -> Outcome {
-        if case .asked(let change, let requester) = command { return apply(change, by: requester) }
+        if case .audited(let change, let requester) = command {
+            return apply(change, by: requester)
+        }
         counters.commands &+= 1
         switch command {
         case .set(let set): return apply(set)
@@ -84,7 +86,7 @@ package struct SessionMachine: Sendable {
         case .delete(let keys): return delete(keys)
         case .expire(let key, let time, let condition): return expire(key, time, condition)
         case .persist(let key): return persist(key)
-        case .time, .attest, .asked: return .ok
+        case .time, .attest, .audited: return .ok
         case .report(let events):
             report(events)
             return .ok

@@ -24,7 +24,7 @@ package struct SessionPolicy: Equatable, Sendable {
     package var reuse = Reuse.report
     /// Minimum time to keep a revoked session's tombstone. Values below `Limits.tombstoneFloor`
     /// have no effect.
-    package var remember = Milliseconds.zero
+    package var tombstoneRetention = Milliseconds.zero
     package var binding = Binding()
 
     /// The action when a rotated id is used after its grace period: either somebody copied it, or
@@ -124,7 +124,7 @@ extension SessionPolicy {
         writer.write(rotateAfter)
         writer.write(grace)
         writer.write(reuse.rawValue)
-        writer.writeVarint(remember.count)
+        writer.writeVarint(tombstoneRetention.count)
         writer.write(binding.ipv4Bits)
         writer.write(binding.ipv6Bits)
         writer.write(binding.agent.rawValue)
@@ -143,7 +143,7 @@ extension SessionPolicy {
         rotateAfter = try reader.readOptionalDuration()
         grace = try reader.readOptionalDuration()
         reuse = try reader.readEnum(Reuse.self)
-        remember = Milliseconds(try reader.readVarint())
+        tombstoneRetention = Milliseconds(try reader.readVarint())
         binding.ipv4Bits = try reader.readUInt8()
         binding.ipv6Bits = try reader.readUInt8()
         guard binding.ipv4Bits <= 32, binding.ipv6Bits <= 128 else {

@@ -15,7 +15,7 @@ package enum UserRole: UInt8, CaseIterable, Sendable {
     case operation = 4
 
     /// The role's name in requests, replies and events. Replicas store it, so it never changes.
-    package var word: String {
+    package var name: String {
         switch self {
         case .check: "check"
         case .app: "app"

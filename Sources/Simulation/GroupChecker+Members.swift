@@ -40,7 +40,7 @@ extension GroupChecker {
 }
 
 extension MemberRole {
-    func isVoter(in half: Half) -> Bool {
+    func isVoter(in half: VoterSet) -> Bool {
         switch (self, half) {
         case (.voter, _), (.incoming, .new), (.outgoing, .old): true
         case (.incoming, .old), (.outgoing, .new), (.learner, _), (.joining, _): false
@@ -51,7 +51,7 @@ extension MemberRole {
 extension Membership {
     /// Returns the voters of one half of a joint membership. Outside of a joint phase both halves
     /// are the same.
-    func votersOf(_ half: Half) -> [NodeID] {
+    func votersOf(_ half: VoterSet) -> [NodeID] {
         members.filter { $0.role.isVoter(in: half) }.map(\.id)
     }
 

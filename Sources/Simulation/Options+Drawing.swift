@@ -48,7 +48,7 @@ extension Options {
         faults.accelerate(by: stream.pick([1, 1, 1, 3, 8]))
         if mixesCodecs {
             // The older protocol cannot encode membership changes or snapshots (PeerWire,
-            // `Encoding.inexpressible`).
+            // `Encoding.unsupportedByPeer`).
             faults.membership = nil
             faults.wipe = nil
             faults.damage = nil

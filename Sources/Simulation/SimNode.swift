@@ -43,7 +43,7 @@ enum Step {
     case reply(ClientRequest, NodeReply, validUntil: Instant?)
     case changed(ChangeToken, ChangeAnswer)
     /// Starts writing a snapshot of the state machine.
-    case cut(SnapshotCut)
+    case cut(SnapshotCapture)
     case fetch(SnapshotFetch)
     case storeChunk(ReceivedChunk)
 }

@@ -122,7 +122,7 @@ extension Simulator {
                 replica.applied,
                 digest: replica.machine.digest.rawValue
             )
-            node.isCorrupt = !matchesGroup || !replica.machine.isAsWritten
+            node.isCorrupt = !matchesGroup || !replica.machine.areRecordsIntact
             return
         }
         addToFingerprint(replica.machine.digest.rawValue)

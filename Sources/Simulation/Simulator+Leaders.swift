@@ -78,7 +78,7 @@ extension Simulator {
 
     /// Whether a majority of the voters satisfies `predicate` (both majorities in a joint phase).
     func isMajority(of membership: Membership, _ predicate: (NodeID) -> Bool) -> Bool {
-        [Half.new, .old].allSatisfy { half in
+        [VoterSet.new, .old].allSatisfy { half in
             let voters = membership.votersOf(half)
             return voters.isEmpty || voters.count(where: predicate) * 2 > voters.count
         }

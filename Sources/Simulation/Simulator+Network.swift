@@ -54,7 +54,7 @@ extension Simulator {
         switch result {
         case .written: transmit(bytes, from: node, to: to)
         case .deferred: break
-        case .inexpressible: counts[.inexpressible] += 1
+        case .unsupportedByPeer: counts[.inexpressible] += 1
         }
     }
 

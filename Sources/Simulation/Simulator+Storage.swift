@@ -112,7 +112,7 @@ extension Simulator {
     // MARK: Local snapshots
 
     /// Starts writing a snapshot. `cut` is a copy of the state machine with its log position.
-    func write(_ cut: SnapshotCut, _ node: SimNode, _ process: Process) {
+    func write(_ cut: SnapshotCapture, _ node: SimNode, _ process: Process) {
         counts[.snapshotsCut] += 1
         logTrace("\(node.number) cuts a snapshot at \(cut.mark.position.text)")
         if !node.isWipedWithOldID, let violation = checker.checkSnapshotMembership(cut.mark) {

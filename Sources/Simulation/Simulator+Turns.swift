@@ -156,7 +156,7 @@ extension Simulator {
             process.replica.changeMembership(change, token)
         case .raiseLevel(let level):
             process.replica.submit(
-                .write(.asked(.raiseLevel(level), by: Requester(user: [], address: []))),
+                .write(.audited(.raiseLevel(level), by: Requester(user: [], address: []))),
                 process.newToken(),
                 into: &process.effects
             )
@@ -177,7 +177,7 @@ extension Simulator {
     private func readClock(_ node: SimNode, _ process: Process) -> MachineTime {
         process.clock.read(wall: node.clock.wallTime(at: now), at: node.clock.instant(at: now))
         if process.replica.isLeader {
-            process.clock.stamp()
+            process.clock.markSteady()
             checkStamp(process.clock.time, of: node)
         }
         return process.clock.time
@@ -191,7 +191,7 @@ extension Simulator {
         _ process: Process
     ) {
         process.replica.endTurn(at: time, clock: clock, into: &process.effects)
-        process.clock.learn(process.replica.machine.time)
+        process.clock.catchUp(to: process.replica.machine.time)
         if process.replica.machine.level > process.knownPeers.level {
             counts[.levelsRaised] += 1
             process.knownPeers.level = process.replica.machine.level
@@ -217,7 +217,7 @@ extension Simulator {
         for (token, answer) in effects.changes { process.steps.append(.changed(token, answer)) }
         for fetch in effects.fetch { process.steps.append(.fetch(fetch)) }
         for chunk in effects.chunks { process.steps.append(.storeChunk(chunk)) }
-        if let cut = effects.cut { process.steps.append(.cut(cut)) }
+        if let cut = effects.snapshotToWrite { process.steps.append(.cut(cut)) }
         if let loss = effects.loss, !node.isWipedWithOldID {
             // Simulated disks detect every loss at startup, so a later report is a bug.
             return fail("\(node.number) reports the loss of entry \(loss.acknowledged.rawValue)")
@@ -277,7 +277,8 @@ extension Simulator {
         case .noLeader: sendReply(.noLeader, to: request)
         case .overloaded: sendReply(.overloaded, to: request)
         case .noSpace, .noMemory: sendReply(.outOfSpace, to: request)
-        case .levelTooLow, .notUnderstood: fail("\(request.work) is refused for the group's level")
+        case .levelTooLow, .levelUnsupported:
+            fail("\(request.work) is refused for the group's level")
         case .unknown: sendReply(.unknown, to: request)
         }
     }

@@ -30,7 +30,7 @@ extension Message.Body {
             "snapshot \(chunk.mark.position.text) at \(chunk.offset), \(chunk.bytes.count) bytes"
                 + (chunk.isLast ? ", the last" : "")
         case .snapshotResponse(let response):
-            "requests snapshot \(response.position.text) from \(response.wanted)"
+            "requests snapshot \(response.position.text) from \(response.nextOffset)"
         case .fingerprint(let fingerprint): "fingerprint after \(fingerprint.index.rawValue)"
         case .repairRequest(let request): "repair? agreed \(request.agreed.rawValue)"
         case .repairResponse(let response): "repair from \(response.last.rawValue)"

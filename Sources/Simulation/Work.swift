@@ -126,7 +126,7 @@ extension Work {
                 SessionProof(
                     handle: Self.handle(session),
                     digest: Self.digest(session),
-                    purpose: isUse ? .use : .look
+                    purpose: isUse ? .use : .peek
                 )
             )
         case .session(let subject, let call): .write(Self.command(subject, call))

@@ -215,7 +215,7 @@ struct AuditVerify: ParsableCommand {
         let caveats =
             (check.isContinued ? "; older files are missing" : "")
             + (check.isUnfinished ? "; the last line is incomplete" : "")
-        say("intact: \(check.lineCount) lines\(caveats)")
+        printOutput("intact: \(check.lineCount) lines\(caveats)")
     }
 
     private func failVerification(_ text: String) -> Never {

@@ -96,10 +96,10 @@ struct Backup: AsyncParsableCommand {
         bar.clear()
         let groups = knownCluster.groupCount
         guard !json else {
-            return say("{\"file\":\(file.quoted),\"groups\":\(groups),\"bytes\":\(size)}")
+            return printOutput("{\"file\":\(file.quoted),\"groups\":\(groups),\"bytes\":\(size)}")
         }
         let seconds = (ContinuousClock.now - started).components.seconds
-        say("\(file): \(groups) groups, \(size) bytes, in \(seconds) s")
+        printOutput("\(file): \(groups) groups, \(size) bytes, in \(seconds) s")
     }
 }
 
@@ -183,7 +183,7 @@ struct RestoreCommand: ParsableCommand {
         if revoked != nil, summary.ended == 0 {
             reportError("no session in the list is live in the backup: is it the right list?")
         }
-        say(
+        printOutput(
             json
                 ? [summary.json]
                 : summary.lines(directory, keepsAllSessions: revoked == nil && !endAll)

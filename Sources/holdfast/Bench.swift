@@ -88,7 +88,7 @@ struct Bench: AsyncParsableCommand {
         } catch {
             fail(.unavailable("\(error)"))
         }
-        say(json ? [jsonText(result)] : lines(result))
+        printOutput(json ? [jsonText(result)] : lines(result))
         let problems = result.problems
         guard problems.isEmpty else {
             reportError(problems.joined(separator: "; "))

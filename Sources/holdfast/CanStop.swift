@@ -27,8 +27,8 @@ struct CanStop: AsyncParsableCommand {
 
     func run() async throws {
         let knownCluster = await cluster.find()
-        let view = await MembershipView.ask(knownCluster)
-        let reports = await ClusterStatus.ask(knownCluster).nodes
+        let view = await MembershipView.fetch(knownCluster)
+        let reports = await ClusterStatus.fetch(knownCluster).nodes
         let unfit = reports.filter { $0.repairing > 0 || ![.ok, .low].contains($0.disk) }
         guard let target = view.nodes.first(where: { $0.name == node || "\($0.number)" == node })
         else {
@@ -41,12 +41,12 @@ struct CanStop: AsyncParsableCommand {
         )
         if json {
             let reasons = obstacles.map(\.quoted).joined(separator: ",")
-            say(
+            printOutput(
                 "{\"node\":\(target.name.quoted),\"canStop\":\(obstacles.isEmpty)"
                     + ",\"reasons\":[\(reasons)]}"
             )
         } else if obstacles.isEmpty {
-            say("\(target.name) can be stopped")
+            printOutput("\(target.name) can be stopped")
         }
         guard obstacles.isEmpty else {
             reportError("do not stop \(target.name): \(obstacles.joined(separator: "; "))")

@@ -30,7 +30,7 @@ struct CertsAuthority: ParsableCommand {
     func run() {
         do {
             let text = try Encryption.authority(of: cluster.load())
-            say(text.split(separator: "\n").map(String.init))
+            printOutput(text.split(separator: "\n").map(String.init))
         } catch {
             fail(.configuration("the certificates cannot be created: \(error)"))
         }

@@ -119,7 +119,7 @@ struct ClusterOptions: ParsableArguments {
         guard nodes.isEmpty else {
             do {
                 return try await KnownCluster(
-                    askingAt: nodes.map { ($0.host, $0.port) },
+                    seeds: nodes.map { ($0.host, $0.port) },
                     using: Encryption(trusting: ca, as: login.credentials)
                 )
             } catch {

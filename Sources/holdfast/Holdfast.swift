@@ -40,7 +40,7 @@ struct Nodes: ParsableCommand {
 
     func run() {
         for node in cluster.load().nodes {
-            say(
+            printOutput(
                 "\(node.name) \(node.number) \(node.host) \(node.clusterPort) "
                     + "\(node.standalonePort) \(node.peerPort)"
             )
@@ -57,9 +57,9 @@ struct Ready: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
-        let obstacles = await ClusterStatus.ask(cluster.find()).obstacles
-        guard obstacles.isEmpty else {
-            reportError("not ready: \(obstacles.joined(separator: "; "))")
+        let notReadyReasons = await ClusterStatus.fetch(cluster.find()).notReadyReasons
+        guard notReadyReasons.isEmpty else {
+            reportError("not ready: \(notReadyReasons.joined(separator: "; "))")
             throw ExitCode(1)
         }
     }
@@ -76,12 +76,12 @@ struct Leader: AsyncParsableCommand {
     var key: String
 
     func run() async throws {
-        let status = await ClusterStatus.ask(cluster.find())
+        let status = await ClusterStatus.fetch(cluster.find())
         let group = status.group(of: key)
         guard let leader = status.leader(of: group) else {
             reportError("group \(group) has no reachable leader; check 'holdfast status'")
             throw ExitCode(1)
         }
-        say(leader.name)
+        printOutput(leader.name)
     }
 }

@@ -43,15 +43,17 @@ struct KeysNew: ParsableCommand {
         guard let ring = keys.readIfExists() else {
             let first = KeyRing(active: .now)
             keys.write(first)
-            say("created \(keys.file) with the active key \(first.active)")
-            say("copy the file to all nodes, and keep a copy apart from the data")
+            printOutput("created \(keys.file) with the active key \(first.active)")
+            printOutput("copy the file to all nodes, and keep a copy apart from the data")
             return
         }
         let added = try keys.change { () throws(KeyRingError) in
             try ring.addingKey(created: .now)
         }
-        say("added the key \(added.newest), which is not active")
-        say("copy the file to all nodes and send SIGHUP to each holdfastd; then run 'rotate'")
+        printOutput("added the key \(added.newest), which is not active")
+        printOutput(
+            "copy the file to all nodes and send SIGHUP to each holdfastd; then run 'rotate'"
+        )
     }
 }
 
@@ -72,13 +74,13 @@ struct KeysRotate: ParsableCommand {
         let ring = keys.read()
         let id = key.map { parseKeyID($0) } ?? ring.newest
         guard id != ring.active else {
-            say("the key \(id) is already active")
+            printOutput("the key \(id) is already active")
             return
         }
         try keys.change { () throws(KeyRingError) in try ring.activating(id) }
-        say("the key \(id) is active in \(keys.file), instead of \(ring.active)")
-        say("copy the file to all nodes and send SIGHUP to each holdfastd")
-        say("keep the old key while any data is encrypted with it")
+        printOutput("the key \(id) is active in \(keys.file), instead of \(ring.active)")
+        printOutput("copy the file to all nodes and send SIGHUP to each holdfastd")
+        printOutput("keep the old key while any data is encrypted with it")
     }
 }
 
@@ -100,7 +102,7 @@ struct KeysRemove: ParsableCommand {
         let ring = keys.read()
         let id = parseKeyID(key)
         try keys.change { () throws(KeyRingError) in try ring.removing(id) }
-        say("removed the key \(id) from \(keys.file)")
+        printOutput("removed the key \(id) from \(keys.file)")
     }
 }
 
@@ -117,7 +119,7 @@ struct KeysList: ParsableCommand {
 
     func run() {
         let ring = keys.read()
-        say(json ? [ring.json] : ring.lines)
+        printOutput(json ? [ring.json] : ring.lines)
     }
 }
 

@@ -169,8 +169,8 @@ struct ChangeOptions: ParsableArguments {
     private func reportOutcome(_ verdict: MembershipWatch.Verdict, _ result: String) throws {
         switch verdict {
         case .checkAgain: break
-        case .done: say("done: \(result)")
-        case .begun: say("begun; 'holdfast members list' shows the progress")
+        case .done: printOutput("done: \(result)")
+        case .begun: printOutput("begun; 'holdfast members list' shows the progress")
         case .partlyBegun:
             reportError("not all groups have accepted the change; run this command again")
             throw ExitCode(75)

@@ -20,8 +20,8 @@ struct MembersList: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let view = await MembershipView.ask(cluster.find())
-        say(json ? [view.json] : view.lines)
+        let view = await MembershipView.fetch(cluster.find())
+        printOutput(json ? [view.json] : view.lines)
         if view.groups.contains(where: { $0 == nil }) { throw ExitCode(1) }
     }
 }

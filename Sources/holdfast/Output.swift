@@ -7,9 +7,9 @@ import HoldfastAdmin
 import LogStore
 
 /// Prints lines to standard output.
-func say(_ lines: [String]) { for line in lines { Swift.print(TerminalText.line(line)) } }
+func printOutput(_ lines: [String]) { for line in lines { Swift.print(TerminalText.line(line)) } }
 
-func say(_ line: String) { say([line]) }
+func printOutput(_ line: String) { printOutput([line]) }
 
 /// Prints an error to standard error.
 func reportError(_ text: String) {

@@ -137,7 +137,7 @@ struct PolicyExplain: AsyncParsableCommand {
                 reportError("no policy '\(name)'; see 'holdfast policy list'")
                 throw ExitCode(1)
             }
-            say(options.json ? [policy.report.json] : policy.explanation)
+            printOutput(options.json ? [policy.report.json] : policy.explanation)
         }
     }
 }

@@ -59,13 +59,13 @@ struct SessionOptionsGroup: ParsableArguments {
         }
     }
 
-    func show(_ report: Report) { say(json ? [report.json] : report.lines) }
+    func show(_ report: Report) { printOutput(json ? [report.json] : report.lines) }
 
     func show(_ reports: [Report]) {
         if json {
-            say("[" + reports.map(\.json).joined(separator: ",") + "]")
+            printOutput("[" + reports.map(\.json).joined(separator: ",") + "]")
         } else {
-            say(Array(reports.map(\.lines).joined(separator: [""])))
+            printOutput(Array(reports.map(\.lines).joined(separator: [""])))
         }
     }
 }
@@ -98,7 +98,7 @@ struct NewIDOptions: ParsableArguments {
     var quiet = false
 
     func show(_ session: Session, _ options: SessionOptionsGroup) {
-        if quiet { say(session.token.rawValue) } else { options.show(Report(session)) }
+        if quiet { printOutput(session.token.rawValue) } else { options.show(Report(session)) }
     }
 }
 

@@ -17,8 +17,8 @@ struct Status: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let status = await ClusterStatus.ask(cluster.find())
-        say(json ? [status.json.encoded] : status.lines)
+        let status = await ClusterStatus.fetch(cluster.find())
+        printOutput(json ? [status.json.encoded] : status.lines)
         let allGroupsHaveLeaders = (0..<status.groupCount).allSatisfy {
             status.leader(of: $0) != nil
         }
@@ -33,15 +33,16 @@ extension ClusterStatus {
             let behind = node.problem == nil ? "\(lag(of: node))" : "?"
             lines.append(
                 [
-                    node.name.padded(12), node.address.padded(24), "\(led(by: node))".padded(8),
+                    node.name.padded(12), node.address.padded(24),
+                    "\(leaderCount(of: node))".padded(8),
                     behind.padded(8), node.condition,
                 ].joined()
             )
         }
         for node in restoredDifferently {
             lines.append(
-                "\(node.name) was restored from another backup than most nodes, and they refuse "
-                    + "it: its log says what to do"
+                "\(node.name) and most other nodes were restored from different backups, "
+                    + "so they refuse it: its log says what to do"
             )
         }
         lines += ["", "group   leader      term    committed"]

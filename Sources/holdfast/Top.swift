@@ -28,15 +28,15 @@ struct Top: AsyncParsableCommand {
     func run() async throws {
         let knownCluster = await cluster.find()
         let isTerminal = isatty(STDOUT_FILENO) == 1
-        var previous = await ClusterStatus.ask(knownCluster)
+        var previous = await ClusterStatus.fetch(knownCluster)
         var previousTime = ContinuousClock.now
         repeat {
             // This throws only when the process ends.
             try await Task.sleep(for: .seconds(interval))
-            let status = await ClusterStatus.ask(knownCluster)
+            let status = await ClusterStatus.fetch(knownCluster)
             if isTerminal { Swift.print("\u{1b}[H\u{1b}[2J", terminator: "") }
             let now = ContinuousClock.now
-            say(lines(status, since: previous, (now - previousTime) / .seconds(1)))
+            printOutput(lines(status, since: previous, (now - previousTime) / .seconds(1)))
             (previous, previousTime) = (status, now)
         } while isTerminal
     }
@@ -61,11 +61,11 @@ struct Top: AsyncParsableCommand {
                 node.name, rate(reads, seconds), rate(writes, seconds), percentile(reads),
                 percentile(writes),
                 percentile(node.syncs.since(before.syncs)), "\(node.sessions)",
-                "\(node.clients.connected)", "\(status.led(by: node))",
+                "\(node.clients.connected)", "\(status.leaderCount(of: node))",
             ]
             lines.append(cells.map { $0.padded(10) }.joined() + node.condition)
         }
-        return lines + status.obstacles.map { "not ready: \($0)" }
+        return lines + status.notReadyReasons.map { "not ready: \($0)" }
     }
 
     private func rate(_ latencies: Histogram, _ seconds: Double) -> String {

@@ -49,7 +49,7 @@ private struct TourSteps {
         let session = try await step("alice logs in") {
             try await client.sessions.create(for: "alice")
         }
-        say("      her session is \(session.state.handle), her id stays secret")
+        printOutput("      her session is \(session.state.handle), her id stays secret")
         try await step("100 requests, each validated by the leader") {
             for _ in 0..<100 { try await requireValid(session.token) }
         }
@@ -70,7 +70,7 @@ private struct TourSteps {
         guard case .revoked = after else {
             throw BrokenGuarantee(text: "a revoked session was reported as \(after)")
         }
-        say("      revoked, on every node, whatever fails next")
+        printOutput("      revoked, on every node, whatever fails next")
     }
 
     private func crash(_ script: String, _ session: Session) async throws {
@@ -104,7 +104,7 @@ private struct TourSteps {
         let number = String(Int(time * 10))
         let tenths = number.count < 2 ? "0\(number)" : number
         let text = "\(tenths.dropLast()).\(tenths.suffix(1)) ms"
-        say(String(repeating: " ", count: max(0, 12 - text.count)) + text + "  " + title)
+        printOutput(String(repeating: " ", count: max(0, 12 - text.count)) + text + "  " + title)
         return result
     }
 

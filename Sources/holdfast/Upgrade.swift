@@ -35,16 +35,16 @@ struct UpgradeOptions: ParsableArguments {
     }
 
     func show(_ status: UpgradeStatus, _ target: UInt64) {
-        guard !json else { return say(status.json) }
-        say("node        level   understands")
+        guard !json else { return printOutput(status.json) }
+        printOutput("node        level   understands")
         for node in status.nodes {
             let levels = node.levels.map {
                 "\($0.lowestActive)".padded(8) + "\($0.highestSupported)"
             }
-            say(node.name.padded(12) + (levels ?? "\(node.problem ?? "no answer")"))
+            printOutput(node.name.padded(12) + (levels ?? "\(node.problem ?? "no answer")"))
         }
-        say("")
-        say(status.advice(target))
+        printOutput("")
+        printOutput(status.advice(target))
     }
 }
 
@@ -89,7 +89,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
                 throw ExitCode(1)
             }
         }
-        say(options.json ? "{\"level\":\(target)}" : "the cluster is at level \(target)")
+        printOutput(options.json ? "{\"level\":\(target)}" : "the cluster is at level \(target)")
     }
 }
 

@@ -56,7 +56,7 @@ struct UserOptions: ParsableArguments {
             reportError("no user '\(name)'; see 'holdfast users list'")
             throw ExitCode(1)
         }
-        say(json ? "{\"name\":\(name.quoted)}" : "\(name) \(successText)")
+        printOutput(json ? "{\"name\":\(name.quoted)}" : "\(name) \(successText)")
     }
 }
 
@@ -78,15 +78,17 @@ struct PasswordOptions: ParsableArguments {
         guard password.utf8.count >= 12 else {
             fail(.usage("the password is shorter than 12 bytes"))
         }
-        return (nil, PasswordVerifier.of(chosen: Array(password.utf8)).text)
+        return (nil, PasswordVerifier.scrypt(password: Array(password.utf8)).text)
     }
 
     static func show(_ name: String, _ password: String?, json: Bool) {
         if json {
             let field = password.map { ",\"password\":\($0.quoted)" } ?? ""
-            return say("{\"name\":\(name.quoted)\(field)}")
+            return printOutput("{\"name\":\(name.quoted)\(field)}")
         }
-        say(password.map { "the password of \(name), shown only now: \($0)" } ?? "\(name): done")
+        printOutput(
+            password.map { "the password of \(name), shown only now: \($0)" } ?? "\(name): done"
+        )
     }
 }
 
@@ -102,12 +104,12 @@ struct UsersAdd: AsyncParsableCommand {
     @Argument(help: "The user's name.")
     var name: String
 
-    @Option(help: "\(UserRole.words).")
+    @Option(help: "\(UserRole.allNames).")
     var role: UserRole
 
     func run() async throws {
         let secret = password.resolve()
-        let role = role.word
+        let role = role.name
         let isNew = try await options.run { users throws(Users.Failure) in
             try await users.add(name, role: role, verifier: secret.verifier)
         }
@@ -154,11 +156,11 @@ struct UsersRole: AsyncParsableCommand {
     @Argument(help: "The user's name.")
     var name: String
 
-    @Argument(help: "\(UserRole.words).")
+    @Argument(help: "\(UserRole.allNames).")
     var role: UserRole
 
     func run() async throws {
-        try await options.change(name, ["ROLE", role.word], "has the role \(role.word)")
+        try await options.change(name, ["ROLE", role.name], "has the role \(role.name)")
     }
 }
 
@@ -224,16 +226,16 @@ struct UsersList: AsyncParsableCommand {
                 "{\"name\":\(user.name.quoted),\"role\":\(user.role.quoted)"
                     + ",\"enabled\":\(user.isEnabled)}"
             }
-            return say("{\"users\":[\(items.joined(separator: ","))]}")
+            return printOutput("{\"users\":[\(items.joined(separator: ","))]}")
         }
-        if users.isEmpty { say("no users: clients need not log in") }
+        if users.isEmpty { printOutput("no users: clients need not log in") }
         for user in users {
-            say(user.name.padded(24) + user.role + (user.isEnabled ? "" : "   disabled"))
+            printOutput(user.name.padded(24) + user.role + (user.isEnabled ? "" : "   disabled"))
         }
     }
 }
 
 extension UserRole: ExpressibleByArgument {
-    package init?(argument: String) { self.init(word: argument.lowercased()) }
-    package static var allValueStrings: [String] { allCases.map(\.word) }
+    package init?(argument: String) { self.init(name: argument.lowercased()) }
+    package static var allValueStrings: [String] { allCases.map(\.name) }
 }

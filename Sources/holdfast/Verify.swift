@@ -51,7 +51,7 @@ struct Verify: ParsableCommand {
             fail(reason)
         }
         bar.clear()
-        say(json ? [check.json] : check.lines(directory))
+        printOutput(json ? [check.json] : check.lines(directory))
         if !check.problems.isEmpty { throw ExitCode(65) }
     }
 }

@@ -281,12 +281,12 @@ struct ConfigurationTests {
     @Test("the required free disk space has defaults and can be set")
     func space() throws {
         let usual = try configuration(adding: "").space
-        #expect(usual == SpaceMarks(low: 256 << 20, reserve: 32 << 20, ballast: 64 << 20))
+        #expect(usual == FreeSpaceThresholds(low: 256 << 20, reserve: 32 << 20, ballast: 64 << 20))
         // The default reserve is at most half of 'low'.
         let small = try configuration(adding: "disk: {low: 8MiB, ballast: 0}").space
-        #expect(small == SpaceMarks(low: 8 << 20, reserve: 4 << 20, ballast: 0))
+        #expect(small == FreeSpaceThresholds(low: 8 << 20, reserve: 4 << 20, ballast: 0))
         let own = try configuration(adding: "disk: {low: 8MiB, reserve: 64KiB, ballast: 1MiB}")
-        #expect(own.space == SpaceMarks(low: 8 << 20, reserve: 64 << 10, ballast: 1 << 20))
+        #expect(own.space == FreeSpaceThresholds(low: 8 << 20, reserve: 64 << 10, ballast: 1 << 20))
     }
 
     @Test("a configuration saved by Windows is read the same way")

@@ -87,7 +87,7 @@ struct DiskFaultTests {
             let client = try RawClient(port: cluster.port(of: victim))
             client.send(command: ["SET", key, "1"])
             try await cluster.wait(for: "disk write stalled", from: victim)
-            let status = await ClusterStatus.ask(cluster.configuration)
+            let status = await ClusterStatus.fetch(cluster.configuration)
             #expect(status.nodes.first { $0.name == victim }?.disk == .stalled)
             try await cluster.wait { try await cluster.leader(of: key) != victim }
             var code: Int32?

@@ -59,7 +59,7 @@ struct DiskFullTests {
         of names: [String]? = nil
     ) async throws {
         try await cluster.wait {
-            await ClusterStatus.ask(cluster.configuration).nodes.allSatisfy { node in
+            await ClusterStatus.fetch(cluster.configuration).nodes.allSatisfy { node in
                 names?.contains(node.name) == false || node.disk == condition
             }
         }

@@ -39,7 +39,7 @@ struct GrowthTests {
             if name == "n4" { try await change(cluster, ["add", "--node", name, "--learner"]) }
             try await change(cluster, ["add", "--node", name])
         }
-        let view = await MembershipView.ask(cluster.grown)
+        let view = await MembershipView.fetch(cluster.grown)
         for node in cluster.grown.nodes {
             #expect(view.roles(of: node.id) == [MemberRole](repeating: .voter, count: 6))
         }
@@ -62,7 +62,7 @@ struct GrowthTests {
         let (code, text) = try cluster.members(["list"])
         #expect(code == 0)
         #expect(text.contains("removed"), "\(text)")
-        let view = await MembershipView.ask(cluster.grown)
+        let view = await MembershipView.fetch(cluster.grown)
         #expect(view.isRemoved(NodeID(1)))
         #expect(view.roles(of: NodeID(2)).isEmpty)
         // A used id cannot be used again.
@@ -125,7 +125,7 @@ struct GrowthTests {
         try await TestCluster.with(nodeCount: 1, spareCount: 1) { cluster in
             try await cluster.startJoining("n2")
             try await change(cluster, ["add", "--node", "n2", "--learner"])
-            let view = await MembershipView.ask(cluster.grown)
+            let view = await MembershipView.fetch(cluster.grown)
             #expect(view.roles(of: NodeID(2)) == [MemberRole](repeating: .learner, count: 6))
             // It is not needed for a quorum.
             try cluster.crash("n2")
@@ -134,7 +134,7 @@ struct GrowthTests {
             #expect(client.line() == "+OK")
             try await cluster.startJoining("n2")
             try await change(cluster, ["add", "--node", "n2"])
-            let after = await MembershipView.ask(cluster.grown)
+            let after = await MembershipView.fetch(cluster.grown)
             #expect(after.roles(of: NodeID(2)) == [MemberRole](repeating: .voter, count: 6))
             // Six groups changed, but the trail contains each change once.
             let trail = cluster.directory + "/audit.log"
@@ -162,7 +162,7 @@ struct GrowthTests {
             try await cluster.startJoining("n1", flags: [])
             try await cluster.wait(for: "the log is damaged", from: "n1")
             try await cluster.wait {
-                let status = await ClusterStatus.ask(cluster.grown)
+                let status = await ClusterStatus.fetch(cluster.grown)
                 return status.isReady && status.nodes.allSatisfy { $0.repairing == 0 }
             }
         }
@@ -175,7 +175,7 @@ struct GrowthTests {
             let alone = try cluster.configuration(ofAlone: "n4")
             try await cluster.startJoining("n4", knowing: alone)
             try await change(cluster, ["add", "--node", "n4"])
-            let view = await MembershipView.ask(cluster.grown)
+            let view = await MembershipView.fetch(cluster.grown)
             #expect(view.roles(of: NodeID(4)) == [MemberRole](repeating: .voter, count: 6))
         }
     }
@@ -194,7 +194,7 @@ struct GrowthTests {
     private func spread(_ cluster: TestCluster) async throws {
         var leaders: [UInt64] = []
         for _ in 0..<200 {
-            let view = await MembershipView.ask(cluster.grown)
+            let view = await MembershipView.fetch(cluster.grown)
             leaders = view.groups.map { $0?.leader ?? 0 }
             if leaders == [3, 4, 5, 3, 4, 5] { return }
             try await Task.sleep(for: .milliseconds(100))

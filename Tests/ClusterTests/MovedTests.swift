@@ -19,17 +19,17 @@ struct MovedTests {
             for name in cluster.names { try cluster.start(name) }
             let moved = try ClusterConfiguration(path: cluster.configurationPath)
             try await cluster.wait(or: try cluster.words("n1")) {
-                await ClusterStatus.ask(moved).isReady
+                await ClusterStatus.fetch(moved).isReady
             }
             for node in moved.nodes {
                 #expect(
-                    try await hosts(in: NodeProbe.ask(node, ["CLUSTER", "SLOTS"])) == ["127.0.0.2"]
+                    try await hosts(in: NodeProbe.send(node, ["CLUSTER", "SLOTS"])) == ["127.0.0.2"]
                 )
                 // The keys of all leaders, most of them through other nodes.
                 var standalone = node
                 standalone.clusterPort = node.standalonePort
                 for key in 0..<20 {
-                    let reply = try await NodeProbe.ask(
+                    let reply = try await NodeProbe.send(
                         standalone,
                         ["GET", "key-\(key)"],
                         timeout: .seconds(60)

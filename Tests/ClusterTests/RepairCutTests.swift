@@ -128,7 +128,7 @@ struct RepairCutTests {
 
     /// Whether the node has everything that the others have, and votes.
     private func isWhole(_ cluster: TestCluster) async throws -> Bool {
-        let status = await ClusterStatus.ask(cluster.configuration)
+        let status = await ClusterStatus.fetch(cluster.configuration)
         guard status.isReady, let own = status.nodes.first(where: { $0.name == Self.victim }),
             own.problem == nil, own.repairing == 0, let group = own.groups.first
         else { return false }

@@ -133,12 +133,12 @@ struct RepairTests {
             }
             // They log it before they can be asked.
             try await cluster.wait {
-                let status = await ClusterStatus.ask(cluster.configuration)
+                let status = await ClusterStatus.fetch(cluster.configuration)
                 return status.nodes.allSatisfy { $0.problem == nil }
             }
             // Several times as long as an election takes.
             for _ in 0..<40 {
-                let status = await ClusterStatus.ask(cluster.configuration)
+                let status = await ClusterStatus.fetch(cluster.configuration)
                 let silent = status.nodes.compactMap(\.problem)
                 #expect(status.nodes.map(\.repairing) == [0, 6, 6], "\(silent)")
                 for group in 0..<status.groupCount { #expect(status.leader(of: group) == nil) }
@@ -152,7 +152,7 @@ extension TestCluster {
     /// Waits until all groups have leaders, and the node votes in all of them.
     func waitForRepair(of name: String) async throws {
         try await wait {
-            let status = await ClusterStatus.ask(configuration)
+            let status = await ClusterStatus.fetch(configuration)
             guard status.isReady else { return false }
             return status.nodes.first { $0.name == name }?.repairing == 0
         }

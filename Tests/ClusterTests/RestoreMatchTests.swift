@@ -52,7 +52,7 @@ struct RestoreMatchTests {
                 try cluster.start(name)
             }
             for name in ["n1", "n3"] {
-                try await cluster.wait(for: "was restored from another backup", from: name)
+                try await cluster.wait(for: "were restored from different backups", from: name)
             }
             try await expectValid(tokens, in: cluster)
             #expect(await cluster.groupsLed(by: "n3") == 0)
@@ -60,7 +60,10 @@ struct RestoreMatchTests {
                 "status", "--config", cluster.configurationPath,
             ])
             #expect(code == 0, "\(text)")
-            #expect(text.contains("n3 was restored from another backup than most nodes"), "\(text)")
+            #expect(
+                text.contains("n3 and most other nodes were restored from different backups"),
+                "\(text)"
+            )
         }
     }
 
@@ -85,7 +88,7 @@ struct RestoreMatchTests {
             }
             try await cluster.waitUntilReady()
             try await expectValid(tokens, in: cluster)
-            let status = await ClusterStatus.ask(cluster.configuration)
+            let status = await ClusterStatus.fetch(cluster.configuration)
             #expect(Set(status.nodes.map(\.origin)).count == 1)
             #expect(status.nodes[1].restored != nil)
         }

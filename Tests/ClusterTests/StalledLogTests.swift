@@ -70,7 +70,7 @@ struct StalledLogTests {
         pipe.fill()
         try cluster.start("n1")
         try await cluster.wait(or: "not ready: \(pipe.read().suffix(2_000))") {
-            await ClusterStatus.ask(cluster.configuration).isReady
+            await ClusterStatus.fetch(cluster.configuration).isReady
         }
         try cluster.write(0..<10)
 

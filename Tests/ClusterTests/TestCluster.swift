@@ -189,7 +189,7 @@ final class TestCluster {
         try process(name).start(flags + arguments, log: log(name))
         let node = try #require(grown.node(named: name))
         try await wait(or: "\(name) cannot be asked\n\(try lastWords(of: name))") {
-            (try? await NodeProbe.ask(node, ["PING"])) != nil
+            (try? await NodeProbe.send(node, ["PING"])) != nil
         }
     }
 
@@ -278,7 +278,7 @@ final class TestCluster {
 
     /// Returns how many groups the node leads.
     func groupsLed(by name: String) async -> Int {
-        let status = await ClusterStatus.ask(configuration)
+        let status = await ClusterStatus.fetch(configuration)
         return (0..<status.groupCount).count { status.leader(of: $0)?.name == name }
     }
 
@@ -392,7 +392,7 @@ final class TestCluster {
     /// Waits until every group has a leader that every node knows.
     func waitUntilReady() async throws {
         try await wait(or: "not ready after a minute\n" + names.map(lastWords).joined()) {
-            await ClusterStatus.ask(configuration).isReady
+            await ClusterStatus.fetch(configuration).isReady
         }
     }
 
@@ -433,7 +433,7 @@ final class TestCluster {
     /// Returns the node that leads a key.
     func leader(of key: String) async throws -> String {
         try await first(or: "nobody leads \(key)") {
-            let status = await ClusterStatus.ask(configuration)
+            let status = await ClusterStatus.fetch(configuration)
             return status.leader(of: status.group(of: key))?.name
         }
     }
@@ -505,14 +505,14 @@ final class TestCluster {
 }
 
 extension ClusterStatus {
-    static func ask(_ configuration: ClusterConfiguration) async -> ClusterStatus {
-        await ask(KnownCluster(configuration))
+    static func fetch(_ configuration: ClusterConfiguration) async -> ClusterStatus {
+        await fetch(KnownCluster(configuration))
     }
 }
 
 extension MembershipView {
-    static func ask(_ configuration: ClusterConfiguration) async -> MembershipView {
-        await ask(KnownCluster(configuration))
+    static func fetch(_ configuration: ClusterConfiguration) async -> MembershipView {
+        await fetch(KnownCluster(configuration))
     }
 }
 

@@ -67,7 +67,7 @@ struct TransportTests {
                     try cluster.start(name)
                     // In between, some nodes still have the previous setting.
                     try await cluster.wait(or: try cluster.words(name)) {
-                        await ClusterStatus.ask(current).isReady
+                        await ClusterStatus.fetch(current).isReady
                     }
                 }
             }
@@ -151,7 +151,7 @@ struct TransportTests {
         async throws
     {
         try await cluster.wait(or: "the groups do not have their preferred leaders") {
-            let status = await ClusterStatus.ask(cluster.configuration)
+            let status = await ClusterStatus.fetch(cluster.configuration)
             let names = cluster.names
             return (0..<cluster.configuration.groupCount).allSatisfy {
                 status.leader(of: $0)?.name == names[$0 % names.count]

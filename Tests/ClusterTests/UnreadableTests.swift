@@ -111,7 +111,7 @@ struct UnreadableTests {
                 let before = try cluster.words(victim).count
                 try cluster.start(victim, environment: environment(name, at: victim, cluster))
                 try await cluster.wait(or: "\(file): \(try cluster.words(victim).suffix(2_000))") {
-                    let status = await ClusterStatus.ask(cluster.configuration)
+                    let status = await ClusterStatus.fetch(cluster.configuration)
                     let own = status.nodes.first { $0.name == victim }
                     return status.isReady && own?.problem == nil && own?.repairing == 0
                 }

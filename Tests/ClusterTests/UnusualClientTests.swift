@@ -75,7 +75,7 @@ struct UnusualClientTests {
             let client = try RawClient(port: cluster.port(of: other))
             client.send(command: ["SET", key, "1"])
             #expect(client.line() == "+OK")
-            let status = await ClusterStatus.ask(cluster.configuration)
+            let status = await ClusterStatus.fetch(cluster.configuration)
             #expect(status.nodes.allSatisfy { $0.problem == nil })
             // Another connection of an application is still refused.
             let late = try RawClient(port: port)
@@ -115,7 +115,7 @@ struct UnusualClientTests {
             for name in cluster.names { try cluster.crash(name) }
             try cluster.start("n1")
             let node = try #require(cluster.configuration.nodes.first)
-            try await cluster.wait { (try? await NodeProbe.ask(node, ["PING"])) != nil }
+            try await cluster.wait { (try? await NodeProbe.send(node, ["PING"])) != nil }
             #expect(try slots(of: "n1") == 16_384)
         }
     }

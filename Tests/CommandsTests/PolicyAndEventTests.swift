@@ -31,7 +31,7 @@ struct PolicyAndEventTests {
         wanted.rotateAfter = .seconds(900)
         wanted.grace = .seconds(5)
         wanted.reuse = .end
-        wanted.remember = .seconds(86_400)
+        wanted.tombstoneRetention = .seconds(86_400)
         (wanted.binding.ipv4Bits, wanted.binding.ipv6Bits) = (24, 56)
         wanted.binding.agent = .family
         wanted.binding.proofEvery = .seconds(600)

@@ -55,14 +55,14 @@ struct ClusterStatusTests {
     }
 
     @Test("a cluster that is not ready has reasons")
-    func obstacles() {
+    func notReadyReasons() {
         let alone = "role=candidate,term=5,leader=0,commit=90,applied=90,last=95,members=1/2/3"
         let lost = [
             node(1, [alone, alone]), node(2, [], problem: "not reachable"),
             node(3, [], problem: "no reply in time"),
         ]
         #expect(
-            ClusterStatus(nodes: lost, groupCount: 2).obstacles
+            ClusterStatus(nodes: lost, groupCount: 2).notReadyReasons
                 == ["no group has a leader", "n2: not reachable", "n3: no reply in time"]
         )
         let partly = [
@@ -70,7 +70,7 @@ struct ClusterStatusTests {
             node(3, [following(applied: 90), alone]),
         ]
         #expect(
-            ClusterStatus(nodes: partly, groupCount: 2).obstacles
+            ClusterStatus(nodes: partly, groupCount: 2).notReadyReasons
                 == ["no leader in groups 1", "n2 does not know the leader of 1 groups"]
         )
     }
@@ -85,7 +85,7 @@ struct ClusterStatusTests {
         #expect(words.contains("its disk is full"))
     }
 
-    @Test("nodes that were restored from another backup than most are listed")
+    @Test("nodes whose restored backup differs from that of the majority are listed")
     func restored() {
         let nodes = [
             node(1, [], ["restored:state=ab,cluster=11,ended=0"]), node(2, []),

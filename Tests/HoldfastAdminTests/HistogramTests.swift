@@ -48,7 +48,7 @@ struct HistogramTests {
     func powers() {
         var times = Histogram()
         for microseconds: UInt64 in [1, 3, 4, 9] { times.add(microseconds: microseconds) }
-        let steps = times.belowPowersOfTwo
+        let steps = times.cumulativeBuckets
         #expect(steps.map(\.microseconds) == [1, 2, 4, 8, 16])
         #expect(steps.map(\.count) == [0, 1, 2, 3, 4])
     }

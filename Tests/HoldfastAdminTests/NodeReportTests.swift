@@ -40,7 +40,7 @@ struct NodeReportTests {
 
     @Test("is parsed from INFO as it was written")
     func roundTrip() {
-        let text = (report.ownLines + report.latencyLines).joined(separator: "\r\n")
+        let text = (report.holdfastLines + report.latencyLines).joined(separator: "\r\n")
         let node = NodeConfiguration(
             name: "n2",
             id: NodeID(2),
@@ -50,7 +50,9 @@ struct NodeReportTests {
             peerPort: 3
         )
         let read = NodeReport(of: node, InfoReply(text))
-        #expect(read.ownLines == report.ownLines && read.latencyLines == report.latencyLines)
+        #expect(
+            read.holdfastLines == report.holdfastLines && read.latencyLines == report.latencyLines
+        )
         #expect(read.reads == report.reads && read.roundTrips == report.roundTrips)
         #expect(read.events == report.events && read.errors == report.errors)
         #expect(read.certificateSeconds == 60 && read.origin == "ab" && read.sessions == 12)

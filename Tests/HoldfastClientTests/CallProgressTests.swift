@@ -34,20 +34,20 @@ extension CallProgress.Action {
 
 @Suite struct CallProgressTests {
     @Test func `A reply ends the call`() {
-        var progress = progress(.once)
+        var progress = progress(.atMostOnce)
         let action = progress.handleReply(.null, by: one, now: start, jitter: 0)
         #expect(action == .finish(.null))
     }
 
     @Test func `A redirection is followed at once`() {
-        var progress = progress(.once)
+        var progress = progress(.atMostOnce)
         let retry = progress.error("MOVED 7 two:2").retry
         #expect(retry?.target == two)
         #expect(retry?.pause == .zero)
     }
 
     @Test func `The number of redirections in a row is limited`() {
-        var progress = progress(.once)
+        var progress = progress(.atMostOnce)
         for _ in 0..<Limits.redirectionsMax {
             #expect(progress.error("MOVED 7 two:2").retry?.target == two)
         }
@@ -55,13 +55,13 @@ extension CallProgress.Action {
     }
 
     @Test func `A redirection to the node that sent it is not followed`() {
-        var progress = progress(.once)
+        var progress = progress(.atMostOnce)
         #expect(progress.error("MOVED 7 one:1").retry?.target == nil)
         #expect(progress.error("MOVED 7 one:1").retry?.pause == .milliseconds(10))
     }
 
     @Test func `Redirections end at the deadline`() {
-        var progress = progress(.once)
+        var progress = progress(.atMostOnce)
         let error = progress.error("MOVED 7 two:2", at: start + .seconds(10)).error
         #expect(error?.code == .deadlineExceeded)
         #expect(error?.outcome == .notDone)
@@ -69,7 +69,7 @@ extension CallProgress.Action {
 
     @Test(arguments: ["UNAVAILABLE no leader", "TRYAGAIN later", "OVERLOADED", "CLUSTERDOWN x"])
     func `A call that was not executed is retried, whatever its effect`(text: String) {
-        for effect in [CallEffect.read, .idempotent, .once] {
+        for effect in [CallEffect.read, .idempotent, .atMostOnce] {
             var progress = progress(effect)
             #expect(progress.error(text).retry != nil)
             let error = progress.error(text, at: start + .seconds(10)).error
@@ -95,7 +95,7 @@ extension CallProgress.Action {
     @Test func `A call whose connection is lost is retried if that is safe`() {
         var read = progress(.read)
         var idempotent = progress(.idempotent)
-        var once = progress(.once)
+        var once = progress(.atMostOnce)
         #expect(read.lost().retry?.avoided == one)
         #expect(idempotent.lost().retry?.avoided == one)
         #expect(once.lost().error?.code == .outcomeUnknown)
@@ -103,7 +103,7 @@ extension CallProgress.Action {
     }
 
     @Test func `An unknown outcome reported by the server is handled like a lost connection`() {
-        var once = progress(.once)
+        var once = progress(.atMostOnce)
         let text = "UNAVAILABLE the leader changed; the outcome is unknown"
         #expect(once.error(text).error?.code == .outcomeUnknown)
         var idempotent = progress(.idempotent)
@@ -128,8 +128,8 @@ extension CallProgress.Action {
 
     @Test(arguments: [true, false])
     func `Errors of deadline and cancellation say whether the request was sent`(sent: Bool) {
-        var expired = progress(.once)
-        var cancelled = progress(.once)
+        var expired = progress(.atMostOnce)
+        var cancelled = progress(.atMostOnce)
         let late = expired.handleFailure(.expired(sent: sent), at: one, now: start, jitter: 0).error
         let gone = cancelled.handleFailure(.cancelled(sent: sent), at: one, now: start, jitter: 0)
             .error

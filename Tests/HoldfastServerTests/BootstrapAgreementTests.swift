@@ -22,8 +22,14 @@ struct BootstrapAgreementTests {
         )
     }
 
-    private func notice(from peer: UInt64, met disk: Incarnation?) -> Notice {
-        Notice(from: NodeID(peer), to: NodeID(1), isLowOnSpace: false, time: 1, met: disk)
+    private func notice(from peer: UInt64, recordedIncarnation disk: Incarnation?) -> Notice {
+        Notice(
+            from: NodeID(peer),
+            to: NodeID(1),
+            isLowOnSpace: false,
+            time: 1,
+            recordedIncarnation: disk
+        )
     }
 
     private func waiting() -> BootstrapAgreement? {
@@ -41,15 +47,15 @@ struct BootstrapAgreementTests {
         try BootstrapMark(directory: directory).make()
         let first = try #require(waiting())
         #expect(first.missing == [NodeID(2), NodeID(3)])
-        #expect(first.receive(notice(from: 3, met: incarnation)) == .nothing)
-        #expect(first.receive(notice(from: 3, met: incarnation)) == .nothing)
-        #expect(first.receive(notice(from: 9, met: incarnation)) == .nothing)
+        #expect(first.receive(notice(from: 3, recordedIncarnation: incarnation)) == .nothing)
+        #expect(first.receive(notice(from: 3, recordedIncarnation: incarnation)) == .nothing)
+        #expect(first.receive(notice(from: 9, recordedIncarnation: incarnation)) == .nothing)
         // After a restart, all have to agree again.
         let second = try #require(waiting())
         #expect(second.missing == [NodeID(2), NodeID(3)])
-        #expect(second.receive(notice(from: 2, met: incarnation)) == .nothing)
-        #expect(second.receive(notice(from: 3, met: incarnation)) == .allAgree)
-        #expect(second.receive(notice(from: 3, met: incarnation)) == .nothing)
+        #expect(second.receive(notice(from: 2, recordedIncarnation: incarnation)) == .nothing)
+        #expect(second.receive(notice(from: 3, recordedIncarnation: incarnation)) == .allAgree)
+        #expect(second.receive(notice(from: 3, recordedIncarnation: incarnation)) == .nothing)
         try second.finish()
         #expect(waiting() == nil)
     }
@@ -60,8 +66,11 @@ struct BootstrapAgreementTests {
         try BootstrapMark(directory: directory).make()
         let agreement = try #require(waiting())
         let other = Incarnation(rawValue: 8)
-        #expect(agreement.receive(notice(from: 2, met: other)) == .isKnown(by: NodeID(2)))
-        #expect(agreement.receive(notice(from: 2, met: nil)) == .nothing)
+        #expect(
+            agreement.receive(notice(from: 2, recordedIncarnation: other))
+                == .isKnown(by: NodeID(2))
+        )
+        #expect(agreement.receive(notice(from: 2, recordedIncarnation: nil)) == .nothing)
         #expect(agreement.missing == [NodeID(2), NodeID(3)])
     }
 

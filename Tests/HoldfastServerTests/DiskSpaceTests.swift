@@ -13,7 +13,7 @@ private final class Disk {
     let words = RecordedLog()
     let space: DiskSpace
 
-    static let marks = SpaceMarks(low: 1 << 20, reserve: 1 << 18, ballast: 1 << 16)
+    static let marks = FreeSpaceThresholds(low: 1 << 20, reserve: 1 << 18, ballast: 1 << 16)
 
     init(isThere: Bool = true) throws {
         let numbers = Numbers()

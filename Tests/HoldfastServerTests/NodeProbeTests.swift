@@ -32,7 +32,7 @@ struct NodeProbeTests {
     func cancelled() async throws {
         try await withSilentNode { node, asked in
             let question = Task {
-                try await NodeProbe.ask(node, ["PING"], timeout: .seconds(300))
+                try await NodeProbe.send(node, ["PING"], timeout: .seconds(300))
             }
             try await asked.get()
             question.cancel()
@@ -45,7 +45,7 @@ struct NodeProbeTests {
     func late() async throws {
         try await withSilentNode { node, _ in
             let error = await #expect(throws: ProbeError.self) {
-                try await NodeProbe.ask(node, ["PING"], timeout: .milliseconds(50))
+                try await NodeProbe.send(node, ["PING"], timeout: .milliseconds(50))
             }
             #expect(error?.description == "no reply in time")
         }
@@ -58,7 +58,7 @@ struct NodeProbeTests {
         let node = try #require(gone)
         // The default time limit may be too short while other tests use the processors.
         let error = await #expect(throws: ProbeError.self) {
-            try await NodeProbe.ask(node, ["PING"], timeout: .seconds(300))
+            try await NodeProbe.send(node, ["PING"], timeout: .seconds(300))
         }
         #expect(error?.description == "127.0.0.1:\(node.clusterPort): not reachable")
     }

@@ -33,14 +33,14 @@ extension Bench {
         from id: NodeID,
         isLowOnSpace: Bool = false,
         time: UInt64 = 1,
-        met disk: Incarnation? = nil
+        recordedIncarnation disk: Incarnation? = nil
     ) -> Notice {
         Notice(
             from: id,
             to: node.id,
             isLowOnSpace: isLowOnSpace,
             time: time,
-            met: disk ?? node.hello.incarnation
+            recordedIncarnation: disk ?? node.hello.incarnation
         )
     }
 
@@ -129,14 +129,14 @@ struct PeerTests {
 
     @Test("a node with members reports that it belongs to a cluster")
     func noAdoption() throws {
-        #expect(try Bench().node.hello.origin == .founded)
+        #expect(try Bench().node.hello.origin == .bootstrapped)
         let bench = try Bench(first: .join)
         let group = try #require(bench.reactor.groups[0])
         bench.reactor.membershipChanged(
             Membership(bootstrap: bench.node.configuration.nodes),
             group
         )
-        #expect(bench.node.hello.origin == .founded)
+        #expect(bench.node.hello.origin == .bootstrapped)
         var hello = bench.hello(of: peer)
         hello.origin = DataOrigin.restored(state: 7)
         guard case .refused = bench.node.admissions.check(hello) else {
@@ -260,7 +260,7 @@ struct PeerTests {
         let start = Instant(1)
         #expect(admissions.shouldLog(.refusal, of: peer, at: start))
         #expect(!admissions.shouldLog(.refusal, of: peer, at: start))
-        #expect(admissions.shouldLog(.inexpressible, of: peer, at: start))
+        #expect(admissions.shouldLog(.unsupportedByPeer, of: peer, at: start))
         #expect(admissions.shouldLog(.refusal, of: nil, at: start))
         let end = start.advanced(by: Limits.reportInterval)
         #expect(!admissions.shouldLog(.refusal, of: peer, at: Instant(end.rawValue - 1)))
@@ -334,7 +334,7 @@ struct PeerTests {
     }
 
     @Test("a message that the peer's version cannot express is dropped, and that is logged once")
-    func inexpressible() async throws {
+    func unsupportedByPeer() async throws {
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         try await SilentServer.with(on: loops.next()) { server in
             let bench = try Bench(peers: [server.port], loops: [loops.next()])

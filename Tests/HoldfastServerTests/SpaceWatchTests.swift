@@ -6,7 +6,7 @@ import Testing
 
 @Suite("What the free space of a disk means")
 struct SpaceWatchTests {
-    private static let marks = SpaceMarks(low: 800, reserve: 80, ballast: 200)
+    private static let marks = FreeSpaceThresholds(low: 800, reserve: 80, ballast: 200)
 
     private struct Seen: Hashable {
         var level: SpaceLevel
@@ -22,7 +22,7 @@ struct SpaceWatchTests {
         _ watch: inout SpaceWatch,
         _ free: UInt64,
         _ hasBallast: Bool = true,
-        _ marks: SpaceMarks = marks
+        _ marks: FreeSpaceThresholds = marks
     ) -> Seen {
         let step = watch.update(free: free, hasBallast: hasBallast, marks)
         return Seen(watch.level, step)
@@ -100,7 +100,7 @@ struct SpaceWatchTests {
     @Test("without a ballast a full disk is exhausted at once")
     func noBallast() {
         var watch = SpaceWatch()
-        let marks = SpaceMarks(low: 800, reserve: 80, ballast: 0)
+        let marks = FreeSpaceThresholds(low: 800, reserve: 80, ballast: 0)
         #expect(update(&watch, 79, true, marks) == Seen(.exhausted))
         #expect(update(&watch, 900, true, marks) == Seen(.ample))
     }
@@ -108,7 +108,7 @@ struct SpaceWatchTests {
     @Test("extreme limits do not overflow")
     func extremes() {
         var watch = SpaceWatch()
-        let marks = SpaceMarks(low: .max, reserve: .max - 1, ballast: .max)
+        let marks = FreeSpaceThresholds(low: .max, reserve: .max - 1, ballast: .max)
         #expect(update(&watch, .max, false, marks) == Seen(.ample, .makeBallast))
         #expect(update(&watch, 5, true, marks) == Seen(.low, .releaseBallast))
         #expect(update(&watch, .max - 1, true, marks) == Seen(.low))

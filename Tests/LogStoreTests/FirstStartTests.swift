@@ -250,7 +250,7 @@ struct FirstStartTests {
         let directory = try written(base: 4)
         let store = try open(directory, groups: 1)
         var tries: [UInt64] = []
-        let found = try store.recover(lostGroups: .areFatal) { (reader) throws(LogStoreError) in
+        let found = try store.recover(lostGroups: .fail) { (reader) throws(LogStoreError) in
             tries.append(reader.mark.position.index.rawValue)
             if tries.count == 1 { throw reader.invalid(.invalid("no machine")) }
         }

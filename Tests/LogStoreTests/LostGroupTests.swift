@@ -99,7 +99,7 @@ struct LostGroupTests {
             #expect(name.hasSuffix(file(1, 8)))
             try store.close()
             // The journal records the reset, so later startups do not depend on other nodes.
-            for rule in [LostGroups.reset, .areFatal] {
+            for rule in [LostGroups.reset, .fail] {
                 let again = try found(in: directory, lostGroups: rule)
                 expectLost(again, snapshot: isOlderSound ? 4 : nil)
                 #expect(again[1].loss == nil)

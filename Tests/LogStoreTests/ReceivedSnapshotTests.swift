@@ -52,7 +52,7 @@ struct ReceivedSnapshotTests {
         var rest = bytes[...]
         var pieces = 0
         while !rest.isEmpty {
-            try receiver.append(rest.prefix(size), at: receiver.wanted)
+            try receiver.append(rest.prefix(size), at: receiver.nextOffset)
             rest = rest.dropFirst(size)
             pieces += 1
         }
@@ -61,7 +61,7 @@ struct ReceivedSnapshotTests {
         try receiver.verify { sections.append(Array($0)) }
         #expect(sections == testSections(group, mark))
         #expect(try follower.snapshots.reader(of: group, at: mark.position) == nil)
-        try receiver.keep()
+        try receiver.commit()
         let reader = try #require(try follower.snapshots.reader(of: group, at: mark.position))
         #expect(try reader.bytes() == bytes)
         #expect(reader.mark == mark)
@@ -94,10 +94,10 @@ struct ReceivedSnapshotTests {
             refused += 1
         }
         #expect(refused == 5)
-        #expect(receiver.wanted == 50)
+        #expect(receiver.nextOffset == 50)
         try receiver.append(bytes[50...], at: 50)
         try receiver.verify { _ in }
-        try receiver.keep()
+        try receiver.commit()
         #expect(try directory.snapshotNames().count == 1)
         try follower.close()
     }
@@ -205,7 +205,7 @@ struct ReceivedSnapshotTests {
         _ pieces: [ArraySlice<UInt8>]
     ) throws -> Bool {
         do throws(LogStoreError) {
-            for piece in pieces { try receiver.append(piece, at: receiver.wanted) }
+            for piece in pieces { try receiver.append(piece, at: receiver.nextOffset) }
             try receiver.verify { _ in }
             return false
         } catch .invalidSnapshot {

@@ -350,7 +350,7 @@ struct SealedStoreTests {
             var taken = 0
             do throws(LogStoreError) {
                 for byte in bytes.prefix(400) {
-                    try receiver.append([byte], at: receiver.wanted)
+                    try receiver.append([byte], at: receiver.nextOffset)
                     taken += 1
                 }
                 #expect(keys.current == ring.active)

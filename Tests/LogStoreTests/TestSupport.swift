@@ -91,7 +91,7 @@ func start(
 func found(
     in directory: TemporaryDirectory,
     groups: Int = 3,
-    lostGroups: LostGroups = .areFatal
+    lostGroups: LostGroups = .fail
 ) throws -> [RecoveredGroup] {
     let copy = try TemporaryDirectory(copyOf: directory)
     defer { #expect(copy.openFiles() == [], "a start leaves files open") }
@@ -205,7 +205,7 @@ extension CleaningRule {
 extension LogStore {
     /// Reads everything, and accepts each valid snapshot.
     func recover(
-        lostGroups: LostGroups = .areFatal
+        lostGroups: LostGroups = .fail
     ) throws(LogStoreError) -> [RecoveredGroup] {
         try recover(lostGroups: lostGroups) { (reader) throws(LogStoreError) in
             try reader.sections { _ in }

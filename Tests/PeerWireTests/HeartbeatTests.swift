@@ -128,7 +128,7 @@ struct HeartbeatTests {
     func dropped() throws {
         var turn = Turn(.v2)
         _ = turn.send([heartbeat(1), answer(2)])
-        turn.encoder.dropTurn()
+        turn.encoder.discardDeferred()
         #expect(try turn.finish().urgent.isEmpty)
     }
 

@@ -72,9 +72,11 @@ struct KnownPeersTests {
     func origins() {
         let (one, other) = (DataOrigin.restored(state: 7), DataOrigin.restored(state: 8))
         let cases: [(own: DataOrigin, peer: DataOrigin, fits: Bool)] = [
-            (.founded, .founded, true), (.founded, .joining, true), (.founded, one, false),
-            (.joining, .founded, true), (.joining, .joining, true), (.joining, one, true),
-            (one, .founded, false), (one, .joining, true), (one, one, true), (one, other, false),
+            (.bootstrapped, .bootstrapped, true), (.bootstrapped, .joining, true),
+            (.bootstrapped, one, false),
+            (.joining, .bootstrapped, true), (.joining, .joining, true), (.joining, one, true),
+            (one, .bootstrapped, false), (one, .joining, true), (one, one, true),
+            (one, other, false),
         ]
         for (own, peer, fits) in cases {
             var peers = KnownPeers(own: hello(1, origin: own))
@@ -236,14 +238,14 @@ struct KnownPeersTests {
         let silent = Admission.Refusal.missingIncarnation(NodeID(3), was: was).reason
         #expect(silent.contains("older release"))
         #expect(Admission.Refusal.otherCluster.reason.contains("'cluster-id'"))
-        let origins: [DataOrigin] = [.founded, DataOrigin.restored(state: 7), .joining]
+        let origins: [DataOrigin] = [.bootstrapped, DataOrigin.restored(state: 7), .joining]
         for (peer, own) in [(0, 1), (1, 0), (1, 1)] {
             let other = Admission.Refusal.otherOrigin(
                 NodeID(3),
                 peer: origins[peer],
                 own: origins[own]
             )
-            #expect(other.reason.contains("node 3 was"))
+            #expect(other.reason.contains(peer == own ? "node 3 and this node were" : "node 3 was"))
             #expect(other.reason.contains("'holdfast restore'"))
         }
         let groups = Admission.Refusal.otherGroupCount(peer: 13, own: 12).reason

@@ -16,7 +16,7 @@ func hello(
     version: CodecVersion = .v2,
     level: ClusterLevel = .first,
     incarnation: Incarnation? = incarnation,
-    origin: DataOrigin = .founded
+    origin: DataOrigin = .bootstrapped
 ) -> Hello {
     Hello(
         cluster: cluster,
@@ -89,7 +89,7 @@ func bodiesOfVersionTwo() -> [Message.Body] {
         .appendRequest(AppendRequest(previous: position, entries: entries, commit: .zero)),
         .snapshotChunk(SnapshotChunk(mark: mark, offset: 1 << 40, bytes: piece, isLast: false)),
         .snapshotChunk(SnapshotChunk(mark: first, offset: 0, bytes: [], isLast: true)),
-        .snapshotResponse(SnapshotResponse(position: position, wanted: 1 << 62)),
+        .snapshotResponse(SnapshotResponse(position: position, nextOffset: 1 << 62)),
         .fingerprint(Fingerprint(index: LogIndex(700), value: .max)),
         .repairRequest(RepairRequest(token: .max, agreed: LogIndex(700))),
         .repairResponse(RepairResponse(token: 1, last: LogIndex(1 << 62))),
@@ -116,7 +116,7 @@ private let notices = [true, false].map { isShort in
             to: NodeID(300),
             isLowOnSpace: isShort,
             time: 1_797_547_000_000,
-            met: isShort ? nil : Incarnation(rawValue: 0xfedc_ba98_0000_0007)
+            recordedIncarnation: isShort ? nil : Incarnation(rawValue: 0xfedc_ba98_0000_0007)
         )
     )
 }

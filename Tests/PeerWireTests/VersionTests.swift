@@ -77,8 +77,14 @@ struct VersionTests {
     func notice() {
         var encoder = FrameEncoder(cluster: cluster, version: .v1)
         var bytes = ByteBuffer()
-        let notice = Notice(from: NodeID(1), to: NodeID(2), isLowOnSpace: true, time: 1, met: nil)
-        #expect(encoder.encode(notice, into: &bytes) == .inexpressible)
+        let notice = Notice(
+            from: NodeID(1),
+            to: NodeID(2),
+            isLowOnSpace: true,
+            time: 1,
+            recordedIncarnation: nil
+        )
+        #expect(encoder.encode(notice, into: &bytes) == .unsupportedByPeer)
         #expect(bytes.readableBytes == 0)
     }
 
@@ -129,7 +135,7 @@ struct VersionTests {
     func origins() throws {
         let fingerprints: [UInt64] = [0, 1, 1 << 63, .max]
         let states = fingerprints.map { DataOrigin.state(of: $0) }
-        let origins = [.founded, .joining] + states.map { DataOrigin.restored(state: $0) }
+        let origins = [.bootstrapped, .joining] + states.map { DataOrigin.restored(state: $0) }
         #expect(Set(origins).count == 5, "the lowest bits of a fingerprint are not sent")
         for origin in origins {
             let greeting = hello(origin: origin)
@@ -149,7 +155,7 @@ struct VersionTests {
             }
             #expect(message.term == .zero)
             #expect(previous.rawValue >= 2 && previous.rawValue < 1 << 62)
-            #expect((previous.rawValue == 2) == (origin == .founded))
+            #expect((previous.rawValue == 2) == (origin == .bootstrapped))
         }
     }
 
@@ -227,7 +233,7 @@ struct VersionTests {
             let one = Addressed(group: GroupID(UInt16(round)), message: message(body))
             let outcome = encoder.encode(one.message, group: one.group, into: &stream)
             encoder.finishTurn(into: &stream)
-            if outcome != .inexpressible { sent.append(one) }
+            if outcome != .unsupportedByPeer { sent.append(one) }
         }
         let frames = try decodeAll(&stream)
         #expect(frames.first == .hello(hello()))
@@ -236,13 +242,13 @@ struct VersionTests {
     }
 
     @Test("version 1 reports messages of version 2 as inexpressible")
-    func inexpressible() {
+    func unsupportedByPeer() {
         var old = FrameEncoder(cluster: cluster, version: .v1)
         var new = FrameEncoder(cluster: cluster, version: .v2)
         var nothing = ByteBuffer()
         for body in bodiesOfVersionTwo() {
             let outcome = old.encode(message(body), group: GroupID(1), into: &nothing)
-            #expect(outcome == .inexpressible)
+            #expect(outcome == .unsupportedByPeer)
             var buffer = ByteBuffer()
             #expect(new.encode(message(body), group: GroupID(1), into: &buffer) == .written)
         }

@@ -139,7 +139,7 @@ struct HostileSnapshotTests {
             )
         case 3, 4:
             let about = random.chance(60) ? node.snapshot.position : anyPosition()
-            body = .snapshotResponse(SnapshotResponse(position: about, wanted: number()))
+            body = .snapshotResponse(SnapshotResponse(position: about, nextOffset: number()))
         case 5:
             // Sometimes at the end of the log that a forged snapshot created.
             let previous = anyPosition()

@@ -18,7 +18,7 @@ struct Given {
 /// An answer without its associated values, for comparisons.
 enum AnswerWord: Hashable {
     case applied, readable, validated, redirect, noLeader, overloaded, noSpace, noMemory
-    case levelTooLow, notUnderstood, unknown
+    case levelTooLow, levelUnsupported, unknown
 }
 
 struct AnswerBook {
@@ -91,9 +91,9 @@ struct AnswerBook {
         // use.
         case (.unknown, .read): false
         case (.redirect, _), (.noLeader, _), (.overloaded, _), (.noSpace, _), (.noMemory, _),
-            (.levelTooLow, .write), (.notUnderstood, .write), (.unknown, _):
+            (.levelTooLow, .write), (.levelUnsupported, .write), (.unknown, _):
             true
-        case (.levelTooLow, _), (.notUnderstood, _): false
+        case (.levelTooLow, _), (.levelUnsupported, _): false
         }
     }
 
@@ -114,7 +114,7 @@ extension Answer {
         case .noSpace: .noSpace
         case .noMemory: .noMemory
         case .levelTooLow: .levelTooLow
-        case .notUnderstood: .notUnderstood
+        case .levelUnsupported: .levelUnsupported
         case .unknown: .unknown
         }
     }

@@ -72,7 +72,7 @@ extension SessionStatus {
 extension SessionMachine {
     /// The status of session `number` in this state machine.
     func status(_ number: Int) -> StatusWord {
-        validate(handle(number), secret(number), now: time, purpose: .look).status.word
+        validate(handle(number), secret(number), now: time, purpose: .peek).status.word
     }
 
     func has(_ name: String) -> Bool { exists(key(name)) }

@@ -9,7 +9,7 @@ import TestKit
 /// The driver's tasks besides writing batches.
 enum DriverWork {
     case read(SnapshotFetch)
-    case store(SnapshotCut)
+    case store(SnapshotCapture)
     case keep(LogPosition, through: UInt64)
     case receive(SnapshotMark, [UInt8])
 }
@@ -38,7 +38,7 @@ extension Group {
                 members[index].work.append(.receive(chunk.mark, members[index].incoming))
             }
         }
-        guard let cut = effects.cut else { return }
+        guard let cut = effects.snapshotToWrite else { return }
         if members[index].work.contains(where: \.isStore) {
             fail("two snapshots are stored at the same time")
         }

@@ -30,7 +30,7 @@ struct LeaseTests {
     func aReadUnderALeaseIsAnsweredInItsTurn() throws {
         var group = Self.group()
         let leader = Self.leased(&group)
-        let requests: [Request] = [.read, .validate(proof(1)), .validate(proof(1, .look))]
+        let requests: [Request] = [.read, .validate(proof(1)), .validate(proof(1, .peek))]
         let tokens = group.submit(requests, at: leader)
         #expect(group.network.isEmpty)
         #expect(group.answers.words(tokens) == [.readable, .validated, .validated])

@@ -39,7 +39,7 @@ struct LevelTests {
             Self.greet(&group, leader, levels)
             let token = group.submit(.write(.raiseLevel(.latest)), at: leader)
             group.settle()
-            guard case .notUnderstood(let nodes)? = group.answers[token]?.answer else {
+            guard case .levelUnsupported(let nodes)? = group.answers[token]?.answer else {
                 Issue.record("raised with \(levels)")
                 return
             }
@@ -59,16 +59,16 @@ struct LevelTests {
         var (group, leader) = Self.group()
         let requester = Requester(user: Array("root".utf8), address: Array("192.0.2.7".utf8))
         func set(_ revision: UInt64) -> Command {
-            .asked(.setPolicy(SessionPolicy(name: [1], revision: revision)), by: requester)
+            .audited(.setPolicy(SessionPolicy(name: [1], revision: revision)), by: requester)
         }
         func events() -> [SessionEvent] {
-            group[leader].machine.events(after: nil, limit: 100, withCluster: true)?
-                .filter { !$0.kind.isOfSession } ?? []
+            group[leader].machine.events(after: nil, limit: 100, includesAdminEvents: true)?
+                .filter { !$0.kind.isSessionEvent } ?? []
         }
         #expect(group.write(set(1), at: leader) == .ok)
         #expect(group[leader].machine.policyList.count == 1 && events().isEmpty)
         Self.greet(&group, leader, [.latest, .latest])
-        #expect(group.write(.asked(.raiseLevel(.latest), by: requester), at: leader) == .ok)
+        #expect(group.write(.audited(.raiseLevel(.latest), by: requester), at: leader) == .ok)
         #expect(group.write(set(2), at: leader) == .ok)
         #expect(events().map(\.kind) == [.levelRaised, .policySet])
         expectEqualMachines(&group)
@@ -88,7 +88,8 @@ struct LevelTests {
             }
             group.settle()
         }
-        let events = group[leader].machine.events(after: nil, limit: 100, withCluster: true) ?? []
+        let events =
+            group[leader].machine.events(after: nil, limit: 100, includesAdminEvents: true) ?? []
         let found = events.filter { $0.kind == .memberRemoved }
         #expect(found.map(\.subject) == [[UInt8(removed.rawValue)]])
         #expect(found.map(\.actor) == [requester.user])
@@ -101,7 +102,7 @@ struct LevelTests {
         Self.greet(&group, leader, [next, next])
         let token = group.submit(.write(.raiseLevel(next)), at: leader)
         group.settle()
-        #expect(group.answers.words([token]) == [.notUnderstood])
+        #expect(group.answers.words([token]) == [.levelUnsupported])
     }
 
     @Test("the level rises automatically in a new cluster, once all members are connected")
@@ -156,7 +157,7 @@ struct LevelTests {
         #expect(group.write(.raiseLevel(.latest), at: leader) == .ok)
         group.tickAll(count: 5)
         group.settle()
-        #expect(group.fenced[old] == .newerLevel(Group.id, .latest, understood: .first))
+        #expect(group.fenced[old] == .newerLevel(Group.id, .latest, supported: .first))
         group.restart(old)
         group.rest()
         expectEqualMachines(&group)

@@ -89,7 +89,7 @@ struct ReadTests {
         #expect(group.answers[again] == nil)
         let more = (0..<50).map { _ in group.submit(.read, at: new) }
         #expect(
-            group[new].raft.leading.reads.count == 1,
+            group[new].raft.leaderState.reads.count == 1,
             "one barrier, however many turns it takes"
         )
         group.settle()
@@ -111,7 +111,7 @@ struct ReadTests {
         // The first of two quorum checks; the second fails.
         group.tick(old, count: 10)
         #expect(group[old].isLeader)
-        let requests: [Request] = [.read, .validate(proof(1)), .validate(proof(1, .look))]
+        let requests: [Request] = [.read, .validate(proof(1)), .validate(proof(1, .peek))]
         let tokens = group.submit(requests, at: old)
         // Late responses from before its isolation do not help either.
         while group[old].isLeader {

@@ -14,7 +14,7 @@ struct SteadyClockTests {
     private var clock = SteadyClock(startingAt: time(0), Instant(5))
 
     /// Most tests use a clock that leaders have logged.
-    init() { clock.stamp() }
+    init() { clock.markSteady() }
 
     private static func time(_ offset: UInt64) -> MachineTime {
         MachineTime(millisecondsSince1970: start + offset)
@@ -47,14 +47,14 @@ struct SteadyClockTests {
     @Test("a corrected time is reached at twice the speed, and a logged one at once")
     mutating func correction() {
         #expect(read(60_000, wall: 180_000) == 120_000)
-        clock.learn(Self.time(150_000))
+        clock.catchUp(to: Self.time(150_000))
         #expect(read(60_000, wall: 180_000) == 150_000)
         #expect(read(90_000, wall: 210_000) == 210_000)
     }
 
     @Test("a wrong time in one log does not spread to others")
     mutating func poisoned() {
-        clock.learn(Self.time(Self.month))
+        clock.catchUp(to: Self.time(Self.month))
         #expect(read(1_000, wall: 1_000) == 1_000)
     }
 

@@ -104,7 +104,7 @@ struct StormClient {
             return (.read, .look(name))
         default:
             let number = Self.pick(known, &random)
-            let purpose: ValidatePurpose = random.chance(80) ? .use : .look
+            let purpose: ValidatePurpose = random.chance(80) ? .use : .peek
             return (.validate(proof(number, purpose)), .validate(number))
         }
     }

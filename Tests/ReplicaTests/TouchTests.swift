@@ -47,7 +47,7 @@ struct TouchTests {
         #expect(group.validate(1, at: leader) == .valid)
         // A validation without a touch never writes, however old the last use is.
         group.advance(by: .seconds(100))
-        #expect(group.validate(1, .look, at: leader) == .valid)
+        #expect(group.validate(1, .peek, at: leader) == .valid)
         #expect(group.validate(2, at: leader) == .unknown)
         #expect(group[leader].raft.log.last.index == start)
         #expect(group.broken == nil)

@@ -21,11 +21,11 @@ struct PasswordVerifierTests {
     @Test("a chosen password has a slow verifier with a random salt")
     func chosen() {
         let password = Array("correct horse battery".utf8)
-        let verifier = PasswordVerifier.of(chosen: password)
+        let verifier = PasswordVerifier.scrypt(password: password)
         #expect(verifier.isSlow)
         #expect(verifier.matches(password))
         #expect(!verifier.matches(Array("correct horse".utf8)))
-        #expect(PasswordVerifier.of(chosen: password) != verifier)
+        #expect(PasswordVerifier.scrypt(password: password) != verifier)
     }
 
     @Test(

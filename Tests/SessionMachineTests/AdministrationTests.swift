@@ -12,7 +12,7 @@ struct AdministrationTests {
     private static let requester = Requester(
         user: bytes("root"),
         address: bytes("192.0.2.7"),
-        words: bytes("IDLE 60")
+        arguments: bytes("IDLE 60")
     )
 
     private static func machine() -> SessionMachine {
@@ -22,7 +22,7 @@ struct AdministrationTests {
     }
 
     private static func events(_ machine: SessionMachine) -> [SessionEvent] {
-        machine.events(after: nil, limit: 1_000, withCluster: true) ?? []
+        machine.events(after: nil, limit: 1_000, includesAdminEvents: true) ?? []
     }
 
     @Test("contain each change once, with the user who requested it, and no password")
@@ -49,7 +49,7 @@ struct AdministrationTests {
                     commandCount: 1,
                     index: UInt64(2 * step + time + 2)
                 )
-                _ = machine.apply(.asked(command, by: Self.requester))
+                _ = machine.apply(.audited(command, by: Self.requester))
             }
         }
         let events = Self.events(machine)
@@ -93,14 +93,14 @@ struct AdministrationTests {
         }
         let all = Self.events(machine)
         #expect(all.count == 200)
-        for event in all where !event.kind.isOfSession {
+        for event in all where !event.kind.isSessionEvent {
             #expect(event.count == event.id.index - 1 && event.time == .test(1))
         }
         var seen: [SessionEvent] = []
         while let page = machine.events(after: seen.last?.id, limit: 7), !page.isEmpty {
             seen += page
         }
-        #expect(seen == all.filter(\.kind.isOfSession))
+        #expect(seen == all.filter(\.kind.isSessionEvent))
     }
 
     // MARK: Bytes
@@ -121,21 +121,21 @@ struct AdministrationTests {
     @Test("are decoded as they were encoded; truncated ones are errors")
     func codec() throws {
         var random = SeededRandom(12)
-        let kinds = SessionEvent.Kind.allCases.filter { !$0.isOfSession }
+        let kinds = SessionEvent.Kind.allCases.filter { !$0.isSessionEvent }
         for _ in 0..<500 {
             let requester = Requester(
                 user: random.bytes(random.below(300)),
                 address: random.bytes(random.below(300)),
-                words: random.bytes(random.below(300))
+                arguments: random.bytes(random.below(300))
             )
             let name = random.bytes(1 + random.below(64))[...]
-            var command = Command.asked(.user(.remove(name)), by: requester)
+            var command = Command.audited(.user(.remove(name)), by: requester)
             if random.chance(50) {
                 let events = (0..<random.below(4)).map { _ in
                     var event = SessionEvent(
                         kinds[random.below(kinds.count)],
                         of: name,
-                        reason: requester.words,
+                        reason: requester.arguments,
                         by: requester
                     )
                     event.count = random.next()
@@ -164,9 +164,9 @@ struct AdministrationTests {
     @Test("nested changes and session events reported by a node are rejected")
     func refused() {
         let remove = Command.user(.remove(bytes("ann")))
-        let nested = Command.asked(.asked(remove, by: Self.requester), by: Self.requester)
+        let nested = Command.audited(.audited(remove, by: Self.requester), by: Self.requester)
         let session = SessionEvent(.created, handle(1), at: .zero)
-        for command in [nested, .asked(.time, by: Self.requester), .report([session])] {
+        for command in [nested, .audited(.time, by: Self.requester), .report([session])] {
             #expect(throws: DecodeError.self) { try Self.decoded(Self.encoded(command)) }
         }
     }

@@ -91,7 +91,7 @@ struct BindingTests {
             ip: bytes("198.51.100.1")
         )
         #expect(elsewhere.followUp == .logMisuse(misuse))
-        #expect(validation(machine, ip: "198.51.100.1", .look).followUp == .answer)
+        #expect(validation(machine, ip: "198.51.100.1", .peek).followUp == .answer)
         _ = machine.apply(.misuse([misuse, misuse]))
         #expect(validation(machine, ip: "198.51.100.1").followUp == .answer)
         #expect(try #require(machine.session(handle(1))).lastTouch == .test(0))
@@ -285,7 +285,7 @@ struct BindingTests {
         let machine = bound { $0.proofEvery = .seconds(600) }
         func followUp(at offset: UInt64) -> FollowUp {
             let now = MachineTime.test(offset)
-            return machine.validate(handle(1), digest(1), now: now, purpose: .look).followUp
+            return machine.validate(handle(1), digest(1), now: now, purpose: .peek).followUp
         }
         #expect(followUp(at: 599_999) == .answer)
         #expect(followUp(at: 600_000) == .logTime)

@@ -88,8 +88,8 @@ struct DigestTests {
             #expect(first.apply(command) == second.apply(command))
             #expect(first.digest == second.digest)
             #expect(first.records.digestSum == second.records.digestSum)
-            let isAsWritten = second.scrub()
-            #expect(isAsWritten)
+            let areRecordsIntact = second.scrub()
+            #expect(areRecordsIntact)
         }
         #expect(first.recomputedDigestSum() == first.records.digestSum)
         #expect(first.encodedSnapshot() == second.encodedSnapshot())

@@ -114,7 +114,7 @@ private struct Histories {
         case .challenge(let request): check(request.handle)
         case .prove(let proof): check(proof.handle)
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
-        case .time, .attest, .raiseLevel, .user, .asked, .report: break
+        case .time, .attest, .raiseLevel, .user, .audited, .report: break
         }
         check(handle(random.below(source.names)))
         check(key("key-\(random.below(source.names))"))
@@ -173,14 +173,14 @@ private struct Histories {
     }
 
     private func isUnknown(_ handle: SessionHandle, _ digest: SecretDigest) -> Bool {
-        let answer = machine.validate(handle, digest, now: machine.time, purpose: .look)
+        let answer = machine.validate(handle, digest, now: machine.time, purpose: .peek)
         if case .unknown = answer.status { return true }
         return false
     }
 
     private func isAlive(_ handle: SessionHandle, _ session: PlainMachine.Session) -> Bool {
         let secret = session.create.digest
-        let answer = machine.validate(handle, secret, now: machine.time, purpose: .look)
+        let answer = machine.validate(handle, secret, now: machine.time, purpose: .peek)
         guard case .valid(let view) = answer.status else { return false }
         return view.info == session.info && view.lastTouch == session.lastTouch
             && view.fields == session.create.fields && view.ip == session.create.ip
@@ -190,11 +190,11 @@ private struct Histories {
 
     private func hasEnded(_ handle: SessionHandle, _ tombstone: PlainMachine.Tombstone) -> Bool {
         let secret = tombstone.digest
-        let answer = machine.validate(handle, secret, now: machine.time, purpose: .look)
+        let answer = machine.validate(handle, secret, now: machine.time, purpose: .peek)
         if let live = model.liveHandle(of: handle, inGrace: true), let session = model.session(live)
         {
             guard case .valid(let view) = answer.status else { return false }
-            let login = answer.byOldID.map { view.login.limited(to: $0) }
+            let login = answer.rotatedIDLogin.map { view.login.limited(to: $0) }
             return login == model.login(of: handle) && view.info == session.info
         }
         guard machine.session(handle) == nil, isUnknown(handle, digest(77)) else { return false }
@@ -236,7 +236,7 @@ private struct Histories {
             case .attest: "attest"
             case .raiseLevel: "raiseLevel"
             case .user: "user"
-            case .asked: "asked"
+            case .audited: "audited"
             case .report: "report"
             }
         let word =
@@ -320,7 +320,7 @@ struct ModelTests {
                 }
             _ = machine.apply(command)
             // The required entry is logged, so this only reads.
-            let second = machine.validate(handle(number), secret, now: now, purpose: .look)
+            let second = machine.validate(handle(number), secret, now: now, purpose: .peek)
             #expect(second.followUp == .answer)
             return isValid(second)
         }

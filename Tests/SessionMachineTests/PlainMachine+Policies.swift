@@ -1,6 +1,7 @@
 // The model of policies and misuses: a policy change checks every session at once.
 
 import Bytes
+
 @testable import SessionMachine
 
 extension PlainMachine {
@@ -15,8 +16,9 @@ extension PlainMachine {
     }
 
     func tombstoneDeadline(of session: Session) -> MachineTime {
-        let remember = policies[Self.name(session.create.policy)]?.remember ?? .zero
-        return max(session.expiresAt, time.advanced(by: max(remember, .seconds(600))))
+        let tombstoneRetention =
+            policies[Self.name(session.create.policy)]?.tombstoneRetention ?? .zero
+        return max(session.expiresAt, time.advanced(by: max(tombstoneRetention, .seconds(600))))
     }
 
     static func idle(_ wanted: UInt64?, _ policy: SessionPolicy?) -> UInt64 {

@@ -3,6 +3,7 @@
 // must return the same outcomes.
 
 import Bytes
+
 @testable import SessionMachine
 
 /// A model of `SessionMachine`: the same commands, the same outcomes, the same reads.
@@ -168,7 +169,7 @@ struct PlainMachine {
             ended[name] = end.request
             for handle in sessions(under: end.name) { _ = self.end(handle, end.note) }
             return .ok
-        case .time, .attest, .raiseLevel, .user, .asked, .report: return .ok
+        case .time, .attest, .raiseLevel, .user, .audited, .report: return .ok
         }
     }
 }

@@ -203,7 +203,7 @@ struct PolicyTests {
         var machine = SessionMachine.fresh()
         _ = machine.apply(.setPolicy(policy { $0.rotateAfter = .seconds(60) }))
         _ = machine.apply(.create(SessionMachineTests.login(1, "alice")))
-        let found = machine.validate(handle(1), digest(1), now: .test(0), purpose: .look)
+        let found = machine.validate(handle(1), digest(1), now: .test(0), purpose: .peek)
         #expect(found.rotatesAt == .test(60_000))
     }
 }

@@ -30,7 +30,7 @@ struct RotationTests {
     }
 
     private func validation(_ number: Int, of machine: SessionMachine) -> Validation {
-        machine.validate(handle(number), digest(number), now: machine.time, purpose: .look)
+        machine.validate(handle(number), digest(number), now: machine.time, purpose: .peek)
     }
 
     private func successor(_ outcome: Outcome) -> SessionHandle? {
@@ -72,8 +72,8 @@ struct RotationTests {
             return
         }
         #expect(view.handle == handle(2))
-        #expect(inGrace.byOldID == Login(assurance: 1, at: .test(0)))
-        #expect(validation(2, of: machine).byOldID == nil)
+        #expect(inGrace.rotatedIDLogin == Login(assurance: 1, at: .test(0)))
+        #expect(validation(2, of: machine).rotatedIDLogin == nil)
         machine.at(30_000)
         #expect(machine.status(1) == .revoked)
         #expect(machine.status(2) == .valid)
@@ -85,7 +85,7 @@ struct RotationTests {
         var machine = machine()
         _ = machine.apply(rotate(1, to: 2))
         func followUp(at offset: UInt64) -> FollowUp {
-            machine.validate(handle(1), digest(1), now: .test(offset), purpose: .look).followUp
+            machine.validate(handle(1), digest(1), now: .test(offset), purpose: .peek).followUp
         }
         #expect(followUp(at: 29_999) == .answer)
         #expect(followUp(at: 30_000) == .logTime)
@@ -214,7 +214,7 @@ struct RotationTests {
         }
         #expect(view.assurance == 2)
         let first = Login(assurance: 1, at: .test(0))
-        #expect(validation(1, of: machine).byOldID == first)
+        #expect(validation(1, of: machine).rotatedIDLogin == first)
         #expect(
             machine.apply(rotate(1, to: 3)) == .ended(.rotated),
             "it does not get the secret of the new login"
@@ -223,8 +223,8 @@ struct RotationTests {
         _ = machine.apply(rotate(2, to: 4))
         #expect(machine.apply(rotate(2, to: 5, assurance: 3)) == .ended(.rotated))
         #expect(machine.session(handle(4))?.assurance == 2)
-        #expect(validation(1, of: machine).byOldID == first, "over two rotations")
-        #expect(validation(2, of: machine).byOldID == Login(assurance: 2, at: .test(0)))
+        #expect(validation(1, of: machine).rotatedIDLogin == first, "over two rotations")
+        #expect(validation(2, of: machine).rotatedIDLogin == Login(assurance: 2, at: .test(0)))
     }
 
     /// A user may log in again because an id was copied.
@@ -238,7 +238,7 @@ struct RotationTests {
         _ = machine.apply(rotate(1, to: 2, assurance: 1))
         let view = try #require(machine.session(handle(2)))
         #expect(view.loggedInAt == .test(time))
-        #expect(validation(1, of: machine).byOldID == Login(assurance: 1, at: .test(0)))
+        #expect(validation(1, of: machine).rotatedIDLogin == Login(assurance: 1, at: .test(0)))
         switch machine.apply(rotate(1, to: 3)) {
         case .rotated(let rotated):
             #expect(rotated.sealedSecret == [], "both logins have the same time")

@@ -17,7 +17,7 @@ struct SessionCommandTests {
             handle(number),
             digest(number),
             now: machine.time,
-            purpose: .look
+            purpose: .peek
         )
         guard case .valid(let view) = validation.status else { return nil }
         return view

@@ -104,7 +104,7 @@ extension SessionMachine {
             handle(number),
             digest ?? SessionMachineTests.digest(number),
             now: time,
-            purpose: .look
+            purpose: .peek
         )
         switch validation.status {
         case .valid: return .valid
@@ -214,7 +214,7 @@ struct CommandSource {
         policy.rotateAfter = limit(60_000)
         policy.grace = limit(60_000)
         if random.below(4) == 0 { policy.cap = .evictAbove(UInt32(1 + random.below(3))) }
-        if random.below(4) == 0 { policy.remember = .seconds(900) }
+        if random.below(4) == 0 { policy.tombstoneRetention = .seconds(900) }
         policy.reuse = random.below(2) == 0 ? .report : .end
         policy.binding.action = random.below(2) == 0 ? .refuse : .warn
         return policy

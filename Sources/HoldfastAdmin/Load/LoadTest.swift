@@ -47,7 +47,7 @@ package struct LoadTest: Sendable {
             keys[HashSlot.group(of: slot, groupCount: cluster.groupCount)].append(key)
         }
         self.keys = keys
-        let status = await ClusterStatus.ask(cluster)
+        let status = await ClusterStatus.fetch(cluster)
         let answering = Set(status.nodes.filter { $0.problem == nil }.map(\.id))
         targets = cluster.nodes.filter { answering.contains($0.number) }.map { node in
             var node = node
@@ -57,7 +57,7 @@ package struct LoadTest: Sendable {
         leaders = keys.indices.map { status.leader(of: $0)?.id }
         assignKeys(leaders)
         guard targets.contains(where: { !$0.keys.isEmpty }) else {
-            throw ProbeError(description: status.obstacles.joined(separator: "; "))
+            throw ProbeError(description: status.notReadyReasons.joined(separator: "; "))
         }
     }
 
@@ -76,7 +76,7 @@ package struct LoadTest: Sendable {
         // The sleep throws when the test ends.
         // Nodes do not report changes, so this asks them every second.
         while (try? await Task.sleep(for: .seconds(1))) != nil {
-            let status = await ClusterStatus.ask(cluster)
+            let status = await ClusterStatus.fetch(cluster)
             let newLeaders = keys.indices.map { status.leader(of: $0)?.id ?? leaders[$0] }
             if newLeaders != leaders { assignKeys(newLeaders) }
             leaders = newLeaders

@@ -1,5 +1,5 @@
-// Serves `HOLDFAST BACKUP`: `cut` requests a current snapshot from a Raft group's leader, and
-// `read` returns one chunk of that snapshot's file. `Reactor+Backup` executes both.
+// Serves `HOLDFAST BACKUP`: `CUT` requests a current snapshot from a Raft group's leader, and
+// `READ` returns one chunk of that snapshot's file. `Reactor+Backup` executes both.
 
 import ClusterConfig
 import Commands
@@ -11,7 +11,7 @@ extension ClientConnection {
     /// Starts a step of a backup. Returns `false` if the reply is already written.
     func begin(_ command: BackupCommand) -> Bool {
         switch command {
-        case .cut(let number):
+        case .snapshot(let number):
             guard let group = validatedGroup(number) else { return false }
             let groupCount = reactor.node.configuration.groupCount
             let slots = HashSlot.range(ofGroup: Int(number), groupCount: groupCount)

@@ -28,7 +28,7 @@ extension ClientConnection {
     }
 
     /// Reads up to `count` events after `cursor` from each group.
-    func start(_ cursor: EventCursor, count: Int, withCluster: Bool) {
+    func start(_ cursor: EventCursor, count: Int, includesAdminEvents: Bool) {
         beginAll(.events) { group in
             let position = cursor.position(
                 of: group,
@@ -37,11 +37,15 @@ extension ClientConnection {
             )
             // Only the first group has cluster events. A leader of the first release has none and
             // refuses the request; then the client asks for session events only.
-            let withCluster = withCluster && group == 0
+            let includesAdminEvents = includesAdminEvents && group == 0
             let arguments =
-                (withCluster ? ["HOLDFAST", "EVENTS"] : ["SESSION", "EVENTS", "*"])
+                (includesAdminEvents ? ["HOLDFAST", "EVENTS"] : ["SESSION", "EVENTS", "*"])
                 + ["AFTER", position.text, "COUNT", "\(count)"]
-            let action = EventsAction(position: position, count: count, withCluster: withCluster)
+            let action = EventsAction(
+                position: position,
+                count: count,
+                includesAdminEvents: includesAdminEvents
+            )
             return (.read(.events(action)), arguments.map { Array($0.utf8) })
         }
     }

@@ -47,7 +47,7 @@ extension ClientConnection {
         case .help(let lines):
             writer.array(lines.count)
             for line in lines { writer.status(line) }
-        case .levels: writeLevels()
+        case .upgradeStatus: writeLevels()
         case .users(let query): answer(query)
         case .slowLog(let command): answer(command)
         case .latency(let query): answer(query)
@@ -115,7 +115,7 @@ extension ClientConnection {
             case .names: writer.bulk(name)
             case .rules:
                 let state = user.isEnabled ? "on" : "off"
-                writer.bulk("user \(name) \(state) ~* &* -@all +@\(user.role.word)")
+                writer.bulk("user \(name) \(state) ~* &* -@all +@\(user.role.name)")
             }
         }
     }

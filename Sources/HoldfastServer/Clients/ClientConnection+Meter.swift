@@ -90,7 +90,7 @@ extension ClientConnection {
             writer.bulk(report.name)
             writer.map(2)
             writer.pair("calls", Int64(clamping: report.times.count))
-            let buckets = report.times.belowPowersOfTwo
+            let buckets = report.times.cumulativeBuckets
             writer.bulk("histogram_usec")
             writer.map(buckets.count)
             for bucket in buckets {

@@ -80,8 +80,8 @@ extension ClientConnection {
         case .count: startCount()
         case .scan(let cursor, let scan): startScan(cursor, scan, frame)
         case .policy(let command): start(command, frame)
-        case .events(let cursor, let count, let withCluster):
-            start(cursor, count: count, withCluster: withCluster)
+        case .events(let cursor, let count, let includesAdminEvents):
+            start(cursor, count: count, includesAdminEvents: includesAdminEvents)
         case .raiseLevel(let level): startRaisingLevel(to: level)
         case .users(let request): start(request, frame)
         }

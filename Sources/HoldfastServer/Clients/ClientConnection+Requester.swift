@@ -22,7 +22,7 @@ extension ClientConnection {
         return Requester(
             user: user,
             address: address.utf8,
-            words: arguments.joined(separator: " ").utf8
+            arguments: arguments.joined(separator: " ").utf8
         )
     }
 
@@ -41,7 +41,7 @@ extension ClientConnection {
         if case .setPolicy = change {
             arguments = (4..<max(4, part.frame.count - 2)).map(part.frame.string)
         }
-        let attributed = Command.asked(change, by: requester(arguments: arguments))
+        let attributed = Command.audited(change, by: requester(arguments: arguments))
         part.action = .write(attributed, reply)
         // A leader of the first release only knows the original command, and records no event.
         if max(reactor.node.board.snapshot()[0].level, change.level) > .first {

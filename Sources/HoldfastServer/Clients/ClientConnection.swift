@@ -185,7 +185,7 @@ final class ClientConnection {
         do throws(RequestError) {
             try transaction.check(frame)
             let command = try reactor.reader.command(frame)
-            guard port == .cluster || !command.access.isForOperators else {
+            guard port == .cluster || !command.access.requiresClusterPort else {
                 return refuse("ERR this command is for operators; send it to the cluster port")
             }
             let operation = try reactor.reader.read(frame, of: command)
@@ -209,7 +209,7 @@ final class ClientConnection {
         case .client, .node: return true
         case .onTrial, .operators:
             let isNode = operation.isNodeHello
-            guard isNode || access.isForOperators || operation.isInfo,
+            guard isNode || access.requiresClusterPort || operation.isInfo,
                 reactor.reserve.admit(id)
             else { return false }
             category = isNode ? .node : .operators

@@ -77,7 +77,7 @@ struct NodeInfo {
         case "Cluster": return ["cluster_enabled:\(port == .cluster ? 1 : 0)"]
         case "Keyspace":
             return report.values == 0 ? [] : ["db0:keys=\(report.values),expires=0,avg_ttl=0"]
-        case "Holdfast": return report.ownLines
+        case "Holdfast": return report.holdfastLines
         case "Latency": return report.latencyLines
         case "Commandstats": return node.commandReports.map(\.commandStatsLine)
         case "Latencystats": return node.commandReports.map(\.latencyStatsLine)

@@ -37,7 +37,7 @@ struct GatewayCheck {
         let arguments = ["SESSION", "VALIDATE", id] + clientArguments(request)
         let answer: ReplyFields
         do {
-            let value = try await observed.client.ask(arguments, within: Limits.gatewayTimeout)
+            let value = try await observed.client.send(arguments, within: Limits.gatewayTimeout)
             if case .error(let text) = value { return Self.reply(.serviceUnavailable, text) }
             answer = ReplyFields(value)
         } catch {
@@ -68,7 +68,7 @@ struct GatewayCheck {
     /// for ten minutes, and the next request gets the same new one.
     private func rotate(_ id: String, within limit: Duration) async -> String? {
         let arguments = ["SESSION", "ROTATE", id, "GRACE", "600"]
-        let value = try? await observed.client.ask(arguments, within: limit)
+        let value = try? await observed.client.send(arguments, within: limit)
         return value.flatMap { ReplyFields($0).text("id") }
     }
 

@@ -62,7 +62,7 @@ struct HttpLogin {
         guard user.role.allows(access) else {
             node.recordDenial(.commandRefused, by: user.name, from: request.address)
             return .refused(
-                HttpReply(.forbidden, "the role '\(user.role.word)' does not allow this\n")
+                HttpReply(.forbidden, "the role '\(user.role.name)' does not allow this\n")
             )
         }
         return .accepted(text)

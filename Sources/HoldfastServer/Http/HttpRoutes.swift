@@ -121,7 +121,7 @@ struct HttpRoutes {
             default: ["SESSION", "REVOKEALL", text] + auditArguments
             }
         do {
-            let reply = try await observed.client.ask(arguments, within: Limits.probeTimeout)
+            let reply = try await observed.client.send(arguments, within: Limits.probeTimeout)
             guard case .error(let text) = reply else { return json(JSON(reply)) }
             return HttpReply(.badRequest, text + "\n")
         } catch {

@@ -237,7 +237,7 @@ struct MetricsOutput {
         let count = histogram.count
         // Always writes the same buckets: `rate()` needs a sample from before a bucket's first use.
         // The bounds are the powers of two from 64 microseconds to 2^24 (about 17 seconds).
-        var buckets = histogram.belowPowersOfTwo
+        var buckets = histogram.cumulativeBuckets
         var next = buckets.last?.microseconds ?? 1
         while next < 1 << 24 {
             next *= 2

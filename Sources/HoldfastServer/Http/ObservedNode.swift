@@ -21,9 +21,9 @@ final class ObservedNode: Sendable {
             var known = KnownCluster(context.configuration, context.encryption)
             let members = context.members.members
             if !members.isEmpty { known.nodes = members }
-            return await ClusterStatus.ask(
+            return await ClusterStatus.fetch(
                 known,
-                own: context.report(),
+                localReport: context.report(),
                 timeout: Limits.probeTimeout
             )
         }
@@ -53,7 +53,7 @@ extension NodeContext {
         }
         do {
             // This command reads from every group, whichever node leads it.
-            let reply = try await NodeProbe.ask(
+            let reply = try await NodeProbe.send(
                 localAddress(.cluster),
                 ["HOLDFAST", "POLICY", "LIST"],
                 using: encryption,

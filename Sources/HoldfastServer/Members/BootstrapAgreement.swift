@@ -45,7 +45,7 @@ final class BootstrapAgreement: Sendable {
 
     /// Counts the sender as agreeing if it has recorded this node's current incarnation.
     func receive(_ notice: Notice) -> Effect {
-        guard let recorded = notice.met else { return .nothing }
+        guard let recorded = notice.recordedIncarnation else { return .nothing }
         guard recorded == incarnation else { return .isKnown(by: notice.from) }
         return waiting.withLockedValue { waiting in
             guard waiting.remove(notice.from) != nil, waiting.isEmpty else { return .nothing }

@@ -45,7 +45,7 @@ struct RemovalWatch {
 
     /// Returns the groups whose leaders report that this node is not a member any more.
     private func removals(among groups: Set<Int>) async -> Set<Int> {
-        let view = await MembershipView.ask(
+        let view = await MembershipView.fetch(
             KnownCluster(context.configuration, context.encryption),
             known: context.members.members
         )

@@ -34,7 +34,7 @@ final class DiskSpace: Sendable {
 
     private let directory: String
     private let ballastPath: String
-    private let marks: SpaceMarks
+    private let marks: FreeSpaceThresholds
     private let logger: Logger
     private let measure: @Sendable (String) -> UInt64?
     private let state = NIOLockedValueBox(State())
@@ -42,7 +42,7 @@ final class DiskSpace: Sendable {
     /// `measure` returns how many bytes can still be written below a path, which need not exist.
     init(
         directory: String,
-        marks: SpaceMarks,
+        marks: FreeSpaceThresholds,
         logger: Logger,
         measure: @escaping @Sendable (String) -> UInt64? = freeBytes
     ) {

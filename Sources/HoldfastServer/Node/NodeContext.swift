@@ -99,7 +99,7 @@ final class NodeContext: Sendable {
             to: peer,
             isLowOnSpace: isLowOnSpace,
             time: WallClock.now().millisecondsSince1970,
-            met: admissions.incarnation(of: peer)
+            recordedIncarnation: admissions.incarnation(of: peer)
         )
     }
 
@@ -111,7 +111,7 @@ final class NodeContext: Sendable {
         _ version: CodecVersion,
         _ extraMetadata: Logger.Metadata
     ) {
-        guard admissions.shouldLog(.inexpressible, of: peer, at: MonotonicClock.now()) else {
+        guard admissions.shouldLog(.unsupportedByPeer, of: peer, at: MonotonicClock.now()) else {
             return
         }
         let metadata: Logger.Metadata = [

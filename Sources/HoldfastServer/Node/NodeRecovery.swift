@@ -74,7 +74,7 @@ struct NodeRecovery {
         _ logger: Logger
     ) throws(LogStoreError) -> DirectoryContents {
         do throws(LogStoreError) {
-            return try read(directory, .areFatal, logger)
+            return try read(directory, .fail, logger)
         } catch {
             guard case .damage(let damage) = error, damage.isDiskFault, hasPeers else {
                 throw error
@@ -104,7 +104,7 @@ struct NodeRecovery {
             identity: identity,
             groupCount: configuration.groupCount,
             keys: keys.keys,
-            isUsed: Founders(directory: directory).exists
+            isUsed: InitialMembersFile(directory: directory).exists
         )
         var machines: [GroupID: SessionMachine] = [:]
         do throws(LogStoreError) {
@@ -304,7 +304,7 @@ struct NodeRecovery {
         _ groups: [RecoveredGroup]
     ) throws(StartError) -> Membership {
         guard groups.contains(where: { $0.snapshot == nil }) else { return .none }
-        let file = Founders(directory: directory)
+        let file = InitialMembersFile(directory: directory)
         if let founders = try file.read() { return founders }
         guard groups.allSatisfy({ $0.snapshot == nil && !$0.hardState.isRepairing }) else {
             throw file.unusable("missing")

@@ -1,6 +1,6 @@
 // Derives a node's `SpaceLevel` from its free disk space, and decides when to create or remove the
 // ballast: a preallocated file that is deleted to gain space. `DiskSpace` does the I/O. The
-// thresholds `low` and `reserve` come from `SpaceMarks`.
+// thresholds `low` and `reserve` come from `FreeSpaceThresholds`.
 //
 //     ample       until less than `low` is free
 //     low         requests that add data are refused, and other nodes should lead. Below `reserve`
@@ -29,13 +29,13 @@ struct SpaceWatch {
 
     /// Updates the level and returns what to do about the ballast. `free` bytes are left on the
     /// disk besides the ballast. If no ballast is configured, `hasBallast` is true. For the other
-    /// arguments see `SpaceMarks.low`.
+    /// arguments see `FreeSpaceThresholds.low`.
     mutating func update(
         free: UInt64,
         hasBallast: Bool,
         reusable: UInt64 = 0,
         snapshot: UInt64 = 0,
-        _ marks: SpaceMarks
+        _ marks: FreeSpaceThresholds
     ) -> Step? {
         let low = marks.low(reusable: reusable, snapshot: snapshot)
         let recoveryThreshold = Self.saturatingSum(low, max(marks.low / 8, snapshot))

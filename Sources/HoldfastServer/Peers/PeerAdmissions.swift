@@ -26,7 +26,7 @@ final class PeerAdmissions: Sendable {
         /// The peer's connection was refused; this repeats with each attempt.
         case refusal
         /// The peer's version cannot express a message.
-        case inexpressible
+        case unsupportedByPeer
         /// HTTP arrived on a port for clients.
         case webRequest
     }
@@ -75,7 +75,7 @@ final class PeerAdmissions: Sendable {
     func setJoining(_ isJoining: Bool) {
         state.withLockedValue { state in
             guard state.restored == nil else { return }
-            state.known.origin = isJoining ? .joining : .founded
+            state.known.origin = isJoining ? .joining : .bootstrapped
         }
     }
 

@@ -122,7 +122,7 @@ final class PeerLink {
         guard case .open(let channel) = state, channel.isWritable else { return }
         switch encoder.encode(message, group: group, into: &buffer) {
         case .written, .deferred: break
-        case .inexpressible:
+        case .unsupportedByPeer:
             reactor.node.reportInexpressible(to: peer.id, group, encoder.version, metadata)
         }
     }
@@ -287,7 +287,7 @@ final class PeerLink {
     }
 
     private func discardUnsent() {
-        encoder.dropTurn()
+        encoder.discardDeferred()
         buffer.clear()
         urgent.clear()
         sentLowOnSpace = nil

@@ -77,7 +77,7 @@ final class ReturnPath {
         )
         var bytes = channel.allocator.buffer(capacity: 256)
         if !hasSentHello { encoder.encode(node.hello, to: peer, into: &bytes) }
-        guard encoder.encode(message, group: group, into: &bytes) != .inexpressible else {
+        guard encoder.encode(message, group: group, into: &bytes) != .unsupportedByPeer else {
             return node.reportInexpressible(to: peer, group, encoder.version, [:])
         }
         encoder.finishTurn(into: &bytes)

@@ -95,7 +95,8 @@ extension Reactor {
         // Only a joining node, which has no data yet, exits. A node with data may have run on
         // another disk when the peer first saw it, and had its original disk restored since.
         let isJoining = node.members.byID.isEmpty
-        if isJoining, let recorded = notice.met, recorded != node.hello.incarnation {
+        if isJoining, let recorded = notice.recordedIncarnation, recorded != node.hello.incarnation
+        {
             exitForLostDisk(detectedBy: notice.from)
         }
     }

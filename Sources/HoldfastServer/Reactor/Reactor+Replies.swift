@@ -56,7 +56,7 @@ extension Reactor {
             if case .unknown = validation.status, validate.purpose == .use {
                 node.guesses.record(validate.client.ip, at: now)
             }
-        case .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow, .notUnderstood, .unknown:
+        case .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow, .levelUnsupported, .unknown:
             guard let text = errorText(of: answer, slot: request.slot) else { return }
             render(request.target) { $0.error(text) }
         }
@@ -76,7 +76,7 @@ extension Reactor {
         case .levelTooLow(let needed):
             return "OLDLEVEL this needs cluster level \(needed); nothing was done. When all nodes "
                 + "run this release, 'holdfast upgrade finalize' raises the level"
-        case .notUnderstood(let nodes):
+        case .levelUnsupported(let nodes):
             let names = nodes.map { "\($0.rawValue)" }.joined(separator: ", ")
             return
                 "OLDNODES these nodes are not connected, or do not understand the level: \(names). "

@@ -8,7 +8,7 @@ import Replica
 extension Reactor {
     /// Submits the group's pending work: a new snapshot ("cut"), and chunks to read or to store.
     func startSnapshotJobs(_ group: LocalGroup) {
-        if let cut = group.effects.cut {
+        if let cut = group.effects.snapshotToWrite {
             node.snapshots.store(cut, of: group.id, for: self)
         }
         for fetch in group.effects.fetch {

@@ -76,9 +76,9 @@ extension Reactor {
             let group = dirtyGroups[processed]
             processed += 1
             group.isDirty = false
-            if !clock.isSteady, group.replica.isLeader { clock.stamp() }
+            if !clock.isSteady, group.replica.isLeader { clock.markSteady() }
             group.replica.endTurn(at: now, clock: clockNow, into: &group.effects)
-            clock.learn(group.replica.machine.time)
+            clock.catchUp(to: group.replica.machine.time)
             executeEffects(of: group)
         }
         dirtyGroups.removeFirst(processed)

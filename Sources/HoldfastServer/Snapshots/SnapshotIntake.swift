@@ -79,7 +79,7 @@ struct SnapshotIntake {
         let machine: SessionMachine
         do throws(LogStoreError) {
             machine = try SessionMachine.load(from: receiver.verify, invalid: receiver.invalid)
-            try receiver.keep(level: machine.level)
+            try receiver.commit(level: machine.level)
         } catch {
             return abandon(last, error, group, reactor)
         }
@@ -124,7 +124,7 @@ struct SnapshotIntake {
             )
             retryLater(for: chunk, group, reactor)
         case .invalidSnapshot(_, _, .newerLevel(let level)):
-            fatal(.refused("\(StopReason.newerLevel(group, level, understood: .latest))"))
+            fatal(.refused("\(StopReason.newerLevel(group, level, supported: .latest))"))
         case .missingKey(let key, _):
             metadata["key"] = "\(key)"
             logger.error(

@@ -31,7 +31,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     private struct WriteJob: Sendable {
         var group: GroupID
-        var cut: SnapshotCut
+        var cut: SnapshotCapture
         var reactor: Reactor
     }
 
@@ -85,7 +85,7 @@ final class SnapshotThread: @unchecked Sendable {
     func perform(_ job: @escaping @Sendable () -> Void) { enqueue { $0.jobs.append(job) } }
 
     /// Stores the snapshot of a group's replica; reports `snapshotStored` or `snapshotAbandoned`.
-    func store(_ cut: SnapshotCut, of group: GroupID, for reactor: Reactor) {
+    func store(_ cut: SnapshotCapture, of group: GroupID, for reactor: Reactor) {
         enqueue { $0.cuts.append(WriteJob(group: group, cut: cut, reactor: reactor)) }
     }
 

@@ -39,7 +39,7 @@ extension ClientConnection {
     private func refusalOfNodeRequest(_ request: Received) -> String? {
         var changesUsers = false
         if case .keyed(let operation) = request.operation,
-            case .write(.asked(.user, by: _), _) = operation.action
+            case .write(.audited(.user, by: _), _) = operation.action
         {
             changesUsers = true
         }
@@ -81,13 +81,15 @@ extension ClientConnection {
     /// Checks a request to a removed node, whose list of users is no longer updated. The node only
     /// redirects to other nodes, and shows its state to operators with the cluster's keys.
     private func refusalByRemovedNode(_ request: Received) -> String? {
-        let isForOperators = request.access.isForOperators
+        let requiresClusterPort = request.access.requiresClusterPort
         switch request.operation {
         case .keyed where port == .cluster: return nil
-        case .local where !isForOperators || !reactor.node.users.isLoginRequired: return nil
+        case .local where !requiresClusterPort || !reactor.node.users.isLoginRequired: return nil
         case .keyed, .local, .multiGroup: break
         }
-        if case .anonymous = identity, isForOperators { return "NOAUTH Authentication required." }
+        if case .anonymous = identity, requiresClusterPort {
+            return "NOAUTH Authentication required."
+        }
         return Reactor.removedError
     }
 
@@ -178,7 +180,7 @@ extension ClientConnection {
         let name = credentials.user ?? Array("default".utf8)
         let users = reactor.node.users
         if credentials.isClusterLogin {
-            let isProven = reactor.node.encryption.login.isProven(nonce, credentials.password)
+            let isProven = reactor.node.encryption.login.isValidProof(nonce, credentials.password)
             // Each nonce is valid for one attempt.
             nonce = []
             return finishLogin(isProven ? .cluster : nil, completion)

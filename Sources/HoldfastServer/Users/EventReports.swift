@@ -104,7 +104,7 @@ struct EventReporter {
             return false
         }
         let arguments = ["HOLDFAST", "LOG", Command.report(events).text]
-        let reply = try? await NodeProbe.ask(node, arguments, using: context.encryption)
+        let reply = try? await NodeProbe.send(node, arguments, using: context.encryption)
         return reply == .status("OK")
     }
 }

@@ -51,7 +51,7 @@ struct UserWatch {
         }
         let arguments = ["HOLDFAST", "MEMBERS", "LIST"]
         guard let node = context.members.node(leader),
-            let reply = try? await NodeProbe.ask(node, arguments, using: context.encryption),
+            let reply = try? await NodeProbe.send(node, arguments, using: context.encryption),
             let group = GroupMembers.all(reply)?.first, group.isLedHere
         else { return nil }
         return LeaderLogState(term: group.term, commit: group.commit, last: group.last)

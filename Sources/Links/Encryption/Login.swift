@@ -42,9 +42,9 @@ package final class Login: Sendable {
     }
 
     /// Returns whether a client's proof for `nonce` shows that it knows the cluster's keys.
-    package func isProven(_ nonce: [UInt8], _ proof: [UInt8]) -> Bool {
+    package func isValidProof(_ nonce: [UInt8], _ proof: [UInt8]) -> Bool {
         guard !nonce.isEmpty, let ring else { return false }
-        return ring.isProven(nonce, proof, cluster: cluster)
+        return ring.isValidProof(nonce, proof, cluster: cluster)
     }
 
     /// The progress of a command that may need a login; `next` advances it.

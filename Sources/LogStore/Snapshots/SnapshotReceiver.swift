@@ -2,7 +2,7 @@
 // final name, its checksums are verified and the caller decodes its sections. So every snapshot
 // found at startup can be loaded. A rejected file is removed.
 //
-//     append ... append -> verify -> keep
+//     append ... append -> verify -> commit
 
 package import Bytes
 package import RaftCore
@@ -34,7 +34,7 @@ package final class SnapshotReceiver {
 
     package var mark: SnapshotMark { header.mark }
     /// The offset of the next chunk.
-    package var wanted: UInt64 { file.byteCount }
+    package var nextOffset: UInt64 { file.byteCount }
 
     /// Adds the chunk at `offset`. Throws `LogStoreError.invalidSnapshot` if it is not the next
     /// one, or if the header belongs to another snapshot. Throws `LogStoreError.missingKey` as soon
@@ -44,7 +44,7 @@ package final class SnapshotReceiver {
         at offset: UInt64
     ) throws(LogStoreError) {
         precondition(state == .receiving)
-        guard offset == wanted else { throw ScanFailure.misplacedChunk.refusal(of: header) }
+        guard offset == nextOffset else { throw ScanFailure.misplacedChunk.refusal(of: header) }
         try readHeader(bytes)
         try file.append(bytes)
     }
@@ -92,7 +92,7 @@ package final class SnapshotReceiver {
 
     /// Makes the verified snapshot durable and visible to recovery. `level` is the group's cluster
     /// level.
-    package func keep(level: ClusterLevel = .first) throws(LogStoreError) {
+    package func commit(level: ClusterLevel = .first) throws(LogStoreError) {
         precondition(state == .verified)
         state = .committed
         let name = SnapshotName(group: header.group, position: header.mark.position)

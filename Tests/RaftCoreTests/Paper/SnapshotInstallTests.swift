@@ -14,7 +14,7 @@ struct SnapshotInstallTests {
     }
 
     private static func wanted(_ cluster: Cluster) -> [UInt64] {
-        cluster.network.compactMap { $0.snapshotResponse?.wanted }
+        cluster.network.compactMap { $0.snapshotResponse?.nextOffset }
     }
 
     private static func cluster(logs: [UInt64: [UInt64]] = [:]) -> Cluster {
@@ -58,14 +58,14 @@ struct SnapshotInstallTests {
         node.step(.received(chunk(term: 2, mark(2, 9), offset: 0)), into: &effects)
         node.step(.received(chunk(term: 2, mark(2, 9), offset: 10)), into: &effects)
         #expect(effects.chunks.map(\.offset) == [0, 10])
-        #expect(effects.send.compactMap { $0.snapshotResponse?.wanted } == [0])
+        #expect(effects.send.compactMap { $0.snapshotResponse?.nextOffset } == [0])
         effects = Effects()
         node.step(.chunkStored(position(2, 9), through: 10), into: &effects)
         // Of another snapshot, again, and of bytes that the driver never received.
         node.step(.chunkStored(position(2, 8), through: 20), into: &effects)
         node.step(.chunkStored(position(2, 9), through: 10), into: &effects)
         node.step(.chunkStored(position(2, 9), through: 30), into: &effects)
-        #expect(effects.send.compactMap { $0.snapshotResponse?.wanted } == [10])
+        #expect(effects.send.compactMap { $0.snapshotResponse?.nextOffset } == [10])
         cluster.members[1].node = node
     }
 

@@ -104,7 +104,7 @@ struct SnapshotSendTests {
     @Test("a lost response only costs the chunk that it was for")
     func lostAnswers() {
         var cluster = Self.lagging()
-        cluster.losing = { $0.snapshotResponse?.wanted == 800 }
+        cluster.losing = { $0.snapshotResponse?.nextOffset == 800 }
         cluster.run(ticks: 20)
         cluster.losing = nil
         cluster.run(ticks: 12)
@@ -132,7 +132,7 @@ struct SnapshotSendTests {
         var cluster = Self.lagging()
         cluster.losing = { $0.snapshotChunk?.offset == 800 }
         cluster.run(ticks: 10)
-        let restart = SnapshotResponse(position: cluster[1].snapshot.position, wanted: 0)
+        let restart = SnapshotResponse(position: cluster[1].snapshot.position, nextOffset: 0)
         let term = cluster[1].term.rawValue
         cluster.step(
             NodeID(1),
@@ -277,7 +277,7 @@ struct SnapshotSendTests {
         }
         #expect(transfer()?.phase == .waiting)
         #expect(transfer()?.acknowledged == 0)
-        let kept = SnapshotResponse(position: cluster[1].snapshot.position, wanted: 400)
+        let kept = SnapshotResponse(position: cluster[1].snapshot.position, nextOffset: 400)
         let term = cluster[1].term.rawValue
         cluster.step(
             NodeID(1),

@@ -40,7 +40,7 @@ extension Words {
         case "wants":
             let wanted = try number()
             try expect("of")
-            body = .snapshotResponse(SnapshotResponse(position: try position(), wanted: wanted))
+            body = .snapshotResponse(SnapshotResponse(position: try position(), nextOffset: wanted))
         case let word: throw StoryError(description: "no such forgery: \(word ?? "")")
         }
         return Message(from: NodeID(from), to: NodeID(to), term: term, body: body)

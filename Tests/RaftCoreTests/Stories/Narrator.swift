@@ -98,7 +98,8 @@ enum Narrator {
             "bytes \(chunk.offset)..<\(chunk.offset + UInt64(chunk.bytes.count)) of"
                 + " \(snapshot(chunk.mark))\(chunk.isLast ? ", the last" : "")"
         case .snapshotResponse(let response):
-            "requests the snapshot at \(position(response.position)) from byte \(response.wanted)"
+            "requests the snapshot at \(position(response.position)) "
+                + "from byte \(response.nextOffset)"
         case .fingerprint(let fingerprint):
             "fingerprint \(fingerprint.value) after \(fingerprint.index.rawValue)"
         case .repairRequest(let request):

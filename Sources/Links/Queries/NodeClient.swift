@@ -27,7 +27,7 @@ package final class NodeClient: Sendable {
     }
 
     /// Sends a command and returns the reply; throws if there is none within `limit`.
-    package func ask(
+    package func send(
         _ arguments: [String],
         within limit: Duration
     ) async throws(ProbeError) -> RESPValue {

@@ -23,7 +23,7 @@ package struct KnownCluster: Sendable {
     /// Asks the cluster ports at `addresses` for the members, one after the other. Throws if none
     /// answers.
     package init(
-        askingAt addresses: [(host: String, port: Int)],
+        seeds addresses: [(host: String, port: Int)],
         using encryption: Encryption = .none
     ) async throws(ProbeError) {
         var problems: [String] = []
@@ -59,7 +59,7 @@ package struct KnownCluster: Sendable {
         guard !cluster.nodes.isEmpty else {
             throw ProbeError(description: "is not a member of any group yet; name another node")
         }
-        let info = try await InfoReply.ask(node, using: encryption)
+        let info = try await InfoReply.fetch(node, using: encryption)
         cluster.id = info["cluster_id"].flatMap { ClusterID(text: $0) }
         return cluster
     }

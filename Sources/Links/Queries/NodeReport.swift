@@ -107,7 +107,7 @@ package struct NodeReport: Sendable {
 
 extension NodeReport {
     /// The lines of the section `Holdfast`.
-    package var ownLines: [String] {
+    package var holdfastLines: [String] {
         var lines = [
             "node:\(id)", "name:\(name)", "groups:\(groups.count)",
             "led:\(groups.count(where: \.isLeader))", "disk:\(disk.rawValue)",

@@ -44,7 +44,7 @@ package struct Histogram: Hashable, Sendable {
 
     /// The number of durations below each power of two, in microseconds, up to the first power that
     /// is above all of them.
-    package var belowPowersOfTwo: [(microseconds: UInt64, count: UInt64)] {
+    package var cumulativeBuckets: [(microseconds: UInt64, count: UInt64)] {
         var buckets: [(microseconds: UInt64, count: UInt64)] = []
         var cumulative: UInt64 = 0
         let total = count

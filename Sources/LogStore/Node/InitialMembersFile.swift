@@ -10,7 +10,7 @@ import Bytes
 import Glibc
 package import RaftCore
 
-package struct Founders {
+package struct InitialMembersFile {
     private let path: String
 
     package init(directory: String) { path = directory + "/founders" }

@@ -18,7 +18,7 @@ package struct MembershipView: Sendable {
 
     /// Asks the nodes of `cluster`, then those in `known`, and then the members that are in
     /// neither.
-    package static func ask(
+    package static func fetch(
         _ cluster: KnownCluster,
         known: [NodeConfiguration] = []
     ) async -> MembershipView {
@@ -72,7 +72,7 @@ package struct MembershipView: Sendable {
         using encryption: Encryption
     ) async throws(ProbeError) -> [GroupMembers] {
         let arguments = ["HOLDFAST", "MEMBERS", "LIST"]
-        let reply = try await NodeProbe.ask(node, arguments, using: encryption)
+        let reply = try await NodeProbe.send(node, arguments, using: encryption)
         if case .error(let text) = reply { throw ProbeError(description: text) }
         guard let list = GroupMembers.all(reply) else {
             throw ProbeError(description: "sent an unexpected reply: is it holdfastd?")

@@ -14,12 +14,12 @@ package struct InfoReply {
         }
     }
 
-    package static func ask(
+    package static func fetch(
         _ node: NodeConfiguration,
         using encryption: Encryption,
         timeout: Duration = .seconds(1)
     ) async throws(ProbeError) -> InfoReply {
-        let reply = try await NodeProbe.ask(node, ["INFO"], using: encryption, timeout: timeout)
+        let reply = try await NodeProbe.send(node, ["INFO"], using: encryption, timeout: timeout)
         switch reply {
         case .bulk(let text): return InfoReply(String(decoding: text, as: UTF8.self))
         case .error(let text): throw ProbeError(description: text)

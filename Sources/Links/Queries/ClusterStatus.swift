@@ -16,18 +16,18 @@ package struct ClusterStatus: Sendable {
         self.groupCount = groupCount
     }
 
-    /// Queries the nodes. If the caller is a node, `own` is its report. `timeout` applies
+    /// Queries the nodes. If the caller is a node, `localReport` is its report. `timeout` applies
     /// separately to connecting and to waiting for the reply.
-    package static func ask(
+    package static func fetch(
         _ cluster: KnownCluster,
-        own: NodeReport? = nil,
+        localReport: NodeReport? = nil,
         timeout: Duration = .seconds(1)
     ) async -> ClusterStatus {
         let nodes = await withTaskGroup { group in
-            for node in cluster.nodes where node.number != own?.id {
+            for node in cluster.nodes where node.number != localReport?.id {
                 group.addTask { await report(of: node, using: cluster.encryption, timeout) }
             }
-            return await group.reduce(into: own.map { [$0] } ?? []) { $0.append($1) }
+            return await group.reduce(into: localReport.map { [$0] } ?? []) { $0.append($1) }
         }
         return ClusterStatus(nodes: nodes, groupCount: cluster.groupCount)
     }
@@ -38,7 +38,7 @@ package struct ClusterStatus: Sendable {
         _ timeout: Duration
     ) async -> NodeReport {
         do {
-            let info = try await InfoReply.ask(node, using: encryption, timeout: timeout)
+            let info = try await InfoReply.fetch(node, using: encryption, timeout: timeout)
             return NodeReport(of: node, info)
         } catch {
             var report = NodeReport(of: node, InfoReply(""))
@@ -55,10 +55,10 @@ package struct ClusterStatus: Sendable {
     }
 
     /// Whether every group has a leader, and all of its known members answer and know the leader.
-    package var isReady: Bool { obstacles.isEmpty }
+    package var isReady: Bool { notReadyReasons.isEmpty }
 
     /// The reasons why the cluster is not ready, the most important first.
-    package var obstacles: [String] {
+    package var notReadyReasons: [String] {
         let groups = Array(0..<groupCount)
         let leaderless = groups.filter { leader(of: $0) == nil }
         var reasons: [String] = []

@@ -51,7 +51,9 @@ extension ClusterStatus {
         let nodes: [JSON] = nodes.map { node in
             guard case .object(let fields) = node.json else { return .null }
             return .object(
-                fields + [("leads", .number(led(by: node))), ("behind", .number(lag(of: node)))]
+                fields + [
+                    ("leads", .number(leaderCount(of: node))), ("behind", .number(lag(of: node))),
+                ]
             )
         }
         let groups: [JSON] = (0..<groupCount).map { group in
@@ -68,7 +70,7 @@ extension ClusterStatus {
     }
 
     /// Returns how many groups a node leads.
-    package func led(by node: NodeReport) -> Int {
+    package func leaderCount(of node: NodeReport) -> Int {
         (0..<groupCount).count { leader(of: $0)?.id == node.id }
     }
 }

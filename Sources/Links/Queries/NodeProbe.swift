@@ -19,7 +19,7 @@ package enum NodeProbe {
 
     /// Sends a command to `node`, encrypted according to `encryption`. `timeout` applies separately
     /// to connecting (capped at ten seconds) and to waiting for the reply.
-    package static func ask(
+    package static func send(
         _ node: NodeConfiguration,
         _ arguments: [String],
         using encryption: Encryption = .none,
