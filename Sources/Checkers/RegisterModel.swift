@@ -8,7 +8,7 @@ package enum RegisterCall: Hashable, Sendable {
     /// GETDEL.
     case take
     /// GETEX: a read that also sets the expiry.
-    case getExpiring(RegisterExpiry)
+    case getAndExpire(RegisterExpiry)
     /// EXPIRE, with the duration from now.
     case expire(UInt64)
     case persist
@@ -116,7 +116,7 @@ package struct RegisterModel: SequentialModel {
             guard isStored else { return (state, set.returnsOld ? old : .notStored) }
             let end = end(after: set.expiry, interval, state)
             return (State(value: set.value, end: end), set.returnsOld ? old : .ok)
-        case .getExpiring(let expiry):
+        case .getAndExpire(let expiry):
             guard state.value != nil else { return (state, .value(nil)) }
             let end = end(after: expiry, interval, state)
             return (State(value: state.value, end: end), .value(state.value))

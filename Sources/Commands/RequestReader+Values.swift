@@ -10,7 +10,7 @@ extension RequestReader {
     }
 
     func getdel(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        try keyed(frame) { .write(.getDeleting($0), .value) }
+        try keyed(frame) { .write(.getAndDelete($0), .value) }
     }
 
     func strlen(_ frame: RequestFrame) throws(RequestError) -> Operation {
@@ -122,7 +122,7 @@ extension RequestReader {
         if let expiry { change = try expiryChange(frame, expiry, "getex") }
         return .keyed(
             slot: slot(frame, 1),
-            action: .write(.getExpiring(key, change), .value)
+            action: .write(.getAndExpire(key, change), .value)
         )
     }
 

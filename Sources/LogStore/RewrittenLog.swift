@@ -12,8 +12,8 @@
 //     log.db        not necessary: SQLite only restarts its write-ahead log after a checkpoint has
 //                   copied all of it and synced the database; and after a startup no frame counts
 //                   as copied, so the next checkpoint writes all of them (`nBackfill` in its wal.c)
-//     other files   not necessary: they were synced before they got their names. The disk may lack
-//                   a name, so their directories are synced
+//     other files   not necessary: they were synced before they were renamed. The rename may not be
+//                   durable yet, so their directories are synced
 
 import Glibc
 

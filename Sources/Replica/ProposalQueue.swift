@@ -53,7 +53,7 @@ struct ProposalQueue: Sendable {
     private var needsTimeEntry = false
     /// Uncommitted proposals, ordered by log index, then by term.
     private var pending: [Pending] = []
-    /// The batch that `nextBatch` returned last, until the Raft core accepts or refuses it.
+    /// The batch that `nextProposal` returned last, until the Raft core accepts or refuses it.
     private var proposing: Pending?
     private var pendingWrites = 0
     private var lastToken: UInt64 = 0
@@ -115,7 +115,7 @@ struct ProposalQueue: Sendable {
 
     /// Returns the next entry to propose in tick `tick` at `time`, with as many queued commands
     /// as fit. `nil` if there are none.
-    mutating func nextBatch(
+    mutating func nextProposal(
         at time: MachineTime,
         tick: Int
     ) -> (payload: ArraySlice<UInt8>, token: ProposalToken)? {

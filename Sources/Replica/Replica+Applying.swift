@@ -61,8 +61,8 @@ extension Replica {
             )
             var commandIndex = 0
             while let command = try entry.next() {
-                if case .raiseLevel(let level) = command.withoutRequester, level > latestLevel {
-                    stop(.newerLevel(group, level, supported: latestLevel))
+                if case .raiseLevel(let level) = command.withoutRequester, level > highestLevel {
+                    stop(.newerLevel(group, level, supported: highestLevel))
                     return true
                 }
                 let outcome = machine.apply(command)

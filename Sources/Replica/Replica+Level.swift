@@ -32,30 +32,30 @@ extension Replica {
     /// The members that do not support a level, as far as this node knows.
     private func members(below level: ClusterLevel) -> [NodeID] {
         raft.membership.members.map(\.id).filter { id in
-            let supportedLevel = id == raft.id ? latestLevel : peerLevels[id] ?? .first
+            let supportedLevel = id == raft.id ? highestLevel : peerLevels[id] ?? .first
             return supportedLevel < level
         }
     }
 
     /// Whether the cluster serves only local clients until a user is created.
     package var isClosed: Bool {
-        // `startsClosed` only applies early on: the other nodes may have started without this one
+        // Protected mode only applies early on: the other nodes may have started without this one
         // and admitted all clients. Those clients have no user and must not be locked out.
         let isStartingUp = machine.isUnused || ticks < 10 * tuning.parkingTicks
-        return machine.isClosed || isNewCluster && startsClosed && isStartingUp
+        return machine.isClosed || isNewCluster && startsInProtectedMode && isStartingUp
     }
 
     /// Raises the level of a new cluster as soon as all members are connected. Call this only on
     /// the leader.
     mutating func raiseLevelIfNew() {
-        guard isNewCluster, machine.level < latestLevel, !raft.isTransferring,
+        guard isNewCluster, machine.level < highestLevel, !raft.isTransferring,
             space != .exhausted
         else { return }
-        guard levelProposalTerm != raft.term, members(below: latestLevel).isEmpty else { return }
+        guard levelProposalTerm != raft.term, members(below: highestLevel).isEmpty else { return }
         levelProposalTerm = raft.term
         let isClosed = isClosed
         proposals.enqueue(
-            bootstrapCommands: [.raiseLevel(latestLevel)] + (isClosed ? [.user(.close)] : [])
+            bootstrapCommands: [.raiseLevel(highestLevel)] + (isClosed ? [.user(.close)] : [])
         )
     }
 }
@@ -69,7 +69,7 @@ extension Command {
         case .user, .report: .second
         case .create, .touch, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
             .rotate, .lock, .unlock, .misuse, .challenge, .prove, .setPolicy, .endPolicy, .set,
-            .getExpiring, .getDeleting, .delete, .expire, .persist, .time, .attest:
+            .getAndExpire, .getAndDelete, .delete, .expire, .persist, .time, .attest:
             .first
         }
     }

@@ -68,7 +68,9 @@ extension Replica {
     /// ignored if this replica has committed later entries meanwhile.
     package mutating func snapshotReceived(_ mark: SnapshotMark, _ machine: SessionMachine) {
         raft.step(.snapshotReceived(mark), into: &raftEffects)
-        if raftEffects.restore == mark { received = SnapshotCapture(mark: mark, machine: machine) }
+        if raftEffects.restore == mark {
+            receivedSnapshot = SnapshotCapture(mark: mark, machine: machine)
+        }
     }
 
     /// Records that the received snapshot at `position` is invalid.
@@ -78,11 +80,11 @@ extension Replica {
 
     /// Replaces the state machine after the core has replaced the log up to `mark` with a snapshot.
     mutating func restore(_ mark: SnapshotMark, _ effects: inout ReplicaEffects) {
-        guard let received, received.mark == mark else {
+        guard let received = receivedSnapshot, received.mark == mark else {
             preconditionFailure("the core loads the snapshot that it received")
         }
         precondition(mark.position.index > applied, "a snapshot never moves the state back")
-        self.received = nil
+        receivedSnapshot = nil
         machine = received.machine
         applied = mark.position.index
         committed = max(committed, applied)

@@ -1,18 +1,16 @@
 // One shard group on one node: the Raft node, the session state machine, and the clients that wait
 // for either. The replica does no I/O; its driver (the server or the simulator) does.
 //
-// In, within one turn: ticks, messages, requests, completed writes of batches and snapshots, and
-// the free space on the disk. Then `endTurn` with the time of day and the node's clock: all writes
-// of the turn become one entry, encoded once. Out: messages to send, one batch for the disk,
-// answers, and snapshots to create, read and store.
+// The driver works in turns. It passes in ticks, messages, requests and the results of disk work,
+// and then calls `endTurn`. That call packs the turn's writes into as few log entries as possible,
+// and returns the effects: messages to send, answers for clients, and work for the disk.
 //
-//   write     parked (no leader) -> queued (this turn) -> pending (in the log) -> answered
-//   read      parked -> barrier (waits for a quorum or a lease to confirm the leader) -> answered
-//   validate  parked -> barrier -> answered, or -> queued with a touch -> answered
+// While there is no leader, a request is parked. On the leader:
 //
-// A turn is one batch of inputs and its effects. A barrier is a ReadIndex request. A touch extends
-// a session's idle deadline. At a checkpoint, replicas compare fingerprints (hashes) of their
-// state. The cluster level is the version of the features in use.
+//   - A write is queued until the turn ends, then proposed, and answered when it is applied.
+//   - A read waits at a barrier (Raft's ReadIndex) until a quorum or a lease confirms the leader.
+//   - A session validation is a read. If the session's idle deadline must be extended, the
+//     validation also queues a write, called a touch.
 //
 // This file: state, inputs and the turn. `+Admission`: which requests are accepted. `+Applying`:
 // committed entries, and the comparison of replicas. `+Reads`: confirmed barriers. `+Snapshots`:
@@ -50,14 +48,14 @@ package struct Replica: Sendable {
     /// Whether the group was created by this process, so that no earlier release has served it.
     package var isNewCluster = false
     /// Whether a new cluster serves only local clients until a user is created.
-    package var startsClosed = false
+    package var startsInProtectedMode = false
 
     /// Whether a leader refuses new entries because its proposals wait too long. Updated each tick.
     var isCommitBacklogged = false
 
     let tuning: Tuning
-    /// The highest level that this node supports.
-    let latestLevel: ClusterLevel
+    /// The highest cluster level (feature version) that this node supports.
+    let highestLevel: ClusterLevel
     /// The highest level that each peer supports, for peers with a link to this node.
     var peerLevels: [NodeID: ClusterLevel] = [:]
     /// The term in which this node has proposed a higher level for a new cluster.
@@ -76,9 +74,9 @@ package struct Replica: Sendable {
     /// Reads that wait for their ReadIndex.
     var barriers = ReadBarriers()
     var snapshots: SnapshotPolicy
-    /// A received snapshot that the core will load at the end of the turn.
-    var received: SnapshotCapture?
-    /// This replica's recent fingerprints.
+    /// A received snapshot that Raft will restore at the end of the turn.
+    var receivedSnapshot: SnapshotCapture?
+    /// Recent fingerprints (hashes) of the state, which replicas compare to detect corruption.
     var checkpoints: Checkpoints
     /// The fingerprints that a leader has collected from all replicas.
     var tally = FingerprintTally()
@@ -89,14 +87,14 @@ package struct Replica: Sendable {
         raft: RaftNode,
         machine: SessionMachine,
         tuning: Tuning,
-        latestLevel: ClusterLevel = .latest
+        highestLevel: ClusterLevel = .latest
     ) {
         precondition(tuning.appliedPerTurnMax >= 1)
         self.group = group
         self.raft = raft
         self.machine = machine
         self.tuning = tuning
-        self.latestLevel = latestLevel
+        self.highestLevel = highestLevel
         applied = raft.snapshot.position.index
         committed = applied
         snapshots = SnapshotPolicy(tuning: tuning, from: applied, group: group)
@@ -122,7 +120,7 @@ package struct Replica: Sendable {
     package mutating func lostContact(with node: NodeID) {
         guard raft.leader == node else { return }
         suspectedLeader = node
-        // Different groups then elect different nodes.
+        // Rotate by group id, so that the lost node's groups do not all elect the same successor.
         raft.suspectLeader(rotation: Int(group.rawValue))
     }
 
@@ -136,7 +134,7 @@ package struct Replica: Sendable {
         raft.step(.received(message), into: &raftEffects)
     }
 
-    /// Records that the latest batch is durable.
+    /// Records that the latest disk write is durable.
     package mutating func persisted(_ mark: PersistMark) {
         raft.step(.persisted(mark), into: &raftEffects)
     }
@@ -146,7 +144,7 @@ package struct Replica: Sendable {
     }
 
     /// Requests a membership change; the answer is in the effects of this turn. If the change
-    /// starts, `event` is logged in the same turn.
+    /// starts, `event` is proposed in the same turn.
     package mutating func changeMembership(
         _ change: MembershipChange,
         _ token: ChangeToken,
@@ -157,7 +155,7 @@ package struct Replica: Sendable {
         if case .begun? = raftEffects.changes.last?.1, let event { _ = report([event]) }
     }
 
-    /// Logs events that a node reports, as the leader. Returns `false` if nothing was done.
+    /// Queues audit events for the Raft log. Returns `false` if this node cannot propose them now.
     package mutating func report(_ events: [SessionEvent]) -> Bool {
         guard raft.isLeader, !raft.isTransferring, machine.level > .first, proposalRefusal == nil
         else { return false }
@@ -196,25 +194,24 @@ package struct Replica: Sendable {
     // MARK: The end of a turn
 
     /// Ends a turn: proposes queued writes, applies committed entries, and answers requests.
-    /// `now` is the time of day; `clock` is the monotonic time.
     package mutating func endTurn(
-        at now: MachineTime,
-        clock: Instant,
+        wallTime: MachineTime,
+        monotonicTime: Instant,
         into effects: inout ReplicaEffects
     ) {
-        setClock(clock)
+        setClock(monotonicTime)
         applyBudget = tuning.appliedPerTurnMax
-        if stopReason == nil { runTurn(at: now, &effects) }
+        if stopReason == nil { runTurn(at: wallTime, &effects) }
         guard let stopReason else { return }
-        // The results of this turn may be wrong.
+        // The replica's state cannot be trusted any more: discard this turn's output.
         raftEffects.removeAll()
         effects.removeAll()
         effects.stop = stopReason
     }
 
     private mutating func runTurn(at now: MachineTime, _ effects: inout ReplicaEffects) {
-        // The transfer was cancelled, or the suspected leader is alive: requests that waited for a
-        // new leader go to the old one.
+        // If a leadership transfer was cancelled or the suspected leader is alive, no new leader
+        // will be announced. Retry the parked requests with the current one.
         let hasUsableLeader = raft.isLeader ? !raft.isTransferring : remoteLeader != nil
         if hasUsableLeader { unparkAll(&effects) }
         runPass(at: now, &effects)
@@ -253,16 +250,16 @@ package struct Replica: Sendable {
 
     private mutating func proposeQueued(at now: MachineTime, _ effects: inout ReplicaEffects) {
         raiseLevelIfNew()
-        let canLogTime = !proposals.hasQueued && space != .exhausted
-        if canLogTime, isTimeEntryDue(at: now) { proposals.enqueueTimeEntry() }
-        while let batch = proposals.nextBatch(at: now, tick: ticks) {
-            raft.step(.propose(batch.payload, batch.token), into: &raftEffects)
+        let canProposeTime = !proposals.hasQueued && space != .exhausted
+        if canProposeTime, isTimeEntryDue(at: now) { proposals.enqueueTimeEntry() }
+        while let proposal = proposals.nextProposal(at: now, tick: ticks) {
+            raft.step(.propose(proposal.payload, proposal.token), into: &raftEffects)
             processProposalResults(&effects)
         }
     }
 
-    /// Whether an idle leader must log the time because a deadline has passed; otherwise an
-    /// expiration would wait for the next write. One such entry at a time is enough.
+    /// Whether an idle leader must propose a `time` command because a deadline has passed;
+    /// otherwise an expiration would wait for the next write. One such entry at a time is enough.
     private func isTimeEntryDue(at now: MachineTime) -> Bool {
         guard let deadline = machine.nextDeadline else { return false }
         return deadline <= now && !proposals.hasPending(in: raft.term)

@@ -1,8 +1,8 @@
 // The commands stored in the Raft log. They are the only way to change a shard group's state.
 //
 // Byte strings are slices of the entry they were decoded from; nothing is copied until a record is
-// stored. Tags are part of the log format and are never renumbered. Session commands use 1...31,
-// Redis-compatible commands 32...63, housekeeping 64 and above.
+// stored. `CommandEncoding.swift` defines the format in the log. A case that wraps a struct is
+// documented at that struct.
 //
 // A session id consists of a handle, which locates the session, and a secret, of which commands
 // carry only the digest. A subject is the user who owns a session.
@@ -11,7 +11,7 @@ package import Bytes
 
 /// A replicated write.
 package enum Command: Equatable, Sendable {
-    /// Boxed, so that its large payload does not increase the size of every `Command`.
+    /// Creates a session. Indirect, so that its payload does not enlarge every `Command`.
     indirect case create(CreateSession)
     /// Records a use of each session. One command batches many validations.
     case touch([SessionHandle])
@@ -29,40 +29,42 @@ package enum Command: Equatable, Sendable {
     case challenge(ChallengeSession)
     case prove(ProveSession)
     indirect case setPolicy(SessionPolicy)
+    /// Ends the sessions that were created under a policy.
     case endPolicy(EndPolicy)
-    /// Requires the second cluster level.
+    /// Changes the users that may connect. Requires cluster level (feature version) 2.
     case user(UserCommand)
 
     case set(SetValue)
     /// Reads a value and changes its expiry (GETEX).
-    case getExpiring(Key, ExpiryChange)
+    case getAndExpire(Key, ExpiryChange)
     /// Reads a value and deletes it (GETDEL).
-    case getDeleting(Key)
+    case getAndDelete(Key)
     case delete([Key])
     case expire(Key, ExpiryTime, ExpireCondition)
     case persist(Key)
 
     /// Does nothing itself; its entry advances the state machine's clock.
     case time
-    /// State digests of the replicas after an earlier entry. Changes nothing except the count of
-    /// commands; `Replica` compares the digests.
+    /// The hashes of the replicas' states at an earlier entry, which `Replica` compares to detect
+    /// corruption. Changes nothing except the count of commands.
     case attest(Attestation)
     /// Raises the group to this level, from the next command on. A node that does not support the
     /// level must stop before applying it (`Replica`).
     case raiseLevel(ClusterLevel)
-    /// An administrative change that becomes an event. This and `report` require the second cluster
-    /// level.
+    /// Applies the command, and records who requested it in an audit event. Requires level 2.
     indirect case audited(Command, by: Requester)
+    /// Records audit events that a node has reported. Requires level 2.
     case report([SessionEvent])
 }
 
 extension Command {
-    /// Whether the command adds state. The other commands end or extend existing state.
+    /// Whether the command is refused if memory or disk space is short, like Redis's `denyoom`.
     package var addsState: Bool {
         switch self {
         case .create, .set, .setFields, .rotate: true
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
-            .challenge, .prove, .setPolicy, .endPolicy, .user, .getExpiring, .getDeleting, .delete,
+            .challenge, .prove, .setPolicy, .endPolicy, .user, .getAndExpire, .getAndDelete,
+            .delete,
             .expire, .persist, .time, .attest, .raiseLevel, .audited, .report:
             false
         }

@@ -39,10 +39,10 @@ extension Command {
             self = .endPolicy(end)
         case .user: self = .user(try UserCommand(from: &reader))
         case .set: self = .set(try SetValue(from: &reader))
-        case .getExpiring:
+        case .getAndExpire:
             let key = try reader.readKey()
-            self = .getExpiring(key, try reader.readExpiryChange())
-        case .getDeleting: self = .getDeleting(try reader.readKey())
+            self = .getAndExpire(key, try reader.readExpiryChange())
+        case .getAndDelete: self = .getAndDelete(try reader.readKey())
         case .delete: self = .delete(try reader.readKeys())
         case .expire:
             let key = try reader.readKey()

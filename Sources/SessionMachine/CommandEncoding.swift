@@ -3,7 +3,8 @@
 
 package import Bytes
 
-/// The first byte of each command. Part of the log format: never renumbered.
+/// The first byte of each command. Part of the log format: never renumbered. Session commands use
+/// 1...31, Redis-compatible commands 32...63, housekeeping 64 and above.
 enum CommandTag: UInt8 {
     case create = 1
     case touch = 2
@@ -23,8 +24,8 @@ enum CommandTag: UInt8 {
     case endPolicy = 16
     case user = 17
     case set = 32
-    case getExpiring = 33
-    case getDeleting = 34
+    case getAndExpire = 33
+    case getAndDelete = 34
     case delete = 35
     case expire = 36
     case persist = 37
@@ -78,10 +79,10 @@ extension Command {
             writer.write(end.request)
         case .user(let command): command.encode(into: &writer)
         case .set(let set): set.encode(into: &writer)
-        case .getExpiring(let key, let change):
+        case .getAndExpire(let key, let change):
             writer.writeLengthPrefixed(key.bytes)
             writer.write(change)
-        case .getDeleting(let key): writer.writeLengthPrefixed(key.bytes)
+        case .getAndDelete(let key): writer.writeLengthPrefixed(key.bytes)
         case .delete(let keys):
             writer.writeCount(keys.count)
             for key in keys { writer.writeLengthPrefixed(key.bytes) }
@@ -122,8 +123,8 @@ extension Command {
         case .endPolicy: .endPolicy
         case .user: .user
         case .set: .set
-        case .getExpiring: .getExpiring
-        case .getDeleting: .getDeleting
+        case .getAndExpire: .getAndExpire
+        case .getAndDelete: .getAndDelete
         case .delete: .delete
         case .expire: .expire
         case .persist: .persist

@@ -28,7 +28,7 @@ extension SessionMachine {
         return answer.stored
     }
 
-    mutating func getExpiring(_ key: Key, _ change: ExpiryChange) -> Outcome {
+    mutating func getAndExpire(_ key: Key, _ change: ExpiryChange) -> Outcome {
         guard let record = unexpiredValue(key, hash: hash(key.bytes)) else { return .value(nil) }
         let value = ValueLayout.value(of: records.payload(record))
         guard change != .keep else { return .value(value) }
@@ -36,7 +36,7 @@ extension SessionMachine {
         return .value(value)
     }
 
-    mutating func getDeleting(_ key: Key) -> Outcome {
+    mutating func getAndDelete(_ key: Key) -> Outcome {
         guard let record = unexpiredValue(key, hash: hash(key.bytes)) else { return .value(nil) }
         let value = ValueLayout.value(of: records.payload(record))
         removeValue(record)

@@ -101,7 +101,7 @@ extension Simulator {
             raft: raft,
             machine: maybeCorrupt(machine, of: node),
             tuning: options.tuning,
-            latestLevel: node.release
+            highestLevel: node.release
         )
         replica.isNewCluster =
             node.starts == 1 && node.number <= options.nodes && options.faults.upgrade == nil

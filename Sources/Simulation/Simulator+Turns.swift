@@ -190,7 +190,7 @@ extension Simulator {
         _ node: SimNode,
         _ process: Process
     ) {
-        process.replica.endTurn(at: time, clock: clock, into: &process.effects)
+        process.replica.endTurn(wallTime: time, monotonicTime: clock, into: &process.effects)
         process.clock.catchUp(to: process.replica.machine.time)
         if process.replica.machine.level > process.knownPeers.level {
             counts[.levelsRaised] += 1

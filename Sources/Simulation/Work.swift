@@ -136,8 +136,8 @@ extension Work {
     private static func command(_ key: Key, _ call: RegisterCall, _ bytes: Int) -> Command {
         switch call {
         case .get, .delete: .delete([key])
-        case .take: .getDeleting(key)
-        case .getExpiring(let expiry): .getExpiring(key, change(expiry))
+        case .take: .getAndDelete(key)
+        case .getAndExpire(let expiry): .getAndExpire(key, change(expiry))
         case .expire(let life): .expire(key, .after(milliseconds(life)), .always)
         case .persist: .persist(key)
         case .set(let set):

@@ -8,7 +8,7 @@ import Checkers
 struct Workload {
     enum Kind: Int, CaseIterable {
         case create, validate, validateWithoutTouch, renew, revoke, revokeAll, list
-        case set, setIfAbsent, setIfPresent, get, delete, take, getExpiring, expire, persist
+        case set, setIfAbsent, setIfPresent, get, delete, take, getAndExpire, expire, persist
         /// A read or write of the key with increasing values; see `firstFloorKey`.
         case floor
         case rotate, setField, takeField, endPolicy
@@ -147,7 +147,7 @@ struct Workload {
         case .setIfPresent: call = set(.ifPresent, &random)
         case .delete: call = .delete
         case .take: call = .take
-        case .getExpiring: call = .getExpiring(expiry(&random))
+        case .getAndExpire: call = .getAndExpire(expiry(&random))
         case .expire: call = .expire(rounded(random.between(options.keyLife)))
         case .persist: call = .persist
         default: call = .get

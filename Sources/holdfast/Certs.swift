@@ -29,7 +29,7 @@ struct CertsAuthority: ParsableCommand {
 
     func run() {
         do {
-            let text = try Encryption.authority(of: cluster.load())
+            let text = try Encryption.authorityPEM(of: cluster.load())
             printOutput(text.split(separator: "\n").map(String.init))
         } catch {
             fail(.configuration("the certificates cannot be created: \(error)"))

@@ -153,7 +153,7 @@ struct ClusterOptions: ParsableArguments {
     /// Returns the TLS settings for nodes that issue their own certificates.
     private func derivedTLS(_ configuration: ClusterConfiguration) -> HoldfastClient.TLS {
         do {
-            return .authority(pem: try Encryption.authority(of: configuration))
+            return .authority(pem: try Encryption.authorityPEM(of: configuration))
         } catch {
             fail(.configuration("TLS cannot be used: \(error)"))
         }

@@ -159,7 +159,7 @@ final class TestCluster {
         configuration.credentials = credentials
         let current = try ClusterConfiguration(path: configurationPath)
         if current.transport?.clients == .tls {
-            configuration.tls = .authority(pem: try Encryption.authority(of: current))
+            configuration.tls = .authority(pem: try Encryption.authorityPEM(of: current))
         }
         try await HoldfastClient.withClient(
             configuration: configuration,

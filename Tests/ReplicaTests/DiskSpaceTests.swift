@@ -27,7 +27,7 @@ struct DiskSpaceTests {
         logout(1),
         .renew(RenewSession(handle: handle(2), digest: secret(2), idle: nil, lifetime: hours(2))),
         .revokeAll(RevokeSubject(subject: bytes("user-2"))),
-        .touch([handle(2)]), .getExpiring(key("a"), .keep), .getDeleting(key("a")),
+        .touch([handle(2)]), .getAndExpire(key("a"), .keep), .getAndDelete(key("a")),
         .delete([key("a")]), .expire(key("a"), .after(hours(1)), .always), .persist(key("a")),
         .time,
     ]

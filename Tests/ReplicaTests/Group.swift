@@ -178,7 +178,7 @@ struct Group {
         }
         members[index].again = []
         let time = now.advanced(by: members[index].ahead)
-        members[index].replica.endTurn(at: time, clock: clock, into: &effects)
+        members[index].replica.endTurn(wallTime: time, monotonicTime: clock, into: &effects)
         members[index].isUnfinished = effects.isUnfinished
         if effects.stop == nil { check(index, before: before.raft) }
         carryOut(effects, at: index)

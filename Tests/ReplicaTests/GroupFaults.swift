@@ -37,7 +37,7 @@ extension Group {
             raft: raft,
             machine: machine,
             tuning: tuning,
-            latestLevel: level
+            highestLevel: level
         )
         members[index].isUp = true
     }

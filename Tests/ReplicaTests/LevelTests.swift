@@ -126,12 +126,12 @@ struct LevelTests {
         "a new cluster starts closed, unless it was open for a long time",
         arguments: [(isUsed: false, ticks: 400), (true, 0), (true, 400)]
     )
-    func startsClosed(isUsed: Bool, ticks: Int) {
+    func startsInProtectedMode(isUsed: Bool, ticks: Int) {
         var group = Group()
         for id in group.ids {
             group.turn(id) { replica, _ in
                 replica.isNewCluster = true
-                replica.startsClosed = true
+                replica.startsInProtectedMode = true
             }
         }
         let leader = group.elect()

@@ -325,7 +325,7 @@ struct SnapshotTests {
         var foreign = SessionMachine(seed: HashSeed(low: 1, high: 2))
         _ = foreign.apply(store("foreign"))
         group.turn(follower) { replica, _ in replica.snapshotReceived(mark, foreign) }
-        #expect(group[follower].received == nil)
+        #expect(group[follower].receivedSnapshot == nil)
         #expect(group[follower].machine.digest == digest)
         Self.write(2, "b", at: leader, &group)
         expectEqualMachines(&group)

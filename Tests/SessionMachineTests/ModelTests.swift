@@ -107,7 +107,7 @@ private struct Histories {
             check(rotate.successor)
         case .set(let set): check(set.key)
         case .delete(let keys): for key in keys { check(key) }
-        case .getExpiring(let key, _), .getDeleting(let key), .persist(let key),
+        case .getAndExpire(let key, _), .getAndDelete(let key), .persist(let key),
             .expire(let key, _, _):
             check(key)
         case .misuse(let misuses): for misuse in misuses { check(misuse.handle) }
@@ -227,8 +227,8 @@ private struct Histories {
             case .setPolicy: "setPolicy"
             case .endPolicy: "endPolicy"
             case .set: "set"
-            case .getExpiring: "getExpiring"
-            case .getDeleting: "getDeleting"
+            case .getAndExpire: "getAndExpire"
+            case .getAndDelete: "getAndDelete"
             case .delete: "delete"
             case .expire: "expire"
             case .persist: "persist"
@@ -269,13 +269,13 @@ struct ModelTests {
         ("create expired", 2), ("create revoked", 10), ("create refused", 30),
         ("touch done", 5), ("touch nothing", 15), ("renew done", 1), ("renew unknown", 8),
         ("renew revoked", 3), ("revoke done", 3), ("revoke nothing", 30), ("revokeAll done", 1),
-        ("set done", 80), ("set nothing", 30), ("getExpiring done", 15),
+        ("set done", 80), ("set nothing", 30), ("getAndExpire done", 15),
         ("lock done", 3), ("lock revoked", 8), ("lock unknown", 15), ("unlock revoked", 5),
         ("setPolicy done", 3), ("setPolicy conflict", 3), ("endPolicy done", 3),
         ("rotate done", 2), ("rotate taken", 6), ("rotate rotated", 3), ("renew rotated", 1),
         ("setFields done", 3), ("setFields revoked", 15), ("setFields unknown", 30),
         ("unsetFields revoked", 10), ("takeField revoked", 3), ("takeField unknown", 10),
-        ("getExpiring nothing", 20), ("getDeleting done", 15), ("delete done", 25),
+        ("getAndExpire nothing", 20), ("getAndDelete done", 15), ("delete done", 25),
         ("expire done", 8), ("expire nothing", 30), ("persist done", 4), ("time done", 60),
     ]
 

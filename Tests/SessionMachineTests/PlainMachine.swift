@@ -140,12 +140,12 @@ struct PlainMachine {
         case .takeField(let take):
             return change(take.handle, take.digest, take.request) { $0.take(take) }
         case .set(let set): return apply(set)
-        case .getExpiring(let key, let change):
+        case .getAndExpire(let key, let change):
             let old = values[key]
             let new = deadline(change, of: old)
             values[key]?.deadline = new
             return .value(old?.bytes)
-        case .getDeleting(let key): return .value(values.removeValue(forKey: key)?.bytes)
+        case .getAndDelete(let key): return .value(values.removeValue(forKey: key)?.bytes)
         case .delete(let keys):
             return .integer(keys.count { values.removeValue(forKey: $0) != nil })
         case .expire(let key, let expiry, let condition):

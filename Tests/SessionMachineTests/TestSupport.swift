@@ -159,8 +159,8 @@ struct CommandSource {
             default: return .time
             }
         case 7, 8: return .set(set())
-        case 9: return .getExpiring(name(), expiry())
-        case 10: return .getDeleting(name())
+        case 9: return .getAndExpire(name(), expiry())
+        case 10: return .getAndDelete(name())
         case 11: return .delete((0..<random.below(4)).map { _ in name() })
         case 12:
             let condition = ExpireCondition(rawValue: UInt8(random.below(6))) ?? .always

@@ -99,8 +99,8 @@ struct ValueCommandTests {
     mutating func overIsAbsent() {
         let writes: [(Command, Outcome)] = [
             (.set(SetValue(key: key("a"), value: [], condition: .ifPresent)), .notStored),
-            (.getExpiring(key("a"), .clear), .value(nil)),
-            (.getDeleting(key("a")), .value(nil)),
+            (.getAndExpire(key("a"), .clear), .value(nil)),
+            (.getAndDelete(key("a")), .value(nil)),
             (.delete([key("a")]), .integer(0)),
             (.expire(key("a"), .after(.seconds(9)), .always), .integer(0)),
             (.persist(key("a")), .integer(0)),
@@ -122,7 +122,7 @@ struct ValueCommandTests {
         #expect(set("a", "2", .to(past)) == .ok)
         #expect(machine.valueCount == 0)
         _ = set("a", "1")
-        #expect(machine.apply(.getExpiring(key("a"), .to(past))) == .value(bytes("1")))
+        #expect(machine.apply(.getAndExpire(key("a"), .to(past))) == .value(bytes("1")))
         #expect(machine.valueCount == 0)
         _ = set("a", "1")
         #expect(machine.apply(.expire(key("a"), .after(.zero), .always)) == .integer(1))
@@ -131,22 +131,22 @@ struct ValueCommandTests {
     }
 
     @Test("GETEX reads, and changes the expiry only on request")
-    mutating func getExpiring() {
+    mutating func getAndExpire() {
         _ = set("a", "1", after(500))
-        #expect(machine.apply(.getExpiring(key("a"), .keep)) == .value(bytes("1")))
+        #expect(machine.apply(.getAndExpire(key("a"), .keep)) == .value(bytes("1")))
         #expect(machine.expiry(key("a")) == .at(.test(500)))
-        #expect(machine.apply(.getExpiring(key("a"), after(900))) == .value(bytes("1")))
+        #expect(machine.apply(.getAndExpire(key("a"), after(900))) == .value(bytes("1")))
         #expect(machine.expiry(key("a")) == .at(.test(900)))
-        #expect(machine.apply(.getExpiring(key("a"), .clear)) == .value(bytes("1")))
+        #expect(machine.apply(.getAndExpire(key("a"), .clear)) == .value(bytes("1")))
         #expect(machine.expiry(key("a")) == .persistent)
-        #expect(machine.apply(.getExpiring(key("b"), .clear)) == .value(nil))
+        #expect(machine.apply(.getAndExpire(key("b"), .clear)) == .value(nil))
     }
 
     @Test("GETDEL reads and deletes")
-    mutating func getDeleting() {
+    mutating func getAndDelete() {
         _ = set("a", "1")
-        #expect(machine.apply(.getDeleting(key("a"))) == .value(bytes("1")))
-        #expect(machine.apply(.getDeleting(key("a"))) == .value(nil))
+        #expect(machine.apply(.getAndDelete(key("a"))) == .value(bytes("1")))
+        #expect(machine.apply(.getAndDelete(key("a"))) == .value(nil))
     }
 
     @Test("DEL returns the number of removed keys, counting a repeated key once")

@@ -223,7 +223,7 @@ struct NodeRecovery {
             replica.isNewCluster = isNewCluster
             // A configuration of the first release has no `transport` section, and serves all
             // clients.
-            replica.startsClosed =
+            replica.startsInProtectedMode =
                 configuration.transport.map { transport in
                     (transport.keys ?? configuration.atRest.source) != nil
                 } ?? false

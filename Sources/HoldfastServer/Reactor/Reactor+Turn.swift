@@ -77,7 +77,7 @@ extension Reactor {
             processed += 1
             group.isDirty = false
             if !clock.isSteady, group.replica.isLeader { clock.markSteady() }
-            group.replica.endTurn(at: now, clock: clockNow, into: &group.effects)
+            group.replica.endTurn(wallTime: now, monotonicTime: clockNow, into: &group.effects)
             clock.catchUp(to: group.replica.machine.time)
             executeEffects(of: group)
         }

@@ -15,6 +15,11 @@ import RaftCore
 package import Sealing
 import Synchronization
 
+/// The TLS settings and the login credentials of a process.
+///
+/// Nodes derive a certificate authority from the cluster's transport keys (by default the at-rest
+/// keys) and issue their own certificates with it. If the operator configures a certificate, only
+/// clients are presented with that one.
 package final class Encryption: Sendable {
     /// The reason why TLS cannot be used.
     package struct Failure: Error, CustomStringConvertible {
@@ -35,24 +40,31 @@ package final class Encryption: Sendable {
     /// The node that this process runs; `nil` in a client program.
     let localNode: NodeConfiguration?
     private let state: Mutex<Result<TLSContexts, Failure>>
-    /// The credentials of this process for other nodes.
+    /// The credentials with which this process logs in to nodes.
     package let login: Login
     /// The source of the keys for connections, if they differ from the at-rest keys.
     private let transportKeys: KeySource?
     /// Held during a reload, so that concurrent reloads finish in the order in which they began.
-    private let reloading = Mutex(())
-    private let reports = LogRateLimiter()
+    private let reloadLock = Mutex(())
+    private let warningLimiter = LogRateLimiter()
     private let logger: Logger?
 
     /// No encryption.
-    package static let none = Encryption(nil, .host, .failure(notConfigured))
+    package static let none = Encryption(
+        transport: nil,
+        verification: .host,
+        contexts: .failure(notConfigured)
+    )
 
     private static let notConfigured = Failure(description: "TLS is not configured")
+    private static let noKeys = Failure(
+        description: "no keys are configured: set 'keys-file' under 'transport' or 'at-rest'"
+    )
 
     private init(
-        _ transport: Transport?,
-        _ verification: PeerVerification,
-        _ contexts: Result<TLSContexts, Failure>,
+        transport: Transport?,
+        verification: PeerVerification,
+        contexts: Result<TLSContexts, Failure>,
         login: Login = Login(),
         keys: KeySource? = nil,
         localNode: NodeConfiguration? = nil,
@@ -75,9 +87,9 @@ package final class Encryption: Sendable {
         _ logger: Logger
     ) throws(StartError) {
         self.init(
-            configuration.encrypted,
-            .node(of: configuration.cluster),
-            .failure(Self.notConfigured),
+            transport: configuration.tlsTransport,
+            verification: .node(of: configuration.cluster),
+            contexts: .failure(Self.notConfigured),
             login: Login(of: configuration.cluster),
             keys: configuration.transport?.keys,
             localNode: localNode,
@@ -105,7 +117,7 @@ package final class Encryption: Sendable {
         let contexts: Result<TLSContexts, Failure>
         do throws(Failure) {
             ring = try configuration.readKeys()
-            guard let ring else { throw Failure(description: "the configuration names no keys") }
+            guard let ring else { throw Self.noKeys }
             let authorities = try ring.authorities(of: configuration.cluster)
             contexts = .success(
                 TLSContexts(outbound: try TLSContexts.makeOutbound(authorities, as: nil))
@@ -114,9 +126,9 @@ package final class Encryption: Sendable {
             contexts = .failure(Failure(description: "TLS cannot be used: \(error)"))
         }
         self.init(
-            configuration.encrypted,
-            .node(of: configuration.cluster),
-            contexts,
+            transport: configuration.tlsTransport,
+            verification: .node(of: configuration.cluster),
+            contexts: contexts,
             login: Login(of: configuration.cluster, ring, as: user)
         )
     }
@@ -139,7 +151,12 @@ package final class Encryption: Sendable {
                 contexts = .failure(error)
             }
         }
-        self.init(transport, .host, contexts, login: Login(as: user))
+        self.init(
+            transport: transport,
+            verification: .host,
+            contexts: contexts,
+            login: Login(as: user)
+        )
     }
 
     func contexts() throws(Failure) -> TLSContexts { try state.withLock { $0 }.get() }
@@ -162,11 +179,11 @@ package final class Encryption: Sendable {
     /// calling thread.
     package func reload(atRest ring: () -> KeyRing?) throws(Failure) {
         guard let localNode, case .node(let cluster) = verification else { return }
-        try reloading.withLock { _ throws(Failure) in
+        try reloadLock.withLock { _ throws(Failure) in
             let keys = try transportKeys?.readForTLS() ?? ring()
             login.use(keys)
             guard let transport else { return }
-            guard let keys else { throw Failure(description: "there are no keys") }
+            guard let keys else { throw Self.noKeys }
             let now = Date()
             var contexts = try TLSContexts(of: localNode, in: cluster, keys, at: now)
             guard let files = transport.files else {
@@ -177,7 +194,7 @@ package final class Encryption: Sendable {
             let problem: Failure?
             do throws(Failure) {
                 let certificate = try OperatorCertificate(files, at: now)
-                warn(of: certificate, files, localNode)
+                warnIfHostMismatch(certificate, files, localNode)
                 try contexts.useForClients(certificate)
                 problem = nil
             } catch {
@@ -189,8 +206,8 @@ package final class Encryption: Sendable {
         }
     }
 
-    private func warn(
-        of certificate: OperatorCertificate,
+    private func warnIfHostMismatch(
+        _ certificate: OperatorCertificate,
         _ files: Transport.Files,
         _ localNode: NodeConfiguration
     ) {
@@ -207,7 +224,7 @@ package final class Encryption: Sendable {
 
     /// Logs a problem with a connection, each kind at most once a minute.
     func report(_ problem: String, _ advice: String, from address: SocketAddress?) {
-        guard let logger, reports.shouldLog(problem, at: .now()) else { return }
+        guard let logger, warningLimiter.shouldLog(problem, at: .now()) else { return }
         logger.warning(
             "\(problem): \(advice)",
             metadata: ["from": "\(address.map { "\($0)" } ?? "unknown")"]
@@ -227,7 +244,7 @@ extension KeySource {
 
 extension ClusterConfiguration {
     /// The transport settings; `nil` if no connection is encrypted.
-    fileprivate var encrypted: Transport? {
+    fileprivate var tlsTransport: Transport? {
         guard let transport, transport.peers != .plain || transport.clients != .plain else {
             return nil
         }
@@ -242,10 +259,11 @@ extension ClusterConfiguration {
 
 extension Encryption {
     /// Returns the certificates that clients of a cluster must trust, as PEM text.
-    package static func authority(of configuration: ClusterConfiguration) throws(Failure) -> String
+    package static func authorityPEM(of configuration: ClusterConfiguration) throws(Failure)
+        -> String
     {
         guard let ring = try configuration.readKeys() else {
-            throw Failure(description: "the configuration names no keys")
+            throw Self.noKeys
         }
         let authorities = try ring.authorities(of: configuration.cluster)
         do {
