@@ -205,6 +205,19 @@ class SingleNode(Cluster):
         super().__init__(options.binaries, options.work, "single", f"{settings}\nnodes:\n  - {{{node}}}\n")
 
 
+class SingleGroup(Cluster):
+    """Three nodes with one shard group, and so with one leader, like RedisRaft. Their ports are higher by ten."""
+
+    def __init__(self, options):
+        text = re.sub(r"(?m)^groups: .*", "groups: 1", options.configuration)
+        text = re.sub(r"(?<=-port: )\d+", lambda port: str(int(port[0]) + 10), text)
+        super().__init__(options.binaries, options.work, "one-group", text)
+
+    def leader_port(self):
+        name, _ = self.wait_until_leaders_stay()[0]
+        return int(re.search(rf"(?s)name: {name}\n.*?standalone-port: (\d+)", self.path.read_text())[1])
+
+
 @contextlib.contextmanager
 def running(server):
     try:
@@ -234,22 +247,21 @@ def resident(process):
 
 
 class Usage:
-    """What processes have used so far: processor time, context switches, and calls that read or write."""
+    """What a process has used so far: processor time, context switches, and calls that read or write."""
 
-    def __init__(self, processes):
-        self.seconds = self.switches = self.calls = 0
-        for process in processes:
-            folder = pathlib.Path(f"/proc/{process}")
-            fields = (folder / "stat").read_text().split()
-            self.seconds += (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
-            for thread in (folder / "task").iterdir():
-                # A thread may end meanwhile.
-                with contextlib.suppress(OSError):
-                    text = (thread / "status").read_text()
-                    self.switches += sum(map(int, re.findall(r"ctxt_switches:\s+(\d+)", text)))
-            # Only root may read this of another user's process.
+    def __init__(self, process):
+        self.switches = self.calls = 0
+        folder = pathlib.Path(f"/proc/{process}")
+        fields = (folder / "stat").read_text().split()
+        self.seconds = (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+        for thread in (folder / "task").iterdir():
+            # A thread may end meanwhile.
             with contextlib.suppress(OSError):
-                self.calls += sum(map(int, re.findall(r"sysc[rw]: (\d+)", (folder / "io").read_text())))
+                text = (thread / "status").read_text()
+                self.switches += sum(map(int, re.findall(r"ctxt_switches:\s+(\d+)", text)))
+        # Only root may read this of another user's process.
+        with contextlib.suppress(OSError):
+            self.calls = sum(map(int, re.findall(r"sysc[rw]: (\d+)", (folder / "io").read_text())))
 
     def since(self, before, requests):
         """For each request."""

@@ -10,7 +10,8 @@ import subprocess
 import time
 
 from servers import (
-    Cluster, Failed, SingleNode, Usage, etcd, redis, redis_benchmark, redis_raft, replicated_redis, running, say,
+    Cluster, Failed, SingleGroup, SingleNode, Usage, etcd, redis, redis_benchmark, redis_raft, replicated_redis,
+    running, say,
 )
 
 SYNCED = ("--appendonly", "yes", "--appendfsync", "always")
@@ -45,8 +46,7 @@ def load(target, test, clients, pipeline, requests):
     while True:
         # With a partial last pipeline, redis-benchmark can end with "All clients disconnected".
         requests += -requests % pipeline
-        processes = target.server.processes
-        before, each_before = Usage(processes), [Usage([process]) for process in processes]
+        before = {process: Usage(process) for process in target.server.processes}
         try:
             found = redis_benchmark(*options, "-n", requests)
         except Failed:
@@ -56,10 +56,10 @@ def load(target, test, clients, pipeline, requests):
                 raise
             time.sleep(1)
             continue
-        found |= Usage(processes).since(before, requests)
-        for number, (process, earlier) in enumerate(zip(processes, each_before), 1):
-            used = Usage([process]).since(earlier, requests)
-            found |= {f"node{number}-{figure}": value for figure, value in used.items()}
+        for number, (process, earlier) in enumerate(before.items(), 1):
+            for figure, value in Usage(process).since(earlier, requests).items():
+                found[f"node{number}-{figure}"] = value
+                found[figure] = round(found.get(figure, 0) + value, 2)
         if requests >= SECONDS * found["rate"]:
             target.requests[test, clients, pipeline] = requests
             return found
@@ -82,9 +82,11 @@ def targets(options, stack):
     stack.callback(cluster.stop)
     cluster.start().wait_until_leaders_stay()
     single = start("single", lambda: SingleNode(options)).start()
+    one_group = start("one-group", lambda: SingleGroup(options)).start()
     own = [
         Target("cluster", "three nodes, cluster ports", cluster, "--cluster", "-p", cluster.port),
         Target("standalone", "three nodes, one standalone port", cluster, "-p", cluster.standalone_port),
+        Target("one-group", "three nodes, one group", one_group, "-p", one_group.leader_port()),
     ]
     raft = []
     if options.redisraft:
