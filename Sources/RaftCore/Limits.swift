@@ -32,8 +32,9 @@ package struct Limits: Sendable {
     /// Maximum entries retained in the log after a snapshot covers them, so that a follower that is
     /// slightly behind needs no snapshot.
     package var trailingEntries = 4_096
-    /// Maximum payload bytes of the trailing entries.
-    package var trailingBytesMax = 4 * 1024 * 1024
+    /// Maximum payload bytes of the trailing entries, which every group holds in memory. Enough for
+    /// about 3,000 logins with 256 bytes of fields.
+    package var trailingBytesMax = 1024 * 1024
     /// Maximum lag, in entries, at which a learner counts as caught up regardless of load.
     package var promotionLagMax = 64
 
