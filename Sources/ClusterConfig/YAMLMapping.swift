@@ -32,7 +32,7 @@ struct YAMLMapping {
                 throw ConfigurationError(
                     file: file,
                     line: key.mark?.line,
-                    problem: "a key must be a word"
+                    problem: "a key must be a string"
                 )
             }
             values[name] = value
@@ -157,7 +157,7 @@ struct YAMLMapping {
     ) throws(ConfigurationError) -> Int? {
         guard let text = try text(key) else { return nil }
         let problem =
-            "must be a time from \(range.lowerBound)ms to \(range.upperBound)ms, such as "
+            "must be a duration from \(range.lowerBound)ms to \(range.upperBound)ms, such as "
             + "'50ms' or '5s'"
         let (digits, scale): (Substring, Int) =
             if text.hasSuffix("ms") { (text.dropLast(2), 1) } else { (text.dropLast(), 1_000) }
@@ -201,7 +201,8 @@ struct YAMLMapping {
     ) throws(ConfigurationError) -> Int? {
         guard let text = try text(key) else { return nil }
         let bounds = [range.lowerBound, range.upperBound].map { "\($0 / 10).\($0 % 10)%" }
-        let problem = "must be a share from \(bounds[0]) to \(bounds[1]), such as '1%' or '0.5%'"
+        let problem =
+            "must be a percentage from \(bounds[0]) to \(bounds[1]), such as '1%' or '0.5%'"
         let parts = text.dropLast().split(separator: ".", omittingEmptySubsequences: false)
         guard text.hasSuffix("%"), (1...2).contains(parts.count), let whole = Int(parts[0]),
             (0...100).contains(whole)

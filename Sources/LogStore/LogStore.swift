@@ -127,7 +127,7 @@ package final class LogStore {
         try directory.removeDatabaseCopy()
         let hasJournal = access(directory.databasePath, F_OK) == 0
         if hasJournal { try Journal.requireDatabase(at: directory.databasePath) }
-        hasUnreadablePages = hasJournal ? try !directory.rewriteWAL() : false
+        hasUnreadablePages = hasJournal ? try !directory.rewriteWALInPlace() : false
         let votes = try Self.votes(of: directory, groupCount)
         self.votes = votes
         do throws(LogStoreError) {

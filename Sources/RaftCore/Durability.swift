@@ -90,7 +90,7 @@ extension RaftNode {
             durability.held = []
             release(ready, &effects)
         }
-        let entries = log.unsaved
+        let entries = log.unsubmitted
         let mark = PersistMark(hardStateTerm: term, last: log.last)
         let state = hardState
         effects.persist = PersistBatch(

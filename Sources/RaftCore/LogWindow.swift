@@ -94,7 +94,7 @@ package struct LogWindow: Sendable {
     }
 
     /// The entries that are not in any batch yet.
-    package var unsaved: [Entry] { slice(after: submitted, through: last.index) }
+    package var unsubmitted: [Entry] { slice(after: submitted, through: last.index) }
 
     /// Removes the entries up to `index`, which a durable snapshot covers. All of them must be
     /// durable here, too, or the stored log would get a gap. Their memory is freed gradually by
@@ -132,7 +132,7 @@ package struct LogWindow: Sendable {
     /// Frees some of the memory of compacted entries. Called by each `RaftNode.flush`.
     package mutating func releaseSome() { entries.releaseSome() }
 
-    /// Records that the unsaved entries are being written.
+    /// Records that the unsubmitted entries are being written.
     package mutating func markSubmitted() { submitted = last.index }
 
     /// Marks the entries of the batch in flight as durable, except any that were truncated since.

@@ -17,8 +17,8 @@
 // local and received snapshots. `+Level`: the cluster level.
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
-// confirmed and everything up to it is applied, read a clock, do I/O, or continue after a reason to
-// stop.
+// confirmed and everything up to it is applied, read a clock, do I/O, or produce output once
+// `stopReason` is set.
 
 package import Bytes
 package import RaftCore
@@ -193,7 +193,8 @@ package struct Replica: Sendable {
 
     // MARK: The end of a turn
 
-    /// Ends a turn: proposes queued writes, applies committed entries, and answers requests.
+    /// Ends a turn: proposes queued writes, applies committed entries, and answers requests. The
+    /// driver must execute `effects`, and call `persisted` when their disk write is durable.
     package mutating func endTurn(
         wallTime: MachineTime,
         monotonicTime: Instant,

@@ -26,7 +26,7 @@ struct CanStop: AsyncParsableCommand {
     var node: String
 
     func run() async throws {
-        let knownCluster = await cluster.find()
+        let knownCluster = await cluster.discover()
         let view = await MembershipView.fetch(knownCluster)
         let reports = await ClusterStatus.fetch(knownCluster).nodes
         let unfit = reports.filter { $0.repairing > 0 || ![.ok, .low].contains($0.disk) }

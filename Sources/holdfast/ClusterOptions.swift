@@ -12,7 +12,7 @@ import LogStore
 /// The configuration file.
 struct ConfigurationOptions: ParsableArguments {
     @Option(
-        help: "The cluster's configuration file. Default: the one that HOLDFAST_CONFIG names.",
+        help: "The cluster's configuration file (default: $HOLDFAST_CONFIG).",
         completion: .file()
     )
     var config: String?
@@ -27,7 +27,7 @@ struct ConfigurationOptions: ParsableArguments {
     func load() -> ClusterConfiguration {
         guard let path else {
             fail(
-                .usage("name the cluster's configuration file: --config FILE, or HOLDFAST_CONFIG")
+                .usage("no configuration file specified: pass --config FILE or set HOLDFAST_CONFIG")
             )
         }
         do {
@@ -42,8 +42,8 @@ struct ConfigurationOptions: ParsableArguments {
 struct LoginOptions: ParsableArguments {
     @Option(
         help: """
-            The user to log in as, with the password in HOLDFAST_PASSWORD or --password-file. \
-            Default: HOLDFAST_USER.
+            User to log in as (default: $HOLDFAST_USER). The password is read from \
+            --password-file, or else from $HOLDFAST_PASSWORD.
             """
     )
     var user: String?
@@ -56,7 +56,7 @@ struct LoginOptions: ParsableArguments {
         guard let name = user ?? environment("HOLDFAST_USER") else { return nil }
         guard let passwordFile else {
             guard let password = environment("HOLDFAST_PASSWORD") else {
-                fail(.usage("the user '\(name)' needs HOLDFAST_PASSWORD or --password-file"))
+                fail(.usage("no password for '\(name)': set HOLDFAST_PASSWORD or --password-file"))
             }
             return (name, password)
         }
@@ -67,8 +67,8 @@ struct LoginOptions: ParsableArguments {
     /// so the tool logs in as a user only if `--user` is given or there are no keys.
     func encryption(of configuration: ClusterConfiguration) -> Encryption {
         if user == nil {
-            let byKeys = Encryption(configuration)
-            if byKeys.login.hasKeys { return byKeys }
+            let withClusterKeys = Encryption(configuration)
+            if withClusterKeys.login.hasKeys { return withClusterKeys }
         }
         return Encryption(configuration, as: credentials)
     }
@@ -91,7 +91,7 @@ struct ClusterOptions: ParsableArguments {
     @Option(
         name: .customLong("node"),
         help: """
-            HOST:PORT, the cluster port of any node, instead of a configuration file; can be \
+            Address of any node's cluster port (HOST:PORT). Use instead of --config. Can be \
             repeated.
             """
     )
@@ -100,7 +100,7 @@ struct ClusterOptions: ParsableArguments {
     @Option(
         help: """
             A PEM file with the certificate authorities of the nodes, for TLS connections. Not \
-            needed with a configuration file whose keys can be read.
+            needed if you use --config and can read the cluster's encryption keys.
             """,
         completion: .file()
     )
@@ -115,7 +115,7 @@ struct ClusterOptions: ParsableArguments {
     }
 
     /// Finds the members of the cluster. Ends the process if no node answers.
-    func find() async -> KnownCluster {
+    func discover() async -> KnownCluster {
         guard nodes.isEmpty else {
             do {
                 return try await KnownCluster(
@@ -123,7 +123,7 @@ struct ClusterOptions: ParsableArguments {
                     using: Encryption(trusting: ca, as: login.credentials)
                 )
             } catch {
-                fail(.unavailable("none of the given nodes answers: \(error)"))
+                fail(.unavailable("cannot connect to any --node address: \(error)"))
             }
         }
         let configuration = load()
@@ -161,14 +161,14 @@ struct ClusterOptions: ParsableArguments {
 
     /// Returns the cluster's id, 32 hexadecimal digits; `nil` if its nodes run a release that does
     /// not report it.
-    func id() async -> String? { await find().id?.text }
+    func id() async -> String? { await discover().id?.text }
 
     private func load() -> ClusterConfiguration {
         guard file.path != nil else {
             fail(
                 .usage(
-                    "select the cluster: --config FILE, --node HOST:PORT, or HOLDFAST_CONFIG with "
-                        + "the path of the configuration"
+                    "no cluster specified: pass --config FILE or --node HOST:PORT, or set "
+                        + "HOLDFAST_CONFIG"
                 )
             )
         }

@@ -20,7 +20,7 @@ struct MembersList: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let view = await MembershipView.fetch(cluster.find())
+        let view = await MembershipView.fetch(cluster.discover())
         printOutput(json ? [view.json] : view.lines)
         if view.groups.contains(where: { $0 == nil }) { throw ExitCode(1) }
     }

@@ -26,7 +26,7 @@ struct Top: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let knownCluster = await cluster.find()
+        let knownCluster = await cluster.discover()
         let isTerminal = isatty(STDOUT_FILENO) == 1
         var previous = await ClusterStatus.fetch(knownCluster)
         var previousTime = ContinuousClock.now

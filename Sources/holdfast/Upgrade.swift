@@ -57,7 +57,7 @@ struct UpgradeStatusCommand: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let (status, target) = await options.fetchStatus(options.cluster.find())
+        let (status, target) = await options.fetchStatus(options.cluster.discover())
         options.show(status, target)
     }
 }
@@ -75,7 +75,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let cluster = await options.cluster.find()
+        let cluster = await options.cluster.discover()
         let (status, target) = await options.fetchStatus(cluster)
         if status.level != target {
             guard status.blockingNodes.isEmpty else {

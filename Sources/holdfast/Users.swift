@@ -35,7 +35,7 @@ struct UserOptions: ParsableArguments {
     /// Runs `body`. Ends the process if the cluster cannot be reached.
     func run<Answer>(_ body: (Users) async throws(Users.Failure) -> Answer) async throws -> Answer {
         do throws(Users.Failure) {
-            return try await body(Users(of: await cluster.find()))
+            return try await body(Users(of: await cluster.discover()))
         } catch {
             guard case .refused = error else { fail(.unavailable("\(error)")) }
             reportError("\(error)")

@@ -134,7 +134,8 @@ struct ConfigurationTests {
             ),
             (
                 "tick: 20ms", "tick: 20",
-                "c.yaml:5: 'timing.tick' must be a time from 5ms to 1000ms, such as '50ms' or '5s'"
+                "c.yaml:5: 'timing.tick' must be a duration from 5ms to 1000ms, such as "
+                    + "'50ms' or '5s'"
             ),
             (
                 "tick: 20ms", "tock: 20ms",
@@ -192,13 +193,13 @@ struct ConfigurationTests {
             ),
             (
                 "groups: 8", "reads: lease\nmax-clock-drift: 0.05%",
-                "c.yaml:3: 'max-clock-drift' must be a share from 0.1% to 20.0%, such as '1%' or "
-                    + "'0.5%'"
+                "c.yaml:3: 'max-clock-drift' must be a percentage from 0.1% to 20.0%, such as '1%'"
+                    + " or '0.5%'"
             ),
             (
                 "groups: 8", "reads: lease\nmax-clock-drift: 21%",
-                "c.yaml:3: 'max-clock-drift' must be a share from 0.1% to 20.0%, such as '1%' or "
-                    + "'0.5%'"
+                "c.yaml:3: 'max-clock-drift' must be a percentage from 0.1% to 20.0%, such as '1%'"
+                    + " or '0.5%'"
             ),
             (
                 "groups: 8", "snapshot: {entries: 9}",
@@ -231,7 +232,7 @@ struct ConfigurationTests {
             ),
             (
                 "tick: 20ms", "disk-stall: 50ms",
-                "c.yaml:5: 'timing.disk-stall' must be a time from 100ms to 600000ms, such as "
+                "c.yaml:5: 'timing.disk-stall' must be a duration from 100ms to 600000ms, such as "
                     + "'50ms' or '5s'"
             ),
         ]

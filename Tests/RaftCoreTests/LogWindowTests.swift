@@ -18,7 +18,7 @@ struct LogWindowTests {
         #expect(window.term(at: LogIndex(7)) == Term(3))
         #expect(window.term(at: LogIndex(6)) == nil)
         #expect(window.term(at: LogIndex(8)) == nil)
-        #expect(window.unsaved.isEmpty)
+        #expect(window.unsubmitted.isEmpty)
     }
 
     /// An array of all entries ever appended, and four numbers.
@@ -72,7 +72,7 @@ struct LogWindowTests {
                     model.truncate(keeping: keep)
                     cuts += 1
                 case 1:
-                    #expect(window.unsaved == Array(model.entries[model.submitted...]))
+                    #expect(window.unsubmitted == Array(model.entries[model.submitted...]))
                     window.markSubmitted()
                     model.submitted = model.entries.count
                 case 2:

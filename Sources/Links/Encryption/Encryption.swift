@@ -2,8 +2,8 @@
 // both on one port. `TLSDetector` handles accepted connections, `Encryption+Connecting` opens
 // outbound connections.
 //
-// Keys and certificates can be reloaded while connections are open. If that fails, the previous
-// ones stay in use.
+// Keys and certificates can be reloaded while connections are open. Anything that fails to load
+// keeps its previous value.
 
 package import ClusterConfig
 import Foundation

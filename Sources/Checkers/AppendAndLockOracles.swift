@@ -44,14 +44,19 @@ package enum AppendOracle {
     /// before it.
     private static func checkOrder(of list: [UInt64], _ calls: [UInt64: Attempt]) -> String? {
         var seen: Set<UInt64> = []
-        // The earliest reply time of the values later in the list.
-        var acknowledged = UInt64.max
+        // Among the values later in the list, the one that was acknowledged first.
+        var successor: (value: UInt64, replyTime: UInt64) = (0, .max)
         for value in list.reversed() {
-            guard let call = calls[value] else { return "\(value) was never appended" }
+            guard let call = calls[value] else {
+                return "\(value) is in the list, but no client appended it"
+            }
             guard seen.insert(value).inserted else { return "\(value) was appended twice" }
-            if call.reply == .refused { return "\(value) was appended, and refused" }
-            if acknowledged < call.called { return "\(value) is listed before an earlier value" }
-            acknowledged = min(acknowledged, call.latest)
+            if call.reply == .refused { return "\(value) is listed, but its append was refused" }
+            if successor.replyTime < call.called {
+                return "\(value) precedes \(successor.value) in the list, but was sent after "
+                    + "\(successor.value) was acknowledged"
+            }
+            if call.latest < successor.replyTime { successor = (value, call.latest) }
         }
         return nil
     }
@@ -94,12 +99,14 @@ package enum LockCall: Hashable, Sendable {
 
 package enum LockReply: Hashable, Sendable {
     case granted(fence: UInt64)
+    /// Another client holds the lock.
     case held
+    /// Whether the call released the lock.
     case unlocked(Bool)
 }
 
-/// Checks that each grant has a larger fencing number than all previous grants, and that no two
-/// leases overlap.
+/// Checks that each grant has a larger fencing number (fencing token) than all previous grants, and
+/// that no two leases overlap.
 package struct LockOracle {
     package typealias Attempt = Operation<LockCall, LockReply>
 
@@ -115,17 +122,18 @@ package struct LockOracle {
     }
 
     package func check(_ history: [Attempt]) -> Verdict {
-        var unlocked: [UInt64: UInt64] = [:]
+        // By fencing number.
+        var firstUnlockTimes: [UInt64: UInt64] = [:]
         for attempt in history {
             guard case .unlock(let fence) = attempt.call else { continue }
-            unlocked[fence] = min(unlocked[fence] ?? .max, attempt.called)
+            firstUnlockTimes[fence] = min(firstUnlockTimes[fence] ?? .max, attempt.called)
         }
         var grants: [Grant] = []
         for attempt in history {
             guard case .lock(let lease) = attempt.call, case .granted(let fence)? = attempt.reply
             else { continue }
             let leaseEnd = saturatingSubtract(saturatingAdd(attempt.called, lease), clocks.spread)
-            let end = min(leaseEnd, unlocked[fence] ?? .max)
+            let end = min(leaseEnd, firstUnlockTimes[fence] ?? .max)
             grants.append(Grant(fence: fence, attempt: attempt, end: end))
         }
         grants.sort { $0.fence < $1.fence }

@@ -1,19 +1,23 @@
-// Makes the data read at startup durable before it is used. A process that ended between a write
-// and its sync leaves readable but unsynced pages in the page cache. And after a failed sync Linux
-// treats such pages as clean, so that no later sync writes them to the disk. If a node used them,
-// it would acknowledge data that the next power cut removes, together with everything stored after
-// it.
+// Makes the data read at startup durable before it is used.
 //
-// So at startup the node rewrites and syncs the data that it reads:
+// A process that crashed between a write and its sync leaves readable but unsynced pages in the
+// page cache. After a failed sync, Linux even marks such pages as clean, so no later sync writes
+// them. A node that trusted them would acknowledge data that a power failure can still lose.
 //
-//     log.db-wal    here, before SQLite opens it. Nothing grows, so this works on a full disk
-//     votes         `VoteFile`, when it is opened
-//     durable       `Sidecar.persist`, before anything depends on it
-//     log.db        not necessary: SQLite only restarts its write-ahead log after a checkpoint has
-//                   copied all of it and synced the database; and after a startup no frame counts
-//                   as copied, so the next checkpoint writes all of them (`nBackfill` in its wal.c)
-//     other files   not necessary: they were synced before they were renamed. The rename may not be
-//                   durable yet, so their directories are synced
+// So at startup the node writes the same bytes back in place, which marks the pages dirty again,
+// and syncs them. No file grows, so this also works on a full disk.
+//
+//     File          Rewritten by
+//     log.db-wal    `rewriteWALInPlace`, before SQLite opens the file
+//     votes         `VoteFile`, when it opens the file
+//     durable       `Sidecar.persist`, before anything depends on the file
+//
+// log.db needs no rewrite. SQLite keeps every frame of its write-ahead log until a checkpoint has
+// copied the frame and synced log.db. After a restart it copies all frames again (`nBackfill` in
+// wal.c).
+//
+// All other files are synced before they are renamed into place, so only their directories need a
+// sync.
 
 import Glibc
 
@@ -21,7 +25,7 @@ extension DataDirectory {
     /// Makes the write-ahead log durable, if there is one. Returns whether all of it was readable.
     /// Unreadable parts stay as they are: no process can read them, and SQLite detects whether they
     /// are needed.
-    func rewriteWAL() throws(LogStoreError) -> Bool {
+    func rewriteWALInPlace() throws(LogStoreError) -> Bool {
         let path = walPath
         let file = open(path, O_RDWR | O_CLOEXEC)
         guard file >= 0 else {
