@@ -50,6 +50,7 @@ build() {
 
 # build_release ARGUMENTS OF swift build: the programs contain the Swift runtime, so they run on machines without Swift.
 # They do not check whether accesses to a variable overlap, which tests do: that saves 5 % of the processor time.
+# Generic code is specialized across modules, which saves about a tenth under load.
 # They also contain jemalloc, which is faster than the C library's allocator and returns the memory of compacted logs.
 build_release() {
     local allocator
@@ -59,7 +60,8 @@ build_release() {
     # As an object file, because Swift hides the symbols of archives. Shared libraries would then keep the C library's
     # malloc, and our free would crash on their pointers.
     ld -r --whole-archive "$(clang -print-file-name=libjemalloc_pic.a)" -o "$allocator" || return
-    build -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$allocator" "$@"
+    build -Xswiftc -cross-module-optimization -c release --static-swift-stdlib \
+        -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$allocator" "$@"
 }
 
 # Names the checkout that the programs in BUILD_DIR were built from, and is as old as that build's start.
