@@ -9,9 +9,9 @@ package struct Operation<Call: Sendable, Reply: Sendable>: Sendable {
     /// The client's number. Used only in reports and per-client checks.
     package var process: Int
     /// When the call was sent.
-    package var called: UInt64
+    package var callTime: UInt64
     /// When the operation ended, usually with the reply. `nil` if unknown: it may have taken effect
-    /// at any time after `called`, or never.
+    /// at any time after `callTime`, or never.
     package var returned: UInt64?
     package var call: Call
     /// `nil` if there was no reply, or if any reply is possible.
@@ -19,7 +19,7 @@ package struct Operation<Call: Sendable, Reply: Sendable>: Sendable {
 
     package init(process: Int, called: UInt64, call: Call) {
         self.process = process
-        self.called = called
+        self.callTime = called
         self.call = call
     }
 
@@ -27,7 +27,7 @@ package struct Operation<Call: Sendable, Reply: Sendable>: Sendable {
     package init(process: Int, called: UInt64, returned: UInt64, call: Call) {
         precondition(returned >= called, "an end before its call")
         self.process = process
-        self.called = called
+        self.callTime = called
         self.returned = returned
         self.call = call
     }
@@ -35,14 +35,14 @@ package struct Operation<Call: Sendable, Reply: Sendable>: Sendable {
     package init(process: Int, called: UInt64, returned: UInt64, call: Call, reply: Reply) {
         precondition(returned >= called, "a reply before its call")
         self.process = process
-        self.called = called
+        self.callTime = called
         self.returned = returned
         self.call = call
         self.reply = reply
     }
 
     /// The latest time at which it may have taken effect.
-    var latest: UInt64 { returned ?? .max }
+    var latestEffectTime: UInt64 { returned ?? .max }
 }
 
 /// The result of a check.

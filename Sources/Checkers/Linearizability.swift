@@ -92,7 +92,7 @@ private struct Search<Model: SequentialModel> {
     init(model: Model, history: [Operation<Model.Call, Model.Reply>]) {
         self.model = model
         self.history = history.enumerated()
-            .sorted { ($0.element.called, $0.offset) < ($1.element.called, $1.offset) }
+            .sorted { ($0.element.callTime, $0.offset) < ($1.element.callTime, $1.offset) }
             .map(\.element)
         callEvent = Array(repeating: 0, count: history.count)
         replyEvent = Array(repeating: 0, count: history.count)
@@ -106,7 +106,7 @@ private struct Search<Model: SequentialModel> {
         var order: [(time: UInt64, rank: Int, operation: Int)] = []
         for (number, operation) in history.enumerated() {
             guard let returned = operation.returned else { continue }
-            order.append((operation.called, 0, number))
+            order.append((operation.callTime, 0, number))
             order.append((returned, 1, number))
             repliesLeft += 1
         }
@@ -148,7 +148,7 @@ private struct Search<Model: SequentialModel> {
                 continue
             }
             // Calls are ordered by time.
-            if index != openHead, history[event.operation].called <= nextReply() {
+            if index != openHead, history[event.operation].callTime <= nextReply() {
                 index = advance(event.operation, &state) ? events[0].next : event.next
                 continue
             }
@@ -163,7 +163,7 @@ private struct Search<Model: SequentialModel> {
     /// Linearizes `operation` next. Returns `false` if that leads to no untried state.
     private mutating func advance(_ operation: Int, _ state: inout Model.State) -> Bool {
         // The operation's time stamp can be as old as its call, however late it takes effect.
-        let interval = Window(from: history[operation].called, to: nextReply())
+        let interval = Window(from: history[operation].callTime, to: nextReply())
         let states = model.states(after: history[operation], within: interval, in: state)
         guard let candidates = states else {
             hasTooManyStates = true
@@ -215,7 +215,7 @@ private struct Search<Model: SequentialModel> {
     private func nextReply() -> UInt64 {
         var index = events[0].next
         while index != 0, !events[index].isReply { index = events[index].next }
-        return index == 0 ? .max : history[events[index].operation].latest
+        return index == 0 ? .max : history[events[index].operation].latestEffectTime
     }
 
     private mutating func mark(_ operation: Int, isLinearized: Bool) {
@@ -258,6 +258,6 @@ private struct Search<Model: SequentialModel> {
         let operation = history[blockedOperation]
         return "no order explains the reply of client \(operation.process): "
             + "\(operation.call) -> \(operation.reply.map { "\($0)" } ?? "any"), "
-            + "called at \(operation.called), answered at \(operation.latest)"
+            + "called at \(operation.callTime), answered at \(operation.latestEffectTime)"
     }
 }

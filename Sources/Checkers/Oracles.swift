@@ -10,27 +10,27 @@ package enum FloorOracle {
         _ history: [Operation<RegisterCall, RegisterReply>]
     ) -> Verdict {
         // A write without a reply can still take effect later and restore an older value.
-        let limit = history.filter { $0.reply == nil && $0.call != .get }.map(\.called).min()
-        let history = history.filter { $0.latest < limit ?? .max }
+        let limit = history.filter { $0.reply == nil && $0.call != .get }.map(\.callTime).min()
+        let history = history.filter { $0.latestEffectTime < limit ?? .max }
         let floors = floors(in: history)
-        var reads: [(called: UInt64, process: Int, value: UInt64)] = []
+        var reads: [(callTime: UInt64, process: Int, value: UInt64)] = []
         for operation in history {
             guard operation.call == .get, case .value(let value)? = operation.reply else {
                 continue
             }
-            reads.append((operation.called, operation.process, value ?? 0))
+            reads.append((operation.callTime, operation.process, value ?? 0))
         }
-        reads.sort { $0.called < $1.called }
+        reads.sort { $0.callTime < $1.callTime }
         var floor: UInt64 = 0
         var next = 0
         for read in reads {
-            while next < floors.count, floors[next].time < read.called {
+            while next < floors.count, floors[next].time < read.callTime {
                 floor = floors[next].value
                 next += 1
             }
             if read.value < floor {
                 return .broken(
-                    "client \(read.process) read \(read.value) at \(read.called), after "
+                    "client \(read.process) read \(read.value) at \(read.callTime), after "
                         + "\(floor) was acknowledged or read"
                 )
             }
@@ -88,14 +88,14 @@ package struct SessionOracle {
         /// The session has, or may have, a successor under which it continues.
         var isRotated = false
         /// The reply time and call time of each successful use.
-        var uses: [(returned: UInt64, called: UInt64)] = []
+        var uses: [(returned: UInt64, callTime: UInt64)] = []
 
         mutating func addLogin(at time: UInt64) { firstLogin = min(firstLogin, time) }
         mutating func addEnd(at time: UInt64) { endObservedAt = min(endObservedAt, time) }
     }
 
     package func check(_ history: [SessionModel.Attempt]) -> Verdict {
-        let ordered = history.sorted { $0.latest < $1.latest }
+        let ordered = history.sorted { $0.latestEffectTime < $1.latestEffectTime }
         var sessions = logins(in: history)
         for attempt in ordered {
             if let violation = collect(attempt, &sessions) { return .broken(violation) }
@@ -113,7 +113,7 @@ package struct SessionOracle {
         for attempt in history {
             switch attempt.call {
             case .create(let create):
-                sessions[create.session, default: Evidence()].addLogin(at: attempt.called)
+                sessions[create.session, default: Evidence()].addLogin(at: attempt.callTime)
             case .rotate(let id, _, _): sessions[id, default: Evidence()].isRotated = true
             default: break
             }
@@ -151,7 +151,7 @@ package struct SessionOracle {
             // have been answered.
             if mayBeRecreation { session.endObservedAt = .max }
         case (.validate(let id, isUse: true), .valid):
-            sessions[id, default: Evidence()].uses.append((returned, attempt.called))
+            sessions[id, default: Evidence()].uses.append((returned, attempt.callTime))
         case (.revoke(let id), .count(1)), (.validate(let id, _), .revoked),
             (.validate(let id, _), .expired), (.renew(let id, _, _), .revoked),
             (.renew(let id, _, _), .expired):
@@ -159,11 +159,11 @@ package struct SessionOracle {
         case (.revokeAll(let except), .count):
             // Count only sessions that certainly existed before the call. Skip rotated sessions,
             // because `except` may be their successor.
-            for id in created(before: attempt.called, in: sessions) where id != except {
+            for id in created(before: attempt.callTime, in: sessions) where id != except {
                 sessions[id]?.addEnd(at: returned)
             }
         case (.endPolicy, .ended):
-            for id in created(before: attempt.called, in: sessions) {
+            for id in created(before: attempt.callTime, in: sessions) {
                 sessions[id]?.addEnd(at: returned)
             }
         default: break
@@ -196,10 +196,10 @@ package struct SessionOracle {
         switch (attempt.call, attempt.reply) {
         case (.validate(let id, _), .valid), (.renew(let id, _, _), .renewed),
             (.set(let id, _, _), .version), (.take(let id, _), .field):
-            guard let session = sessions[id], session.endObservedAt < attempt.called else {
+            guard let session = sessions[id], session.endObservedAt < attempt.callTime else {
                 return nil
             }
-            return "session \(id) was valid for client \(attempt.process) at \(attempt.called), "
+            return "session \(id) was valid for client \(attempt.process) at \(attempt.callTime), "
                 + "after its end was acknowledged at \(session.endObservedAt)"
         case (.validate(let id, _), .expired):
             guard let session = sessions[id], !session.isRenewed, session.created != nil else {
@@ -207,13 +207,14 @@ package struct SessionOracle {
             }
             var from = saturatingAdd(session.firstLogin, session.lifetime)
             if session.idle > 0 {
-                let lastUse = session.uses.filter { $0.returned < attempt.called }.map(\.called)
+                let lastUse = session.uses.filter { $0.returned < attempt.callTime }.map(\.callTime)
                     .max()
                 from = min(from, saturatingAdd(lastUse ?? session.firstLogin, session.idle))
             }
             let end = Window(from: saturatingSubtract(from, clocks.spread), to: .max)
-            guard !clocks.mayHaveExpired(end, by: attempt.latest) else { return nil }
-            return "session \(id) expired for client \(attempt.process) at \(attempt.latest), "
+            guard !clocks.mayHaveExpired(end, by: attempt.latestEffectTime) else { return nil }
+            return
+                "session \(id) expired for client \(attempt.process) at \(attempt.latestEffectTime), "
                 + "too early"
         default: return nil
         }

@@ -83,7 +83,7 @@ struct History {
         case .validate:
             SessionModel.Attempt(
                 process: attempt.process,
-                called: attempt.called,
+                called: attempt.callTime,
                 call: attempt.call
             )
         default: attempt

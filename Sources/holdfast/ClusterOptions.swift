@@ -84,7 +84,7 @@ struct LoginOptions: ParsableArguments {
     }
 }
 
-/// A running cluster.
+/// Options for connecting to a running cluster.
 struct ClusterOptions: ParsableArguments {
     @OptionGroup var file: ConfigurationOptions
 
