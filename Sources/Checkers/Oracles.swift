@@ -213,10 +213,8 @@ package struct SessionOracle {
             }
             let end = Window(from: saturatingSubtract(from, clocks.spread), to: .max)
             guard !clocks.mayHaveExpired(end, by: attempt.latestEffectTime) else { return nil }
-            return
-                "session \(id) expired for client \(attempt.process) at "
-                + "\(attempt.latestEffectTime), "
-                + "too early"
+            return "session \(id) expired for client \(attempt.process) "
+                + "at \(attempt.latestEffectTime), too early"
         default: return nil
         }
     }

@@ -53,8 +53,8 @@ package struct RequestError: Error, Hashable, Sendable {
     }
 }
 
-/// Parses requests.
-package struct RequestReader: Sendable {
+/// Parses requests. It is a class, so that the closure that parses a command does not copy it.
+package final class RequestReader: Sendable {
     let secrets: any SessionSecrets
     let bounds: RequestBounds
 

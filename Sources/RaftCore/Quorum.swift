@@ -3,7 +3,7 @@
 // "agreement (for elections and entry commitment) requires separate majorities from both the old
 // and new configurations"). The same applies to reads and leases, so all of them use this type.
 //
-// Groups are so small that repeated counting is faster than sorting, which would allocate.
+// Groups are so small that repeated counting is faster than sorting.
 
 /// The majorities of a membership.
 package struct Quorum: Hashable, Sendable {
@@ -26,13 +26,15 @@ package struct Quorum: Hashable, Sendable {
     /// `values` are in the order of the members. `nil` if there are no voters.
     package func reached<Value: Comparable>(by values: some Collection<Value>) -> Value? {
         precondition(values.count == members.count)
+        // A lazy collection would copy a member's whole progress for each comparison.
+        let values = Array(values)
         guard let new = reached(by: values, size: newSize, in: .new) else { return nil }
         guard let oldSize else { return new }
         return reached(by: values, size: oldSize, in: .old).map { min($0, new) }
     }
 
     private func reached<Value: Comparable>(
-        by values: some Collection<Value>,
+        by values: [Value],
         size: Int,
         in voterSet: VoterSet
     ) -> Value? {

@@ -2,9 +2,14 @@
 // `ReadBarriers`) is confirmed and the state machine has applied its index.
 
 import RaftCore
-import SessionMachine
+package import SessionMachine
 
 extension Replica {
+    /// Lets `body` read the state machine in place. It is `mutating` only for exclusive access:
+    /// without that, the compiler retains each table of the machine for every read.
+    @inline(never)
+    package mutating func withMachine(_ body: (borrowing SessionMachine) -> Void) { body(machine) }
+
     /// Serves all reads that are ready. `now` is the time of day.
     mutating func serveReads(at now: MachineTime, _ effects: inout ReplicaEffects) {
         while let (reads, validUntil) = barriers.takeServable(applied: applied) {

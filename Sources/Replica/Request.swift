@@ -12,7 +12,7 @@ package struct RequestToken: RawRepresentable, Hashable, Sendable {
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// One request to a group.
+/// One request to a group. The proof is boxed to keep the queues of reads small.
 package enum Request: Sendable {
     /// Changes the state through the log.
     case write(Command)
@@ -20,7 +20,7 @@ package enum Request: Sendable {
     case read
     /// Validates a session. This is a read, unless the last logged use is so old that this use must
     /// be logged first.
-    case validate(SessionProof)
+    indirect case validate(SessionProof)
 }
 
 /// A request that waits for a leader or for a read barrier.
@@ -52,7 +52,7 @@ package struct SessionProof: Sendable {
     }
 }
 
-/// The answer to a request.
+/// The answer to a request. The largest case is boxed, because each answer is moved several times.
 package enum Answer: Sendable {
     /// The write is committed and applied, with this outcome.
     case applied(Outcome)
@@ -62,7 +62,7 @@ package enum Answer: Sendable {
     case readable(validUntil: Instant?)
     /// The result of a validation; everything that must be logged first is in the log. `validUntil`
     /// as above: the state machine was read, but the clock must still be checked.
-    case validated(Validation, validUntil: Instant?)
+    indirect case validated(Validation, validUntil: Instant?)
     /// Another node leads; nothing was done here.
     case redirect(NodeID)
     /// No leader was found or confirmed within the timeout, or the entry was refused or replaced

@@ -42,9 +42,9 @@ extension Reactor {
             render(request.target) { $0.outcome(outcome, as: reply) }
         case .readable(let validUntil):
             if case .backup = request.action { return beginBackup(request.target, group) }
-            let completion = render(request.target, validUntil: validUntil) {
+            let completion = render(request.target, validUntil: validUntil) { writer in
                 guard case .read(let read) = request.action else { return }
-                $0.read(read, from: group.replica.machine, now: now)
+                group.replica.withMachine { writer.read(read, from: $0, now: now) }
             }
             if case .late = completion { group.lateReads.append(request) }
         case .validated(let validation, let validUntil):
