@@ -30,6 +30,8 @@ struct UserTests {
         try await TestCluster.with { cluster in
             let before = try RawClient(port: cluster.port(of: "n2"))
             #expect(Self.ask(before, ["SET", "a", "1"]) == "+OK")
+            let unchecked = try RawClient(port: cluster.port(of: "n2"))
+            #expect(Self.ask(unchecked, ["AUTH", "app", "any password"]) == "+OK")
             let app = try Self.add("app", "app", cluster)
             let check = try Self.add("check", "check", cluster)
             for name in cluster.names {
@@ -58,8 +60,9 @@ struct UserTests {
             operators.send(command: ["AUTH", "check", check])
             #expect(operators.line() == "+OK")
             #expect(Self.ask(operators, ["ACL", "LIST"])?.hasPrefix("-NOPERM") == true)
-            // A connection from before the first user is closed: its client has to log in.
-            #expect(Self.ask(before, ["GET", "a"]) == nil)
+            // Connections from before the first user have to log in, too.
+            #expect(Self.ask(before, ["GET", "a"]) == "-NOAUTH Authentication required.")
+            #expect(Self.ask(unchecked, ["GET", "a"]) == nil)
             try await disable(cluster, app)
         }
     }

@@ -24,8 +24,7 @@ final class LoadTarget: Sendable {
 package struct LoadTest: Sendable {
     /// Timeout for opening a connection.
     private static let connectTimeout = TimeAmount.seconds(60)
-    /// Maximum connection attempts per client. A busy node aborts a handshake that takes too long,
-    /// and a node that learns of the cluster's first user closes unauthenticated connections.
+    /// Maximum connection attempts per client. A busy node aborts a handshake that takes too long.
     private static let attempts = 5
 
     private let plan: LoadPlan

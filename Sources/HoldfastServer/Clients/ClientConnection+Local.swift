@@ -17,7 +17,7 @@ extension ClientConnection {
         case .client(let command): answer(command)
         case .quit:
             writer.status("OK")
-            quit()
+            closeAfterRunningRequests()
         case .reset:
             writer.version = .two
             name = []

@@ -44,6 +44,8 @@ final class ClientConnection {
     var join: Join?
     var category = Category.client
     var identity = Identity.anonymous
+    /// Whether the client's credentials were accepted without a check, because there were no users.
+    var hasUncheckedLogin = false
     /// The client's address, if a request was refused because the client had not logged in.
     var refusedAddress: String?
     /// Whether the client is on this host.
@@ -418,8 +420,8 @@ final class ClientConnection {
         flushLater()
     }
 
-    /// Handles QUIT, which is in front: drops all later requests.
-    func quit() {
+    /// Answers the requests that have started, drops the others, then closes.
+    func closeAfterRunningRequests() {
         pipeline.dropWaiting()
         closeWhenDone()
     }

@@ -138,10 +138,9 @@ struct RequestPipeline<Request> {
         return Int(sequence - front)
     }
 
-    /// Drops all requests after the one in front, which is QUIT.
+    /// Drops the requests that have not started.
     mutating func dropWaiting() {
-        while slots.count > 1 { remove(slots.removeLast()) }
-        next = min(next, slots.count)
+        while slots.count > next { remove(slots.removeLast()) }
     }
 
     /// Keeps a running request for `takePostponed`. Until then no further write starts.

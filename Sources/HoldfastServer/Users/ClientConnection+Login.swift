@@ -118,17 +118,18 @@ extension ClientConnection {
         reactor.node.reports.record(.commandRefused, from: refusedAddress.utf8)
     }
 
-    /// Closes the connection if its user has changed, or if the first user was added and the
-    /// connection is anonymous: the client reconnects and logs in.
-    func usersChanged(isFirstUser: Bool) {
+    /// Closes the connection if its login is no longer valid: the client reconnects and logs in
+    /// again. Running requests are answered first, because one of them may have made the change.
+    func usersChanged() {
         switch identity {
         case .cluster: return
-        case .anonymous: guard isFirstUser else { return serveLater() }
+        case .anonymous:
+            guard hasUncheckedLogin, reactor.loginRule == .needed else { return serveLater() }
         case .user(let user):
             guard reactor.node.users.user(named: Array(user.name)) != user else { return }
             identity = .anonymous
         }
-        close()
+        closeAfterRunningRequests()
     }
 
     // MARK: Logging in
@@ -187,7 +188,9 @@ extension ClientConnection {
         }
         if reactor.loginRule == .unknown { return completion(Self.usersUnknownError) }
         guard users.isLoginRequired else {
-            return completion(Self.refusalWithoutUsers(credentials))
+            let refusal = Self.refusalWithoutUsers(credentials)
+            if refusal == nil { hasUncheckedLogin = true }
+            return completion(refusal)
         }
         switch users.check(name, credentials.password, on: reactor.loop) {
         case .checked(let user): finishLogin(user.map { .user($0) }, completion)
@@ -262,14 +265,10 @@ extension Reactor {
         node.users.rule = rule
         guard isNew || rule != loginRule else { return }
         report(rule)
-        let isFirstUser =
-            (loginRule == .notNeeded || loginRule == .neededUnlessLocal) && rule == .needed
         for other in reactors {
             other.loop.execute {
                 other.loginRule = rule
-                for connection in other.connections.values {
-                    connection.usersChanged(isFirstUser: isFirstUser)
-                }
+                for connection in other.connections.values { connection.usersChanged() }
             }
         }
     }
