@@ -3,7 +3,7 @@
 // `RequestPipeline` decides which request may start and when to stop reading.
 //
 // This file: serving, replies, closing. `+MultiGroup`: requests that several groups answer.
-// `+Redirects`: groups that other nodes lead. `+Login`: authentication.
+// `+Redirects`: groups that other nodes lead. `+Login`, `+Permissions`: access control.
 
 import ClusterConfig
 import Commands
@@ -244,7 +244,7 @@ final class ClientConnection {
     }
 
     private func start(_ request: Received, _ sequence: UInt64) {
-        if let text = refusal(of: request) {
+        if let text = authorize(request) {
             guard case .keyed = request.operation else { return fail(text) }
             complete(target(of: sequence)) { $0.error(text) }
             return

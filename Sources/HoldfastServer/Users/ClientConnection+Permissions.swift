@@ -1,0 +1,117 @@
+// Checks whether a client may run a request, by its identity and the node's `LoginRule`. Only the
+// node that a client is connected to checks permissions; other nodes trust the requests that it
+// forwards.
+
+import ClusterConfig
+import Commands
+import HoldfastWire
+import Links
+import RaftCore
+import SessionMachine
+
+extension ClientConnection {
+    /// Returns the error reply if the request may not run, otherwise `nil`. Records refusals for
+    /// the audit trail.
+    func authorize(_ request: Received) -> String? {
+        if request.access == .anyone || hasClusterKeys { return nil }
+        let error =
+            requiresClusterKeys(request) ? nodesOnlyError : authorizeByLoginRule(request)
+        // Nodes and operators may connect beyond the client limit (`ConnectionReserve`). A refused
+        // request forfeits that reservation.
+        if error != nil { withdrawReservation() }
+        return error
+    }
+
+    /// Whether the request is one that only nodes send. A node without keys cannot distinguish
+    /// nodes from clients, so it applies the login rule instead, except to changes of the users.
+    private func requiresClusterKeys(_ request: Received) -> Bool {
+        request.access == .node && (reactor.node.encryption.login.hasKeys || request.changesUsers)
+    }
+
+    private var nodesOnlyError: String {
+        // NOAUTH prompts a node to log in and to repeat the request.
+        (isAnonymous ? "NOAUTH" : "NOPERM") + " only nodes with the cluster's keys may send this"
+    }
+
+    private func authorizeByLoginRule(_ request: Received) -> String? {
+        switch reactor.loginRule {
+        case .notNeeded: return nil
+        case .neededUnlessLocal:
+            if isLocal { return nil }
+            refusedAddress = address
+            return Self.noUsersError
+        case .needed: return authorizeByRole(request)
+        case .removed: return authorizeOnRemovedNode(request)
+        case .unknown: return request.needsUsers ? Self.usersUnknownError : nil
+        }
+    }
+
+    private func authorizeByRole(_ request: Received) -> String? {
+        guard case .user(let user) = identity else {
+            refusedAddress = address
+            return Self.loginRequiredError
+        }
+        if user.role.allows(request.access) { return nil }
+        reactor.node.recordDenial(.commandRefused, by: user.name, from: address)
+        let name = String(decoding: user.name, as: UTF8.self)
+        let command = CommandTable.names[request.command]
+        return "NOPERM User \(name) has no permissions to run the '\(command)' command"
+    }
+
+    /// Checks a request to a removed node, whose list of users may be outdated. Allows requests for
+    /// keys on the cluster port, which are only redirected, and commands that the node answers
+    /// itself. If there are users, the commands of operators need the cluster's keys.
+    private func authorizeOnRemovedNode(_ request: Received) -> String? {
+        let isForOperators = request.access.requiresClusterPort
+        switch request.operation {
+        case .keyed where port == .cluster: return nil
+        case .local where !(isForOperators && reactor.node.users.isLoginRequired): return nil
+        case .keyed, .local, .multiGroup:
+            return isAnonymous && isForOperators ? Self.loginRequiredError : Reactor.removedError
+        }
+    }
+
+    /// Whether a request has to wait until this node has the current users. It waits at most as
+    /// long as a request waits for a leader.
+    func mustWaitForUsers(_ request: Received) -> Bool {
+        if hasClusterKeys { return false }
+        return request.needsUsers
+            && reactor.ticks - request.tick <= reactor.node.configuration.timing.parkingTicks
+    }
+
+    /// Reports a client that was refused and never logged in. Called at the end of the connection:
+    /// many clients, nodes among them, log in only after a reply with NOAUTH.
+    func reportMissingLogin() {
+        guard let refusedAddress, isAnonymous else { return }
+        reactor.node.reports.record(.commandRefused, from: refusedAddress.utf8)
+    }
+
+    private static let loginRequiredError = "NOAUTH Authentication required."
+
+    static let usersUnknownError =
+        "UNAVAILABLE this node does not know the cluster's users yet; nothing was done"
+
+    private static let noUsersError = """
+        NOAUTH the cluster has no users yet, so each node serves only clients on its own machine; \
+        add users with 'holdfast users add'
+        """
+}
+
+extension ClientConnection.Received {
+    fileprivate var changesUsers: Bool {
+        guard case .keyed(let keyed) = operation else { return false }
+        return if case .write(.audited(.user, by: _), _) = keyed.action { true } else { false }
+    }
+
+    /// Whether the request must wait while the list of users may be outdated. Most commands that
+    /// the node answers itself, such as PING and INFO, are served meanwhile.
+    fileprivate var needsUsers: Bool {
+        switch operation {
+        case .local(.authenticate(let credentials)): !credentials.isClusterLogin
+        case .local(.hello(let hello)): hello.credentials.map { !$0.isClusterLogin } ?? false
+        case .local(.users): true
+        case .local: access == .admin
+        case .keyed, .multiGroup: true
+        }
+    }
+}
