@@ -9,7 +9,7 @@ import Bytes
 
 /// The user and client address that requested an administrative change, taken from the connection.
 package struct Requester: Equatable, Sendable {
-    /// Empty if the cluster has no users.
+    /// Empty if the client has not logged in, or if no client caused the event.
     package var user: ArraySlice<UInt8>
     package var address: ArraySlice<UInt8>
     /// The policy settings as written in the request, truncated to fit in an event.
@@ -75,7 +75,7 @@ extension SessionMachine {
         since before: PolicyTable,
         _ requester: Requester
     ) {
-        // A retry changes nothing.
+        // A retried or refused request leaves the policies unchanged, and gets no event.
         guard policies != before else { return }
         switch change {
         case .setPolicy(let policy):
@@ -124,6 +124,7 @@ extension ByteReader {
     /// Reads events reported by nodes. Their times and ids are assigned when the entry is applied.
     mutating func readReport() throws(DecodeError) -> [SessionEvent] {
         let count = try readCount(limit: Limits.eventsPerReport)
+        // Each event takes at least one byte.
         guard count <= remaining else { throw .truncated }
         var events: [SessionEvent] = []
         for _ in 0..<count {

@@ -13,7 +13,8 @@ package struct Attestation: Equatable, Sendable {
 
     package static let votesMax = Limits.votesPerAttestation
 
-    /// The digest reported by one replica.
+    /// The digest reported by one replica. It is a vote on the correct state, unrelated to Raft
+    /// elections.
     package struct Vote: Equatable, Sendable {
         /// The replica's node id.
         package var node: UInt64

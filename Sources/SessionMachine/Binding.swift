@@ -24,7 +24,8 @@ package struct Binding: Equatable, Sendable {
         case exact = 2
     }
 
-    /// Leading bits of an IPv4 address that must match, 0...32; 0 disables the check.
+    /// Leading bits of an IPv4 address that must match, 0...32. The address is not checked if both
+    /// this and `ipv6Bits` are 0. Otherwise it must at least be valid and of the same IP version.
     package var ipv4Bits: UInt8 = 0
     /// The same for IPv6, 0...128.
     package var ipv6Bits: UInt8 = 0
@@ -56,7 +57,8 @@ package struct Binding: Equatable, Sendable {
         return mismatch
     }
 
-    /// When the latest proof of the device key expires; `nil` if none is required.
+    /// Returns when the latest proof of the device key expires; `nil` if no proof is required. For
+    /// a session without a key, returns `zero`, so that it always mismatches.
     func proofEnd(of session: SessionView) -> MachineTime? {
         guard let proofEvery else { return nil }
         return session.bindingRecord.key?.provenAt.advanced(by: proofEvery) ?? .zero

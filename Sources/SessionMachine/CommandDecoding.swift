@@ -303,6 +303,7 @@ extension ByteReader {
 
     fileprivate mutating func readNames() throws(DecodeError) -> [ArraySlice<UInt8>] {
         let count = try readCount(limit: Limits.fields)
+        // Each name takes at least its length byte.
         guard count <= remaining else { throw .truncated }
         var names: [ArraySlice<UInt8>] = []
         names.reserveCapacity(count)

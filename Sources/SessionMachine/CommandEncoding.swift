@@ -1,5 +1,6 @@
-// Encodes commands: a tag, then the fields in order. Numbers are varints, byte strings are
-// length-prefixed, handles and digests have a fixed width. `CommandDecoding.swift` decodes them.
+// Encodes commands: a tag, then the fields in order. Counts, times and durations are varints, byte
+// strings are length-prefixed, and handles, digests and request ids have a fixed width.
+// `CommandDecoding.swift` decodes them.
 
 package import Bytes
 
@@ -161,7 +162,7 @@ extension SetFields {
         writer.write(handle)
         writer.write(digest)
         writer.write(request)
-        // No session has version 0.
+        // Versions start at 1, so 0 can encode `nil`.
         writer.writeVarint(ifVersion ?? 0)
         writer.write(fields)
     }

@@ -3,15 +3,17 @@
 //
 //     version u8 = 2 | time varint (ms) | count varint | command ... command
 //
-// Encoded once for log, disk and wire. Decoding is a cursor over the entry's own bytes: commands
-// are read one by one, without building an array.
+// The leader encodes the payload once; the same bytes are then stored in the Raft log and sent to
+// the followers. The decoder reads one command at a time from those bytes, so that applying an
+// entry needs no array of commands.
 
 package import Bytes
 
 /// Encodes entries, and decodes them one command at a time.
 package struct EntryPayload: Sendable {
-    /// The leader's clock when it proposed the entry. The state machine's clock may already be
-    /// later.
+    /// The leader's clock when it proposed the entry. It can be earlier than the time of a previous
+    /// entry, for example if a new leader's clock is behind the old leader's. The state machine
+    /// then keeps its later time.
     package let time: MachineTime
     /// How many commands the entry has, 0...`Limits.commandsPerEntry`.
     package let count: Int
@@ -27,6 +29,7 @@ package struct EntryPayload: Sendable {
         guard version == EntryPayload.formatVersion else { throw .unknownTag(version) }
         time = try reader.readTime()
         count = try reader.readCount(limit: Limits.commandsPerEntry)
+        // Each command takes at least one byte, its tag.
         guard count <= reader.remaining else { throw .truncated }
         commandReader = reader
     }

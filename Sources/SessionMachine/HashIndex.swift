@@ -1,11 +1,12 @@
 // Maps hashes to record ids, by linear hashing (Litwin, 1980).
 //
-// There are n buckets. A key is in bucket `hash mod 2^L` or, if that bucket does not exist yet, in
-// `hash mod 2^(L-1)`. If the load exceeds its upper bound, ONE bucket is split (bucket n is split
-// from bucket n - 2^(L-1)); if it falls below its lower bound, the last bucket is merged back.
-// Growth therefore causes no rehashing pause: an insertion splits at most one bucket of about 16
-// entries. An entry holds a record id and 32 bits of hash; the caller compares the keys, which are
-// in the records.
+// There are n buckets, and 2^L is the smallest power of two that is at least n. A key is in bucket
+// `hash mod 2^L` or, if that bucket does not exist yet, in `hash mod 2^(L-1)`. If the load exceeds
+// its upper bound, ONE bucket is split (the new bucket's number, without its highest bit, names the
+// bucket to split); if it falls below its lower bound, the last bucket is merged back. Growth
+// therefore causes no rehashing pause: an insertion splits at most one bucket of about 16 entries.
+// An entry holds a record id and 32 bits of hash; the caller compares the keys, which are in the
+// records.
 //
 // SCAN: the *position* of an entry is its hash with the bits reversed. A bucket with b significant
 // bits holds exactly the positions of one aligned interval of length 2^(32-b); splitting halves an

@@ -144,7 +144,8 @@ extension SessionMachine {
         }
     }
 
-    /// Checks that the subject lists hold all sessions and nothing else, in order of creation.
+    /// Checks that the subject lists hold all sessions and nothing else, in order of sequence
+    /// number.
     private func checkSubjects(_ violations: inout [String]) {
         var listed = 0
         for list in subjects.allLists {

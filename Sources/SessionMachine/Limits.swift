@@ -22,8 +22,9 @@ package enum Limits {
     package static let fields = 256
     /// Maximum length of a field name.
     package static let fieldNameBytes = 256
-    /// Maximum total length of a session's strings. Each renewal or touch during a snapshot copies
-    /// the record.
+    /// Maximum total length of a session's strings, including its fields and the values cached for
+    /// retries. Records must stay small: each renewal copies one, and so does a touch during a
+    /// snapshot.
     package static let sessionBytes = 64 * 1024
     /// Maximum number of replies that a session caches for retries. Exceeds the requests that a
     /// browser can have in flight in two tabs (six connections each).
@@ -56,13 +57,14 @@ package enum Limits {
     /// Number of records that share a digest sum and are checked together for memory corruption.
     /// The check takes about 1 ms with a cold CPU cache.
     static let recordsPerSum = 4_096
-    /// Maximum number of records swept per entry after a policy change: about 0.2 ms.
+    /// Number of records per step of the sweep that applies a policy change: about 0.2 ms.
     package static let sweepStepsPerEntry = 2_048
     /// How long a device key challenge stays valid.
     package static let challengeLifetime = Milliseconds.seconds(60)
     /// An open challenge is reused only if more than this much of its lifetime remains.
     package static let challengeReuseThreshold = Milliseconds.seconds(30)
-    /// Minimum interval between mismatch events for the same session.
+    /// Minimum interval between mismatch events for the same session. Also how far a renewal must
+    /// move a deadline to cause a `renewed` event.
     package static let reportInterval = Milliseconds.seconds(60)
     /// Maximum number of `Misuse` reports per command: enough for one iteration of the event loop.
     package static let misusesPerCommand = 16_384
@@ -105,8 +107,8 @@ package enum Limits {
     /// How long an expired session is reported as `expired` instead of `unknown`: longer than a
     /// request can be in flight.
     package static let expiredGrace = Milliseconds.seconds(60)
-    /// Minimum lifetime of a revoked session's tombstone: longer than any client retries a create,
-    /// so that a late duplicate cannot recreate a short-lived session.
+    /// Minimum lifetime of a revoked or rotated id's tombstone: longer than any client retries a
+    /// create, so that a late duplicate cannot recreate a short-lived session.
     package static let tombstoneFloor = Milliseconds.seconds(600)
     /// Maximum touch granularity (`TouchRule`), which bounds how long a session can outlive its
     /// idle timeout.

@@ -7,11 +7,14 @@ package import Bytes
 package enum Outcome: Equatable, Sendable {
     /// Done, without a value.
     case ok
-    /// The condition (NX, XX) did not hold: nothing was stored.
+    /// Nothing was stored: the condition of SET (NX, XX) did not hold, the user to add exists, or
+    /// the user to change or remove does not.
     case notStored
-    /// How many keys a DEL removed; 1 or 0 for EXPIRE and PERSIST.
+    /// How many keys DEL removed, or fields UNSET removed. For EXPIRE, PERSIST, UNLOCK and PROVE, 1
+    /// on success and otherwise 0.
     case integer(Int)
-    /// The previous value (SET GET, GETEX, GETDEL); `nil` if there was none.
+    /// The previous value (SET GET, GETEX, GETDEL) or the field's value (TAKE); `nil` if there was
+    /// none.
     case value(ArraySlice<UInt8>?)
 
     /// The result of a login or its retry. `evicted` is the number of sessions ended to stay within
@@ -25,9 +28,11 @@ package enum Outcome: Equatable, Sendable {
     case touched(Int)
     /// How many live sessions were revoked.
     case revoked(Int)
-    /// The new version after SET. A retry gets the same version, whatever changed since.
+    /// The session's new version after its fields were set. A retry gets the same version, whatever
+    /// changed since.
     case version(UInt64)
-    /// The required version did not match. Carries the current version.
+    /// The session does not have the required version, or the stored policy supersedes the one to
+    /// set. Carries the session's current version or the stored policy's revision.
     case conflict(UInt64)
     /// The challenge that the holder's device has to sign.
     case challenged(Challenge)
@@ -51,9 +56,9 @@ package enum Outcome: Equatable, Sendable {
 
 /// Why a command cannot be applied. The RESP layer checks what it can before it proposes.
 package enum Refusal: Equatable, Sendable {
-    /// A string, or the total size of all strings, exceeds its limit.
+    /// A string, the total size of all strings, or the number of fields exceeds its limit.
     case tooLarge
-    /// The lifetime was zero: a session needs an absolute timeout.
+    /// A session's lifetime or a lock's lease was zero.
     case noLifetime
     /// All record ids are in use.
     case full
@@ -61,7 +66,7 @@ package enum Refusal: Equatable, Sendable {
     case requestReused
     /// `Limits.rotations` is reached.
     case rotatedTooOften
-    /// The login names a policy that does not exist.
+    /// The command names a policy that does not exist.
     case unknownPolicy
     /// `Limits.policies` is reached.
     case tooManyPolicies

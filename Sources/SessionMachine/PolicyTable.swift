@@ -13,9 +13,10 @@ struct PolicyRecord: Equatable, Sendable {
     var policy: SessionPolicy
     /// When the policy was last set.
     var changedAt: MachineTime
-    /// Sessions with a lower sequence number were all ended at `endedAt`.
+    /// `EndPolicy` ended all of the policy's sessions with a lower sequence number, at `endedAt`.
     var endedBelowSequence: UInt64 = 0
     var endedAt = MachineTime.zero
+    /// The reason and actor for ending those sessions.
     var note = RevocationNote()
     /// The request that ended those sessions, to recognize its retries.
     var endRequest: RequestID?
@@ -66,7 +67,7 @@ struct PolicyTable: Equatable, Sendable {
     /// Returns how the session's policy, as last changed, affects the session.
     func verdict(on session: SessionView) -> PolicyVerdict {
         guard let record = record(for: session) else { return .unchanged }
-        // A session whose deadline passed before `endedAt` expired and was not revoked.
+        // If the deadline passed before `endedAt`, the session counts as expired, not as revoked.
         if session.sequence < record.endedBelowSequence, session.deadline > record.endedAt {
             return .ended(record.note, at: record.endedAt)
         }

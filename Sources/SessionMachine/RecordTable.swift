@@ -1,5 +1,5 @@
-// Stores all records of a group: a byte string for each record number, and a deadline in the timer
-// wheel.
+// Stores all records of a group: plain values, sessions and tombstones. A record has a number
+// (`RecordID`), a byte string (its payload), and optionally a deadline in the timer wheel.
 //
 // Payloads, deadlines, free numbers, the running digest and the byte count change together here.
 // The first byte of a payload is its `RecordKind`; the layouts interpret the rest. The number that

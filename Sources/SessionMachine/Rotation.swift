@@ -5,8 +5,9 @@
 //
 // In the grace period the old id is as valid as the new one, because requests in flight still
 // present it. Another request to rotate it gets the same successor. Afterwards the old id counts as
-// ended. A link names its successor by handle and sequence number. Sequence numbers are never
-// reused and grow along a chain, so every chain ends.
+// ended. Repeated rotations form a chain of links. A link names its successor by handle and by
+// sequence number, which the group assigns to each id in the order of issue. Sequence numbers grow
+// along a chain, so a chain cannot loop.
 //
 // A rotation that follows reauthentication counts as a login. The old id may have been stolen, so
 // in this case other requests with the old id never receive the new one.
@@ -81,7 +82,9 @@ package struct Login: Equatable, Sendable {
 struct SuccessorLink: Equatable, Sendable {
     /// The sequence number of the rotated session.
     var rotatedSequence: UInt64
+    /// The successor's handle.
     var handle: SessionHandle
+    /// The successor's sequence number.
     var sequence: UInt64
     /// The end of the old id's grace period.
     var graceEndsAt: MachineTime
@@ -171,7 +174,8 @@ extension SessionMachine {
             return .ended(.rotated)
         }
         let view = SessionView(payload: records.payload(live))
-        // An old id cannot be used for a login, nor to get an id with a later login.
+        // An old id must not gain rights: it cannot be used for a login, and it does not get its
+        // successor if the session has since had a later login or a higher assurance level.
         let isSameLogin = view.login == link.login.limited(to: view.login)
         guard isRetry || !rotate.isLogin && isSameLogin else { return .ended(.rotated) }
         return .rotated(
@@ -226,7 +230,7 @@ extension SessionMachine {
     }
 
     /// Follows successor links to the last record. If `inGrace` is set, returns `nil` on reaching a
-    /// link whose grace period has expired.
+    /// link whose grace period has expired; the first link is not checked.
     private func chainEnd(from link: SuccessorLink, inGrace: Bool) -> ChainEnd? {
         var link = link
         var graceEndsAt = link.graceEndsAt

@@ -1,16 +1,13 @@
 // Encodes sessions and their tombstones. One allocation per session: numbers at fixed offsets, then
 // byte strings preceded by their lengths.
 //
-//      0  kind             1      same in a tombstone
-//      1  assurance level  1      tombstone: how it ended
-//      2  handle          16      same in a tombstone
-//     18  digest          32      same in a tombstone
-//     50  createdAt        8      tombstone: endedAt, then whether a later use was reported,
-//                                 reason and actor, then, if rotated: own sequence 8 |
-//                                 successor 16 | its sequence 8 |
-//                                 graceEndsAt 8 | assurance level 1 | loggedInAt 8 |
-//                                 predecessor |
-//                                 the successor's sealed secret
+// A session (offset, content, size):
+//
+//      0  kind             1
+//      1  assurance level  1
+//      2  handle          16
+//     18  digest          32
+//     50  createdAt        8
 //     58  lastTouch        8
 //     66  idle             8      zero: no idle timeout
 //     74  expiresAt        8      the absolute deadline
@@ -21,6 +18,15 @@
 //    110  loggedInAt       8      the last login
 //    118  subject | ip | agent | device | methods | policy | number of fields | name | value | ...
 //         | number of remembered requests | id | answer | ... | lock | binding | predecessor
+//
+// A tombstone has its kind, handle and digest at the same offsets:
+//
+//      1  how it ended     1      `SessionEnd`
+//     50  endedAt          8
+//     58  isReported       1      whether a use after the end has caused an event
+//     59  reason | actor, and after a rotation the `SuccessorLink`:
+//         own sequence 8 | successor's handle 16 | successor's sequence 8 | graceEndsAt 8
+//         | assurance level 1 | loggedInAt 8 | predecessor | successor's sealed secret
 //
 // The predecessor is a presence byte followed, if it is 1, by the handle of the previous id.
 
@@ -91,11 +97,11 @@ enum SessionLayout {
     /// Encodes `session` with its fields replaced.
     static func payload(of session: SessionView, with change: FieldChange) -> [UInt8] {
         let bytes = change.fieldBytes + change.rememberedBytes
-        let labels = session.payload[..<session.fieldsStart]
-        var writer = ByteWriter(capacity: labels.count + bytes + 8 * change.fields.count + 80)
-        writer.write(labels[..<version])
+        let head = session.payload[..<session.fieldsStart]
+        var writer = ByteWriter(capacity: head.count + bytes + 8 * change.fields.count + 80)
+        writer.write(head[..<version])
         writer.write(change.version)
-        writer.write(labels[sequence...])
+        writer.write(head[sequence...])
         writer.write(change.fields)
         writer.writeCount(change.requests.count)
         for request in change.requests { write(request, to: &writer) }

@@ -84,7 +84,8 @@ extension SessionMachine {
     }
 
     /// Grants the lock if it is free and no other caller is ahead. Otherwise queues the caller if
-    /// it asked to wait.
+    /// it asked to wait and the queue is not full. A retry by the holder returns the same grant,
+    /// without extending the lease.
     private mutating func lock(_ record: RecordID, _ request: LockSession) -> Outcome {
         let view = SessionView(payload: records.payload(record))
         var lock = view.lock

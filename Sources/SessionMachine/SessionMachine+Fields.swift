@@ -73,7 +73,7 @@ extension SessionMachine {
         _ view: SessionView
     ) -> Outcome? {
         var change = change
-        // Fields have priority over remembered answers to other requests.
+        // If the fields need the space, drop the answers to earlier requests, oldest first.
         let availableBytes = Limits.sessionBytes - view.labelBytes - change.fieldBytes
         while change.rememberedBytes > availableBytes,
             change.requests.count > change.newRequestCount

@@ -2,7 +2,8 @@
 // records that applies such a change to existing sessions (see `PolicyTable`).
 
 extension SessionMachine {
-    /// Sets a policy. If a higher revision exists, returns that revision.
+    /// Sets a policy. If the stored policy supersedes it, returns `conflict` with the stored
+    /// revision.
     mutating func set(_ policy: SessionPolicy) -> Outcome {
         let existing = policies.record(named: policy.name)
         if let existing {

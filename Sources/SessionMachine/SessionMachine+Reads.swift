@@ -23,7 +23,8 @@ extension SessionMachine {
             let payload = visiblePayload(record),
             SessionLayout.digest(of: payload) == digest
         else { return .unknown }
-        // The leader's clock may be behind machine time; only machine time ends sessions.
+        // The leader's clock may be behind machine time, which a previous leader may have set. The
+        // follow-up entry would be applied at the later of the two.
         let request = ValidationRequest(
             handle: handle,
             now: max(now, time),
@@ -55,9 +56,10 @@ extension SessionMachine {
         var purpose: ValidatePurpose
         var client: ClientInfo
 
-        /// The misuse to log if the session has ended.
+        /// The follow-up if the session has ended.
         var afterEnd: FollowUp { misuse(.afterEnd) }
 
+        /// Returns the follow-up for a misuse, which is logged only if the purpose is `use`.
         func misuse(_ kind: Misuse.Kind) -> FollowUp {
             guard purpose == .use else { return .answer }
             return .logMisuse(Misuse(handle: handle, kind: kind, ip: client.ip))
@@ -233,6 +235,7 @@ package enum SessionStatus: Sendable {
     case valid(SessionView)
     /// Ended by a timeout, up to `Limits.expiredGrace` ago.
     case expired
+    /// The session was revoked, or the id was rotated and no longer leads to a live session.
     case revoked(TombstoneView)
     /// The session is alive, and the presented properties do not match its binding.
     case mismatch(SessionView, Mismatch, Binding.Action)
@@ -245,8 +248,8 @@ package enum FollowUp: Equatable, Sendable {
     case answer
     /// Log a touch of this session, then reply.
     case logTouch
-    /// The session has ended by the leader's clock but not by machine time: log the time and
-    /// validate again.
+    /// A deadline (of the session, a grace period or a key proof) has passed by the leader's clock
+    /// but not by machine time: log the time and validate again.
     case logTime
     /// Log the misuse of the id, then reply.
     case logMisuse(Misuse)

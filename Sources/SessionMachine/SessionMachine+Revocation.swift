@@ -116,7 +116,7 @@ extension SessionMachine {
         end(record, .revoked(note, at: endedAt))
     }
 
-    /// Returns when the tombstone of an ended session expires.
+    /// Returns when the tombstone of a revoked or rotated session expires.
     func tombstoneDeadline(of session: SessionView, endedAt: MachineTime) -> MachineTime {
         let retention = max(Limits.tombstoneFloor, policy(of: session).tombstoneRetention)
         return max(session.expiresAt, endedAt.advanced(by: retention))

@@ -1,5 +1,6 @@
 // Creates, touches and renews sessions. A session is found by its handle and authorized by the
-// digest of its secret. A wrong digest gets the same reply as an unknown handle.
+// digest of its secret. A wrong digest gets the same reply as an unknown handle, except that a
+// create reports the handle as taken.
 
 import Bytes
 
@@ -125,8 +126,8 @@ extension SessionMachine {
         return record
     }
 
-    /// Applies `command` to the live session with this handle and secret. If there is none, returns
-    /// the reason and changes nothing.
+    /// Applies `command` to the live session with this handle and secret or, in the grace period of
+    /// a rotated id, to its successor. If there is no such session, returns `unknown` or `ended`.
     mutating func withLiveSession(
         _ handle: SessionHandle,
         _ digest: SecretDigest,

@@ -3,10 +3,11 @@
 //     entry -> beginEntry(time) -> apply(command) ... apply(command)
 //
 // Pure and deterministic: the same entries produce the same state, byte for byte, on every replica,
-// whether it applied them all or started from a snapshot. Time comes from the entries. A record has
-// expired if its deadline is at or before machine time, whether the timer wheel has removed it or
-// not. Every access checks the deadline (`expireIfDue`), so removals can be spread over later
-// entries without any visible effect.
+// whether it applied them all or started from a snapshot. Its clock, machine time, is the latest
+// time stamp of all applied entries. A record has expired if its deadline is at or before machine
+// time, whether the timer wheel has removed it or not. Every access checks the deadline
+// (`expireIfDue`), so removals can be spread over later entries, and no client can read an expired
+// record meanwhile.
 //
 // The state machine is a value: a copy is a snapshot (pages are shared until written, see
 // `PagedArray`). Commands: `SessionMachine+Values.swift`, `+Sessions.swift`, `+Fields.swift`,
@@ -31,7 +32,7 @@ package struct SessionMachine: Sendable {
     var subjects = SubjectIndex()
     /// The number of tombstones in `sessions`.
     var tombstones = 0
-    /// The sequence number of the next session.
+    /// The sequence number of the next session id, issued by a login or a rotation.
     var nextSequence: UInt64 = 1
     var policies = PolicyTable()
     var users = UserTable()
@@ -46,7 +47,8 @@ package struct SessionMachine: Sendable {
     }
 
     /// Advances the clock to the time stamp of the entry at `index`, unless it is already ahead,
-    /// and removes a limited number of expired records. Later entries remove the rest.
+    /// and removes a limited number of expired records. Later entries remove the rest. Also
+    /// continues the policy sweep, if one is running.
     package mutating func beginEntry(at stamp: MachineTime, commandCount: Int, index: UInt64) {
         time = max(time, stamp)
         events.begin(entry: index)
@@ -98,7 +100,7 @@ package struct SessionMachine: Sendable {
 
     /// A lower bound on all deadlines; `nil` if no record has one. When the leader's clock passes
     /// this time, the leader must append an entry, even an empty one, and then check for the next
-    /// deadline.
+    /// deadline. During a policy sweep it is `zero`, because only new entries advance the sweep.
     package var nextDeadline: MachineTime? { sweep == nil ? records.wheel.earliestDeadline : .zero }
 
     /// Verifies the next block of records against its digest sum. Returns `false` if memory is

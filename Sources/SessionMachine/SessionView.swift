@@ -4,7 +4,7 @@
 
 package import Bytes
 
-/// A live session as of the machine time of the read.
+/// A session's record at the time of the read. Later commands do not change the view.
 package struct SessionView: Sendable {
     /// The number of strings before the fields: subject, ip, agent, device, methods, policy.
     private static let stringCount = 6
@@ -210,7 +210,7 @@ package struct TombstoneView: Sendable {
     }
     /// Whether a `usedAfterEnd` event has been recorded for this id.
     var isReported: Bool { payload[SessionLayout.isReported] == 1 }
-    /// Reason and actor of the revocation; both empty if the session expired.
+    /// Reason and actor of the revocation; both empty if the session expired or was rotated.
     package var note: RevocationNote {
         var reader = ByteReader(payload[SessionLayout.note...])
         let reason = (try? reader.readLengthPrefixed(limit: payload.count)) ?? []

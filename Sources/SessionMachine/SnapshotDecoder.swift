@@ -12,6 +12,7 @@ package struct SnapshotDecoder: Sendable {
     private var buffer: [UInt8] = []
     private var stage = SnapshotSection.header
     private var machine: SessionMachine?
+    /// The number of record slots that the header announced.
     private var slots = 0
     /// Sessions decoded so far, with the sequence numbers that order them.
     private var decodedSessions: [(sequence: UInt64, record: RecordID)] = []
@@ -21,6 +22,7 @@ package struct SnapshotDecoder: Sendable {
     /// The wheel slot whose list is being restored, and the last timer added to that list.
     private var timerSlot = -1
     private var lastTimer: UInt32?
+    /// The digest from the last section; `nil` until that section is read.
     private var digest: StateDigest?
 
     /// Whether a record slot is in use and, if not, whether the snapshot's free list has named it.
@@ -139,6 +141,7 @@ package struct SnapshotDecoder: Sendable {
         try machine.records.withWheel { (wheel) throws(DecodeError) in
             try wheel.restorePosition(current: current, pendingLevel: pendingLevel)
         }
+        // Stored as the record number plus one; 0 if no sweep is running.
         let sweep = try body.readCount(limit: slots + 1)
         machine.sweep = sweep == 0 ? nil : RecordID(sweep - 1)
         let last = try body.readEventID()
@@ -170,6 +173,7 @@ package struct SnapshotDecoder: Sendable {
             slotStates.append(.freeUnlisted)
             return
         }
+        // Stored as the deadline plus one; 0 if there is no deadline.
         let raw = try body.readVarint()
         guard raw <= MachineTime.latest.millisecondsSince1970 + 1 else {
             throw .invalid("deadline out of range")
@@ -276,7 +280,7 @@ extension SessionMachine {
         sessions.insert(record, hash: hash)
     }
 
-    /// Adds a session to its subject's list. Must be called in order of creation.
+    /// Adds a session to its subject's list. Must be called in order of sequence number.
     fileprivate mutating func restoreSubject(of record: RecordID) {
         let subject = SessionView(payload: records.payload(record)).subject
         subjects.append(record, subject: subject, hash: hash(subject), in: records)

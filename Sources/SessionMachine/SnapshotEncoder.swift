@@ -8,7 +8,7 @@ import Bytes
 package struct SnapshotEncoder: Sendable {
     private let machine: SessionMachine
     private var stage = SnapshotSection.header
-    /// The next record number, or the next entry of the free stack.
+    /// The next record, entry of the free stack, or event chunk to encode, depending on `stage`.
     private var position = 0
     /// The wheel slot and the timer to encode next. A `nil` timer means the start of the slot.
     private var slot = 0

@@ -1,5 +1,5 @@
-// Lists the sessions of each subject (the user who owns them). For each subject with a live session
-// it keeps the record numbers of its sessions, in the order in which their ids were issued. The
+// Lists the sessions of each subject (the user who owns them). For each subject with a session it
+// keeps the record numbers of its sessions, in the order in which their ids were issued. The
 // subject's bytes are not stored again: they are read from the first session. A list is removed
 // with its last session, so nothing can leak.
 //
@@ -7,8 +7,10 @@
 // it in the order of the sequence numbers.
 
 struct SubjectIndex: Sendable {
+    /// Maps a subject's hash to its position in `lists`, which is stored in `Entry.record`.
     private var index = HashIndex()
     private var lists = PagedArray<[RecordID]>()
+    /// The unused positions in `lists`.
     private var free = PagedArray<RecordID>()
 
     /// Subjects with at least one session.
@@ -55,6 +57,7 @@ struct SubjectIndex: Sendable {
         else { preconditionFailure("a session is missing from its subject's list") }
         lists[Int(list)].remove(at: position)
         guard lists[Int(list)].isEmpty else { return }
+        // Release the storage of the empty list.
         lists[Int(list)] = []
         index.remove(list, hash: hash)
         free.append(list)

@@ -48,7 +48,8 @@ package struct TimerWheel: Sendable {
 
     package init(startingAt start: MachineTime = .zero) { current = start }
 
-    /// Adds an unscheduled timer for the next record number.
+    /// Adds an unscheduled timer for the next record number. Here and in `slots` and `restoreSlot`,
+    /// a slot is one of the record table, not of the wheel.
     package mutating func addSlot() {
         precondition(nodes.count < Limits.recordSlots)
         nodes.append(Node(deadline: Self.unscheduled, next: Self.none, previous: Self.none))
@@ -83,8 +84,8 @@ package struct TimerWheel: Sendable {
         count -= 1
     }
 
-    /// Returns the slot for a deadline: the level of the highest differing group, and that group's
-    /// value.
+    /// Returns the slot for a deadline: on the level of the highest six-bit group that differs from
+    /// `current`, at that group's value.
     func slot(for deadline: MachineTime) -> Int {
         let start = current.millisecondsSince1970
         let target = max(deadline.millisecondsSince1970, start)

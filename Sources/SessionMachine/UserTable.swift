@@ -68,8 +68,8 @@ struct UserTable: Equatable, Sendable {
 
     func user(named name: ArraySlice<UInt8>) -> User? { index(of: name).map { all[$0] } }
 
-    /// Applies a change. Returns `notStored` if the user to add exists, or the user to change does
-    /// not.
+    /// Applies a change. Returns `notStored` if the user to add exists, or the user to change or
+    /// remove does not.
     mutating func apply(_ command: UserCommand) -> Outcome {
         switch command {
         case .add(let user): add(user)
@@ -192,6 +192,7 @@ extension User {
 extension ChangeUser {
     func encode(into writer: inout ByteWriter) {
         writer.writeLengthPrefixed(name)
+        // Roles start at 1, so 0 can encode `nil`.
         writer.write(role?.rawValue ?? 0)
         // 0 disables the user, 1 enables it, and 2 leaves it unchanged.
         writer.write(isEnabled.map { $0 ? 1 : 0 } ?? 2 as UInt8)
