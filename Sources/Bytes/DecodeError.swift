@@ -1,6 +1,6 @@
-// The error for bytes from a socket or a disk that cannot be decoded. Decoding never traps: every
-// reader of untrusted bytes throws this type, and the owner of the socket or file decides what to
-// do (close the connection, refuse to vote, stop the node).
+// The error for bytes from a socket or a disk that cannot be decoded. Decoding never traps: the
+// decoders built on `ByteReader` throw this type, and the owner of the socket or file decides what
+// to do (close the connection, refuse to vote, stop the node).
 
 /// The reason why untrusted bytes are invalid.
 package enum DecodeError: Error, Hashable, Sendable {

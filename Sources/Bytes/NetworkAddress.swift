@@ -116,7 +116,7 @@ package struct NetworkRange: Hashable, Sendable {
         guard (1...2).contains(parts.count), let address = NetworkAddress(Array(parts[0].utf8)[...])
         else { return nil }
         self.address = address
-        // IPv4 addresses have a prefix of 96 bits.
+        // An IPv4 address is stored in the last 32 of the 128 bits, so its prefix starts at bit 96.
         let offset = address.isIPv4 ? 96 : 0
         guard parts.count == 2 else {
             bits = 128

@@ -1,7 +1,8 @@
 // Represents session handles, the public half of session ids, as two 64-bit words. `HoldfastWire`
 // parses and formats their text form.
 
-/// The public half of a session id: 114 random bits, then 14 bits of the slot.
+/// The public half of a session id: 114 random bits, then the session's Redis Cluster hash slot in
+/// 14 bits.
 package struct SessionHandle: Hashable, Comparable, Sendable {
     /// The first 64 of the random bits.
     package let high: UInt64
