@@ -9,12 +9,17 @@ enum DecimalText {
     static func parse(_ text: Span<UInt8>) -> Int64? {
         guard text.count >= 1, text.count <= byteCountMax else { return nil }
         let isNegative = text[0] == UInt8(ascii: "-")
-        let first = isNegative ? 1 : 0
-        guard first < text.count else { return nil }
-        guard text[first] != UInt8(ascii: "0") else { return text.count == 1 ? 0 : nil }
+        let firstDigit = isNegative ? 1 : 0
+        guard firstDigit < text.count else { return nil }
+        if text[firstDigit] == UInt8(ascii: "0") {
+            // Only "0" itself may start with a zero: "007" and "-0" are invalid.
+            return text.count == 1 ? 0 : nil
+        }
         // Built as a negative number, because `Int64.min` has no positive counterpart.
         var value: Int64 = 0
-        for index in first..<text.count {
+        for index in firstDigit..<text.count {
+            // A byte below "0" wraps around to a large value, so one comparison rejects all
+            // non-digits.
             let digit = text[index] &- UInt8(ascii: "0")
             guard digit <= 9 else { return nil }
             let (product, productOverflows) = value.multipliedReportingOverflow(by: 10)
@@ -24,7 +29,9 @@ enum DecimalText {
             guard !productOverflows, !differenceOverflows else { return nil }
             value = difference
         }
-        guard !isNegative else { return value }
-        return value == .min ? nil : -value
+        if isNegative { return value }
+        // Negating `Int64.min` would overflow: the text is `Int64.max` plus one.
+        if value == .min { return nil }
+        return -value
     }
 }

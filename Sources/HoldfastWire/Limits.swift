@@ -2,10 +2,10 @@
 
 /// Limits of a client's requests.
 package struct RequestLimits: Sendable {
-    /// Maximum bytes in one argument: a value of 1 MiB plus overhead.
+    /// Maximum bytes in one argument. The default fits a value of 1 MiB plus overhead.
     package var argumentBytesMax: Int
-    /// Maximum arguments in one request, as in Redis. Each costs 8 bytes of bookkeeping, allocated
-    /// only as it arrives.
+    /// Maximum arguments in one request. Each costs 8 bytes of bookkeeping, allocated only as it
+    /// arrives.
     package var argumentsMax: Int
     /// Maximum bytes in an inline command or a length line, as in Redis.
     package var inlineBytesMax: Int
@@ -68,8 +68,8 @@ enum WireLimits {
     /// Maximum elements for which memory is reserved in advance; enough for most commands and
     /// replies.
     static let reservedElementsMax = 16
-    /// A buffer is copied to a smaller one if it uses less than a quarter of its storage and more
-    /// than this is unused: many idle connections must not each keep a whole read buffer.
+    /// A receive buffer is copied to a smaller one if its content plus this allowance is less than
+    /// a quarter of its storage: many idle connections must not each keep a whole read buffer.
     static let idleBytesMax = 1024
     /// Maximum size of a read that is copied rather than retained. Up to this size, copying costs
     /// less than allocating another read buffer.

@@ -6,7 +6,7 @@ package enum RESPVersion: Int, Sendable {
     case three = 3
 }
 
-/// A reply. Invalid UTF-8 in strings is replaced with U+FFFD.
+/// A reply. In the cases that hold a `String`, invalid UTF-8 is replaced with U+FFFD.
 package indirect enum RESPValue: Hashable, Sendable {
     case status(String)
     case error(String)

@@ -1,4 +1,4 @@
-// Encodes requests as arrays of bulk strings, the only form that clients send.
+// Encodes requests as arrays of bulk strings, the form that Redis client libraries send.
 
 package import NIOCore
 

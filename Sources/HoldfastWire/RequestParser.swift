@@ -180,8 +180,9 @@ package struct RequestParser: Sendable {
         }
     }
 
-    /// Drops the received part of an argument if the request is skipped. Returns the number of
-    /// missing bytes, or `nil` if more than the line end is missing.
+    /// Drops the received part of an argument if the request is skipped. Returns how many bytes of
+    /// the argument, with its line end, the caller must still parse: `bytesLeft` if the request is
+    /// accepted, otherwise only the line end. Returns `nil` if more bytes must be dropped first.
     private mutating func discardIfRefused(_ bytesLeft: Int, _ argumentsLeft: Int) -> Int? {
         guard case .refused = disposition, bytesLeft > 2 else { return bytesLeft }
         dropParsed()

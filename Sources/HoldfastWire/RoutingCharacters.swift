@@ -1,7 +1,7 @@
-// Computes a three-character suffix that makes any key hash to a chosen slot. CRC-16 is linear:
-// crc(prefix + suffix) = crc(prefix + three zero bytes) XOR crc(suffix). So a single table from
-// 14-bit checksums to suffixes works for every prefix. About 16 suffixes produce each checksum; the
-// table holds the first, so each prefix and slot have one canonical suffix.
+// Computes a three-character suffix that makes any key without a hash tag hash to a chosen slot.
+// CRC-16 is linear: crc(prefix + suffix) = crc(prefix + three zero bytes) XOR crc(suffix). So a
+// single table from 14-bit checksums to suffixes works for every prefix. About 16 suffixes produce
+// each checksum; the table holds the first, so each prefix and slot have one canonical suffix.
 //
 // Session ids end in such a suffix, so that Redis Cluster clients route them to the slot of their
 // user; see `SessionID`.
@@ -25,8 +25,8 @@ enum RoutingCharacters {
 
     /// Returns the suffix that makes a prefix with the checksum `crc` hash to `slot`.
     static func characters(after crc: UInt16, for slot: UInt16) -> (UInt8, UInt8, UInt8) {
-        let fullCRC = CRC16.update(crc, repeatElement(0, count: count))
-        let packed = table[Int(HashSlot.slot(ofChecksum: fullCRC ^ slot))]
+        let zeroPaddedCRC = CRC16.update(crc, repeatElement(0, count: count))
+        let packed = table[Int(HashSlot.slot(ofChecksum: zeroPaddedCRC ^ slot))]
         let alphabet = alphabet
         return (
             alphabet[Int(packed >> 12)], alphabet[Int(packed >> 6 & 63)],

@@ -7,7 +7,8 @@
 // characters place both the handle alone and the whole id in the slot of the subject, so that any
 // Redis Cluster client finds the session by either. All characters are digits of base64url.
 //
-// The hash that is stored covers the 46 ASCII characters after the dot.
+// The cluster stores only a hash of the secret, computed over the 46 ASCII characters after the
+// dot.
 //
 // Parsing is strict: each id has exactly one text form. The caller provides the random bytes.
 // Printing or dumping an id must never show the secret.
@@ -79,7 +80,7 @@ package struct SessionID: Sendable {
 }
 
 extension SessionID: Equatable {
-    /// Compares two ids in constant time.
+    /// Compares two ids. The secrets are compared in constant time; the handles are public.
     package static func == (left: SessionID, right: SessionID) -> Bool {
         guard left.handle == right.handle, left.secret.count == right.secret.count else {
             return false
