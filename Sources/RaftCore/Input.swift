@@ -44,7 +44,7 @@ package struct ChangeToken: RawRepresentable, Hashable, Sendable {
 /// The result of a `SnapshotFetch`.
 package enum FetchedChunk: Hashable, Sendable {
     case bytes(ArraySlice<UInt8>, isLast: Bool)
-    /// The snapshot was superseded and removed.
+    /// The snapshot was removed, is unreadable, or ends before the requested offset.
     case gone
 }
 

@@ -8,8 +8,9 @@
 // *sent* the heartbeat, and shortens it to allow for clock drift.
 //
 // There is no lease before the first commit of the term, because the leader does not know yet what
-// is committed. Nor is there one after a leadership transfer has begun, until the term ends: the
-// target may campaign despite withheld votes as soon as it receives the request, however late.
+// is committed. Nor is there one during a leadership transfer. Once TimeoutNow is sent, there is
+// none for the rest of the term, even if the transfer is cancelled: the target may campaign despite
+// withheld votes whenever that message arrives.
 
 /// The times at which a leader sent its rounds of heartbeats.
 struct RoundSendTimes: Hashable, Sendable {

@@ -130,6 +130,7 @@ extension RaftNode {
     /// same index.
     private func hasDurableEntry(_ position: LogPosition) -> Bool {
         guard log.durable >= position.index else { return false }
+        // Compacted entries cannot be compared. Term 0 means that the leader compacted the entry.
         let isCompacted = position.index <= log.base.index || position.term == .zero
         return isCompacted || log.contains(position)
     }

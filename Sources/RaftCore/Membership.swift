@@ -1,7 +1,7 @@
 // The members of a group, and the phases of a membership change: joint consensus, Raft section 6
 // and dissertation section 4.3.
 //
-//     addLearner   learner ------ caught up -----> incoming --- joint entry commits ---> voter
+//     add          learner ------ caught up -----> incoming --- joint entry commits ---> voter
 //     remove       voter -> outgoing --- joint entry commits ---> gone
 //
 // While any member is incoming or outgoing, the membership is joint: every decision (votes, commit,

@@ -1,8 +1,8 @@
 // The leader's side of membership changes: dissertation chapter 4.
 //
-//     addLearner          one entry; learners do not vote
-//     promote, remove     a joint entry; when it is committed, the leader appends the entry
-//                         that ends the joint phase (section 4.3)
+//     add or remove a learner    one entry, because learners do not vote
+//     promote, remove a voter    a joint entry; when it is committed, the leader appends the entry
+//                                that ends the joint phase (section 4.3)
 //
 // One change at a time: a change starts only after the previous one is committed, whatever its
 // term, and after this leader has committed an entry of its own term (the July 2015 fix for

@@ -37,7 +37,7 @@ package struct Message: Hashable, Sendable {
 }
 
 /// Asks whether the receiver would vote for the sender (PreVote, Raft dissertation section 9.6).
-/// Does not change the receiver's state.
+/// Changes neither the receiver's term nor its vote.
 package struct PreVoteRequest: Hashable, Sendable {
     /// The term that the sender would start.
     package var proposedTerm: Term
@@ -84,7 +84,8 @@ package struct VoteResponse: Hashable, Sendable {
 package struct AppendRequest: Hashable, Sendable {
     /// The entry just before `entries`.
     package var previous: LogPosition
-    /// Consecutive entries from `previous.index + 1`; empty in a probe.
+    /// Consecutive entries from `previous.index + 1`. Empty if the leader only checks whether a
+    /// stalled follower has `previous`.
     package var entries: [Entry]
     /// The leader's commit index.
     package var commit: LogIndex

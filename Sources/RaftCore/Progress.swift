@@ -42,7 +42,7 @@ package struct Progress: Hashable, Sendable {
     /// sent.
     package internal(set) var round: ReadRound
     package internal(set) var confirmedAt: Instant
-    /// Whether this node was in the first majority to confirm the latest reads.
+    /// Whether this member was in the first majority to confirm the latest reads.
     var isInReadQuorum = false
     /// `match` at the leader's last heartbeat. If it has not changed since, a message may be lost.
     package internal(set) var matchAtHeartbeat: LogIndex
@@ -83,7 +83,7 @@ package struct Progress: Hashable, Sendable {
         case .probe:
             state = .probe(.waiting)
         case .replicate(var window):
-            // Leave the window with a single reference, so that it is not copied.
+            // Temporary state: leaves the window with a single reference, so that it is not copied.
             state = .probe(.waiting)
             window.add(through: last, bytes: bytes)
             state = .replicate(window)
@@ -108,13 +108,15 @@ package struct Progress: Hashable, Sendable {
             state = .replicate(InflightWindow())
             next = match.next
         case .replicate(var window):
+            // Temporary state: leaves the window with a single reference, so that it is not copied.
             state = .probe(.waiting)
             window.release(through: index)
             state = .replicate(window)
         }
     }
 
-    /// Handles a rejected append: the follower has no matching entry at `previous`.
+    /// Handles a rejected append: the follower has no matching entry at `previous`. `agreement` is
+    /// the highest index at which the two logs can still match.
     mutating func rejected(previous: LogIndex, retryAfter agreement: LogIndex) {
         switch state {
         case .replicate:

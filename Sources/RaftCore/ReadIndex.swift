@@ -3,9 +3,9 @@
 // A read barrier is a request for an index at which reads are linearizable. It remembers the commit
 // index at the time of the request. It is confirmed as soon as a majority has responded to a round
 // of heartbeats that *started after* that time: then no newer leader had committed anything when
-// the read was requested. All barriers that wait when a round starts share it. One round is in
-// flight at a time, and a round number is never reused in a term, so an old response confirms
-// nothing new.
+// the read was requested. Barriers are confirmed in batches, one batch at a time: barriers that
+// arrive while a batch waits for its round form the next batch. A round number is never reused in a
+// term, so an old response confirms nothing new.
 
 /// The read barriers that wait for confirmation.
 struct ReadQueue: Sendable {
@@ -45,7 +45,8 @@ extension RaftNode {
         }
     }
 
-    /// Starts a round if barriers wait for one and none is in flight.
+    /// Reports the barriers that failed when this node stepped down. On a leader, starts a round
+    /// for the next batch of barriers, if the previous batch is confirmed.
     mutating func startReadRoundIfNeeded(_ effects: inout Effects) {
         effects.unreadable.append(contentsOf: failedReads)
         failedReads.removeAll(keepingCapacity: true)
@@ -59,8 +60,8 @@ extension RaftNode {
         // A removed member may have reduced the majority since the round started.
         confirmReads(&effects)
         guard leaderState.reads.inRound.isEmpty, !leaderState.reads.next.isEmpty else { return }
-        // Send only to the followers that confirmed the previous reads first, if they still form a
-        // majority, because each message costs both sides as much as the read itself. If one of
+        // Each message costs both sides as much as the read itself. So send only to the followers
+        // that were fastest to confirm the previous batch, if they still form a majority. If one of
         // them does not respond, the next regular heartbeat goes to all followers, confirms the
         // reads and updates `isInReadQuorum`.
         let hasReadQuorum = quorum.isReached(by: leaderState.progress.lazy.map(\.isInReadQuorum))
@@ -69,7 +70,7 @@ extension RaftNode {
         confirmReads(&effects)
     }
 
-    /// Serves the barriers in `inRound` if a majority has confirmed their round.
+    /// Reports the barriers in `inRound` as readable if a majority has confirmed their round.
     mutating func confirmReads(_ effects: inout Effects) {
         guard !leaderState.reads.inRound.isEmpty else { return }
         let awaitedRound = leaderState.reads.awaitedRound

@@ -25,7 +25,7 @@ extension RaftNode {
 
     /// Section 5.1: "If one server's current term is smaller than the other's, then it updates its
     /// current term to the larger value." There are two exceptions: PreVote requests, which must
-    /// not change any state, and vote requests while this node knows a live leader (section 6:
+    /// not change the term, and vote requests while this node knows a live leader (section 6:
     /// "servers disregard RequestVote RPCs when they believe a current leader exists"). Returns
     /// whether the term was adopted.
     private mutating func adoptTerm(of message: Message) -> Bool {

@@ -41,6 +41,7 @@ extension RaftNode {
             return
         }
         let source = IncomingSnapshot.Source(leader: sender, term: term, position: position)
+        // Offset 0 starts a snapshot, unless it repeats the first chunk of the one in progress.
         if chunk.offset == 0, incoming?.source != source || incoming?.next == 0 {
             incoming = IncomingSnapshot(source: source)
         }

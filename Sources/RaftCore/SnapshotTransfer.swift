@@ -1,12 +1,14 @@
 // The leader's side of InstallSnapshot: Raft section 7 and figure 13. A follower that needs
 // compacted entries receives the leader's newest snapshot instead.
 //
-// One chunk at a time is in flight to a follower. The response contains the next offset that the
-// follower needs, so lost chunks are resent and a transfer resumes where it stopped. A transfer
-// stays with its snapshot as long as the driver (the caller of `RaftNode`, which does all I/O) has
-// that snapshot and the log has all later entries. The driver delays its next snapshot, within
-// limits (`strandsFollower`). If those entries are compacted anyway, the transfer switches to the
-// newer snapshot immediately.
+// The snapshot is sent in chunks, one at a time. The leader fetches a chunk from the driver (the
+// caller of `RaftNode`, which does all I/O) and sends it. The follower responds with the next
+// offset that it needs, so lost chunks are resent and a transfer resumes where it stopped.
+//
+// The leader may create a newer snapshot during a transfer. A transfer that has made progress
+// continues with the older one, unless the driver has deleted it or the log entries that follow it
+// are compacted: then the transfer restarts with the newest snapshot. To avoid such restarts, the
+// driver postpones its next snapshot for a limited time (see `strandsFollower`).
 //
 // `Limits` caps the bytes per tick and the number of concurrent transfers; further transfers are
 // queued. A transfer that stalls or restarts moves to the back of the queue; otherwise a few
@@ -14,12 +16,17 @@
 
 /// A snapshot that is being sent to one follower.
 package struct SnapshotTransfer: Hashable, Sendable {
+    /// The cycle of one chunk: waiting -> fetching -> sent -> waiting. A transfer that makes no
+    /// progress in `fetching` or `sent` has stalled, and `retryStalledTransfers` returns it to
+    /// `waiting`.
     package enum Phase: Hashable, Sendable {
         /// Waits in the queue, or for the byte budget of the next tick.
         case waiting
-        /// The chunk at `acknowledged` was requested from the driver.
+        /// Waits for the driver to read the chunk at `acknowledged`. Also used, with no read
+        /// pending, to pause a transfer whose snapshot may be unusable: it stalls and is retried.
         case fetching
-        /// The chunk from `acknowledged` to `end` was sent.
+        /// Waits for the response to the chunk that ends at offset `end`. After the response to the
+        /// last chunk, the phase stays `sent` until the follower has installed the snapshot.
         case sent(end: UInt64, isLast: Bool)
     }
 
@@ -27,7 +34,7 @@ package struct SnapshotTransfer: Hashable, Sendable {
     /// The follower has everything before this offset.
     package var acknowledged: UInt64 = 0
     package var phase = Phase.waiting
-    /// Heartbeats since the last progress.
+    /// Heartbeats spent in `fetching` or `sent` since the last acknowledged chunk or retry.
     package var heartbeatsIdle = 0
     /// The transfer's queue number, unique within a term. Lower numbers go first.
     var queueNumber: UInt64
@@ -46,18 +53,19 @@ extension RaftNode {
         leaderState.progress[index].state = .snapshot(nextTransfer())
     }
 
-    /// Creates a transfer of the newest snapshot at the back of the queue.
+    /// Returns a new transfer of the newest snapshot, from offset 0, at the back of the queue.
     private mutating func nextTransfer() -> SnapshotTransfer {
         SnapshotTransfer(mark: snapshot, queueNumber: leaderState.nextQueueNumber())
     }
 
-    /// Requests chunks from the driver, within the limits on streams and on bytes per tick.
+    /// Requests the next chunk for each waiting transfer among the first `snapshotStreamsMax` in
+    /// the queue, while this tick's byte budget lasts.
     mutating func fetchChunks(_ effects: inout Effects) {
         guard role == .leader else { return }
-        var lastServed: UInt64 = 0
+        var previousQueueNumber: UInt64 = 0
         for _ in 0..<configuration.limits.snapshotStreamsMax {
-            guard let next = leaderState.transfer(after: lastServed) else { return }
-            lastServed = next.transfer.queueNumber
+            guard let next = leaderState.transfer(after: previousQueueNumber) else { return }
+            previousQueueNumber = next.transfer.queueNumber
             guard case .waiting = next.transfer.phase, snapshotBudget > 0 else { continue }
             fetchChunk(for: next.index, next.transfer, &effects)
         }
@@ -84,7 +92,8 @@ extension RaftNode {
         )
     }
 
-    /// Sends the chunk that the driver has read, unless the transfer no longer needs it.
+    /// Handles the result of a fetch: sends the chunk, unless the transfer no longer needs it. If
+    /// the driver could not read the snapshot, arranges to send a newer one.
     mutating func fetched(
         _ fetch: SnapshotFetch,
         _ chunk: FetchedChunk,
@@ -94,7 +103,8 @@ extension RaftNode {
             case .snapshot(var transfer) = leaderState.progress[index].state,
             transfer.mark == fetch.mark, transfer.acknowledged == fetch.offset
         else { return }
-        // Accept the chunk even if the read was so slow that the transfer was requeued.
+        // In `sent`, this result is a duplicate. In `waiting` it is still useful: the read was only
+        // so slow that the transfer was requeued.
         if case .sent = transfer.phase { return }
         switch chunk {
         case .bytes(let bytes, let isLast):
@@ -110,7 +120,8 @@ extension RaftNode {
             )
             effects.send.append(envelope(to: fetch.follower, .snapshotChunk(message)))
         case .gone where fetch.mark == snapshot:
-            // `retryStalledTransfers` repeats the fetch; a new snapshot may exist by then.
+            // Even the newest snapshot is unreadable, so request a new one. The transfer stalls
+            // until `retryStalledTransfers` repeats the fetch.
             effects.isSnapshotWanted = true
         case .gone:
             transfer = nextTransfer()
@@ -140,8 +151,8 @@ extension RaftNode {
             return
         case .sent(_, let isLast) where response.nextOffset == 0:
             // The follower restarted, or found the complete snapshot damaged. If the leader's copy
-            // is damaged too, resending it would fail forever. So request a new snapshot and let
-            // `retryStalledTransfers` resume the transfer later.
+            // is damaged too, resending it would fail forever. So request a new snapshot, and pause
+            // the transfer in `fetching` until `retryStalledTransfers` resumes it.
             let mayBeDamaged = isLast && transfer.mark == snapshot
             transfer = nextTransfer()
             if mayBeDamaged {
@@ -176,7 +187,8 @@ extension RaftNode {
                 if transfer.mark.position.index < log.base.index { startSnapshot(to: index) }
                 continue
             }
-            // A waiting transfer keeps its queue number, and a stalled one stays stalled.
+            // Keep the queue number, so that the transfer does not lose its turn. Keep the idle
+            // count too, or frequent snapshots would keep a stalled transfer from being requeued.
             var renewed = SnapshotTransfer(mark: snapshot, queueNumber: transfer.queueNumber)
             renewed.heartbeatsIdle = transfer.heartbeatsIdle
             leaderState.progress[index].state = .snapshot(renewed)
@@ -185,7 +197,7 @@ extension RaftNode {
 }
 
 extension LeaderState {
-    /// Heartbeats without a response after which a chunk is fetched and sent again.
+    /// A transfer has stalled after more than this many heartbeats without progress.
     private static let idleHeartbeatsMax = 2
 
     mutating func nextQueueNumber() -> UInt64 {
