@@ -1,14 +1,14 @@
 // Detects replicas that have diverged. State machines that applied the same entries have the same
-// digest. A replica that diverges because of a bug, or a write after a memory error, must stop
-// serving clients. (`SessionMachine.scrub` detects memory errors in records that are no longer
-// written: it checks some records at each checkpoint.)
+// digest (a hash of their state). A replica that diverges because of a bug, or a write after a
+// memory error, must stop serving clients. (`SessionMachine.scrub` detects memory errors in records
+// that are no longer written: it checks some records at each checkpoint.)
 //
-//   every replica   after each entry whose index is a multiple of N: stores the digest
+//   every replica   at each checkpoint (an entry whose index is a multiple of N): stores its digest
 //                   (`Checkpoints`) and sends it to the leader
-//   the leader      collects the digests by index (`FingerprintTally`) and proposes them as one
-//                   `Command.attest`
-//   every replica   when that is applied: if a majority of the voters share a digest that is not
-//                   its own, this replica has diverged and stops
+//   the leader      collects the digests of a checkpoint (`FingerprintTally`) and proposes them as
+//                   one command, the attestation (`Command.attest`)
+//   every replica   when it applies the attestation: if a majority of the voters share a digest
+//                   that is not its own, this replica has diverged and stops
 //
 // Only a majority can declare a replica diverged; the leader alone cannot. Without a majority, as
 // when two replicas disagree, nothing is proposed and the driver is notified of the dispute. The

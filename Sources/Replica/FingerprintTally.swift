@@ -1,91 +1,104 @@
-// Collects the digests that replicas report to their leader until they justify an attestation (see
-// `Checkpoints`): a majority agrees, and the other voters have reported or timed out.
+// Collects, on a leader, the digests (hashes of the state machine) that the replicas report at each
+// checkpoint. See `Checkpoints` for the whole procedure.
 //
-// A `Fingerprint` is the digest of a replica's state at a checkpoint index. An `Attestation` is the
-// log command that lists the digests of one checkpoint.
+// A digest arrives as a `Fingerprint`, which pairs it with the log index of its checkpoint. Once a
+// majority agrees and the other voters have reported or timed out, the leader proposes an
+// `Attestation`: a log command that lists each node's digest for that checkpoint. An item of that
+// list is an `Attestation.Vote`, which has nothing to do with elections.
 
 import RaftCore
 import SessionMachine
 
 /// The digests that the replicas of a group have reported to their leader.
 struct FingerprintTally: Sendable {
-    /// The digests reported for one checkpoint.
-    private struct Round: Sendable {
+    /// A checkpoint that is not attested yet, and the digests reported for it.
+    private struct Checkpoint: Sendable {
         var index: LogIndex
-        /// Ascending by node.
-        var votes: [Attestation.Vote]
-        /// The tick of the first vote.
-        var startTick: Int
-        var isDisputeReported = false
+        /// One report per node, ascending by node id.
+        var reports: [Attestation.Vote]
+        var firstReportTick: Int
+        /// Whether `takeDispute` has returned this checkpoint.
+        var isDisputeTaken = false
 
-        var attestation: Attestation { Attestation(index: index.rawValue, votes: votes) }
+        var attestation: Attestation { Attestation(index: index.rawValue, votes: reports) }
 
-        /// Adds a vote. A node that restarted may report again, and its latest vote counts.
-        mutating func add(_ vote: Attestation.Vote) {
-            let index = votes.firstIndex { $0.node >= vote.node } ?? votes.endIndex
-            if index < votes.endIndex, votes[index].node == vote.node {
-                votes[index] = vote
-            } else if votes.count < Attestation.votesMax {
-                votes.insert(vote, at: index)
+        func hasTimedOut(in tick: Int) -> Bool {
+            tick - firstReportTick >= Limits.attestTimeoutTicks
+        }
+
+        /// Adds a report. A node that restarted may report again; its latest report counts.
+        mutating func add(_ report: Attestation.Vote) {
+            let offset = reports.firstIndex { $0.node >= report.node } ?? reports.endIndex
+            if offset < reports.endIndex, reports[offset].node == report.node {
+                reports[offset] = report
+            } else if reports.count < Attestation.votesMax {
+                reports.insert(report, at: offset)
             }
         }
     }
 
-    /// Ascending by index.
-    private var rounds: [Round] = []
-    /// The last attested checkpoint. Digests up to this index are ignored.
+    /// Ascending by log index.
+    private var pending: [Checkpoint] = []
+    /// The last checkpoint that `takeDecided` returned. Digests up to this index are ignored.
     private var lastAttested = LogIndex.zero
 
-    var isEmpty: Bool { rounds.isEmpty }
-    var count: Int { rounds.count }
+    var isEmpty: Bool { pending.isEmpty }
+    var count: Int { pending.count }
 
-    /// Forgets everything after a change of leadership: replicas report each digest to one leader
-    /// only.
-    mutating func removeAll() { rounds.removeAll() }
+    /// Drops the pending checkpoints after a change of leadership. They could not be completed,
+    /// because a replica reports each digest only once, to the leader of that moment.
+    mutating func removeAll() { pending.removeAll() }
 
-    /// Adds the digest of a voter. The caller has checked that the entry can exist.
+    /// Adds the digest of a voter. The caller has checked that its index is a checkpoint, and is
+    /// not past the end of the log.
     mutating func add(_ node: NodeID, _ fingerprint: Fingerprint, in tick: Int) {
         guard fingerprint.index > lastAttested else { return }
-        let index = rounds.firstIndex { $0.index >= fingerprint.index } ?? rounds.endIndex
-        if index == rounds.endIndex || rounds[index].index != fingerprint.index {
-            rounds.insert(Round(index: fingerprint.index, votes: [], startTick: tick), at: index)
+        let offset = pending.firstIndex { $0.index >= fingerprint.index } ?? pending.endIndex
+        if offset == pending.endIndex || pending[offset].index != fingerprint.index {
+            let new = Checkpoint(index: fingerprint.index, reports: [], firstReportTick: tick)
+            pending.insert(new, at: offset)
         }
         let digest = StateDigest(rawValue: fingerprint.value)
-        rounds[index].add(Attestation.Vote(node: node.rawValue, digest: digest))
+        pending[offset].add(Attestation.Vote(node: node.rawValue, digest: digest))
     }
 
-    /// Returns the newest checkpoint at which a majority agrees and all voters have reported or
-    /// timed out. Drops earlier checkpoints, because a diverged replica stays diverged.
+    /// Removes the newest decided checkpoint and returns its attestation. A checkpoint is decided
+    /// if a majority agrees and the leader no longer waits for other voters. Earlier checkpoints
+    /// are dropped: a replica that had diverged at one of them still differs at the newer one.
+    ///
+    /// If more than `Limits.checkpointsGathered` checkpoints are pending, the oldest cannot wait
+    /// for their timeout: they are decided now or dropped.
     mutating func takeDecided(among membership: Membership, in tick: Int) -> Attestation? {
-        let excess = rounds.count - Limits.checkpointsGathered
-        for index in rounds.indices.reversed() {
-            let round = rounds[index]
-            let isComplete = membership.members.allSatisfy { member in
-                member.role.isLearner || round.votes.contains { $0.node == member.id.rawValue }
+        let excess = pending.count - Limits.checkpointsGathered
+        for offset in pending.indices.reversed() {
+            let checkpoint = pending[offset]
+            let hasAllReports = membership.members.allSatisfy { member in
+                member.role.isLearner
+                    || checkpoint.reports.contains { $0.node == member.id.rawValue }
             }
-            let hasTimedOut = tick - round.startTick >= Limits.attestTimeoutTicks || index < excess
-            guard isComplete || hasTimedOut else { continue }
-            let attestation = round.attestation
+            let isOverLimit = offset < excess
+            guard hasAllReports || checkpoint.hasTimedOut(in: tick) || isOverLimit else { continue }
+            let attestation = checkpoint.attestation
             guard attestation.majority(of: membership) != nil else { continue }
-            lastAttested = round.index
-            rounds.removeFirst(index + 1)
+            lastAttested = checkpoint.index
+            pending.removeFirst(offset + 1)
             return attestation
         }
-        if excess > 0 { rounds.removeFirst(excess) }
+        if excess > 0 { pending.removeFirst(excess) }
         return nil
     }
 
-    /// Returns the newest checkpoint that timed out with conflicting digests and no majority. Each
-    /// dispute is returned only once.
+    /// Returns the newest dispute: a checkpoint that timed out with conflicting digests and no
+    /// majority. Each dispute is returned only once.
     mutating func takeDispute(among membership: Membership, in tick: Int) -> LogIndex? {
-        for index in rounds.indices.reversed() {
-            let round = rounds[index]
-            guard !round.isDisputeReported, tick - round.startTick >= Limits.attestTimeoutTicks,
-                round.votes.contains(where: { $0.digest != round.votes[0].digest }),
-                round.attestation.majority(of: membership) == nil
+        for offset in pending.indices.reversed() {
+            let checkpoint = pending[offset]
+            guard !checkpoint.isDisputeTaken, checkpoint.hasTimedOut(in: tick),
+                checkpoint.reports.contains(where: { $0.digest != checkpoint.reports[0].digest }),
+                checkpoint.attestation.majority(of: membership) == nil
             else { continue }
-            rounds[index].isDisputeReported = true
-            return round.index
+            pending[offset].isDisputeTaken = true
+            return checkpoint.index
         }
         return nil
     }

@@ -4,17 +4,17 @@ package enum Limits {
     /// Maximum requests held while there is no leader; further requests get an overload error.
     /// Sized for an election, which takes about a second.
     package static let parkedRequestsMax = 65_536
-    /// Maximum bytes of encoded commands in one entry. A larger batch is split into several
-    /// entries, so that no append delays the heartbeats behind it.
+    /// An entry takes no further writes once its encoded commands reach this size. The remaining
+    /// writes go into later entries, so that no append delays the heartbeats behind it.
     package static let entryBytesMax = 256 * 1024
-    /// Maximum commands in one entry. Bounds the time to apply an entry.
+    /// Maximum client writes in one entry. Bounds the time to apply an entry.
     package static let entryCommandsMax = 4_096
     /// Maximum sessions in one touch command, which restarts their idle timeouts; below the state
     /// machine's own limit.
     package static let touchesPerEntryMax = 8_192
     /// Maximum node-reported events in one entry; equal to the state machine's limit per command.
     static let eventsPerEntryMax = 64
-    /// Maximum writes that are proposed but unanswered. Further writes get an overload error.
+    /// Maximum writes that are queued or proposed, but unanswered. More get an overload error.
     /// Touches do not count: `backlogTimeoutDivisor` and the per-connection request limit bound
     /// them.
     package static let pendingWritesMax = 262_144
@@ -30,7 +30,7 @@ package enum Limits {
     /// `checkpointsRemembered`, so that replicas can check every attestation.
     package static let checkpointsGathered = 8
     /// Ticks that a leader waits for the digests of all voters. A voter that is down must not block
-    /// the attestation; a slow one compares its digest when it reaches the checkpoint.
+    /// the attestation; a slow one still checks its own digest when it applies the attestation.
     package static let attestTimeoutTicks = 40
     /// The memory that a log entry takes besides its payload.
     package static let entryOverheadBytes = 64

@@ -7,7 +7,8 @@ import SessionMachine
 
 /// The waiting reads of a leader.
 struct ReadBarriers: Sendable {
-    /// One ReadIndex request and the reads that wait for it.
+    /// One barrier (a ReadIndex request) and the reads that wait for it. Not a round of heartbeats:
+    /// the Raft core may confirm several barriers with one of those, or with a lease.
     private struct Round: Sendable {
         var token: ReadToken
         var reads: [WaitingRequest]

@@ -46,6 +46,7 @@ package struct Replica: Sendable {
     /// Whether the node's memory is full: then a leader refuses commands that add to the state.
     package var isMemoryFull = false
     /// Whether the group was created by this process, so that no earlier release has served it.
+    /// Cleared if a peer turns out to run the first release.
     package var isNewCluster = false
     /// Whether a new cluster serves only local clients until a user is created.
     package var startsInProtectedMode = false
@@ -76,9 +77,9 @@ package struct Replica: Sendable {
     var snapshots: SnapshotPolicy
     /// A received snapshot that Raft will restore at the end of the turn.
     var receivedSnapshot: SnapshotCapture?
-    /// Recent fingerprints (hashes) of the state, which replicas compare to detect corruption.
+    /// Recent digests (hashes) of the state, which replicas compare to detect corruption.
     var checkpoints: Checkpoints
-    /// The fingerprints that a leader has collected from all replicas.
+    /// The digests that a leader has collected from the voters.
     var tally = FingerprintTally()
 
     /// Creates the replica of a starting node. `machine` is loaded from the snapshot of `raft`.
@@ -259,8 +260,9 @@ package struct Replica: Sendable {
         }
     }
 
-    /// Whether an idle leader must propose a `time` command because a deadline has passed;
-    /// otherwise an expiration would wait for the next write. One such entry at a time is enough.
+    /// Whether an idle leader must propose an entry without commands, whose timestamp expires the
+    /// records that are due. Otherwise they would wait for the next write. Not needed while another
+    /// proposal is pending.
     private func isTimeEntryDue(at now: MachineTime) -> Bool {
         guard let deadline = machine.nextDeadline else { return false }
         return deadline <= now && !proposals.hasPending(in: raft.term)

@@ -136,7 +136,7 @@ package struct Tuning: Sendable {
     /// Maximum commands applied per turn, rounded up to a whole entry. Keeps a node from delaying
     /// heartbeats while it catches up or works off a backlog after a slow write.
     package var appliedPerTurnMax = 4_096
-    /// Maximum committed but unapplied entries before a leader refuses proposals.
+    /// Maximum committed but unapplied entries before a leader refuses writes.
     package var applyLagMax = 65_536
 
     package init(parkingTicks: Int, pendingTicks: Int) {

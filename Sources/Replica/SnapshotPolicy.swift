@@ -15,7 +15,7 @@ struct SnapshotPolicy: Sendable {
     private let bytesMax: Int
     /// This group's tick within each period of `Limits.regularSnapshotTicks`.
     private let phase: Int
-    /// The entry of the last created or loaded snapshot.
+    /// The entry of the last snapshot that was started (even if abandoned later) or loaded.
     private var lastSnapshotIndex: LogIndex
     /// Payload bytes applied since `lastSnapshotIndex`.
     private var bytes = 0
@@ -25,7 +25,8 @@ struct SnapshotPolicy: Sendable {
     private var isRequested = false
     /// The entry that a requested snapshot must cover.
     private var requestedThrough = LogIndex.zero
-    /// The tick before which a requested snapshot is not retried.
+    /// After an abandoned snapshot, the tick before which a requested snapshot is not retried. 0 if
+    /// no snapshot was abandoned since the last one was stored.
     private var retryTick = 0
     /// The last tick in which a follower needed the log.
     private var postponedTick: Int?

@@ -2,8 +2,8 @@
 
 import SessionMachine
 
-/// The free space on a node's disk. It only affects leaders: a follower stores everything it
-/// receives.
+/// The free space on a node's disk. Only a leader refuses commands because of it: a follower
+/// accepts all entries. A node whose space is `exhausted` also does not campaign.
 package enum SpaceLevel: Hashable, Sendable {
     /// All commands are accepted.
     case ample

@@ -5,10 +5,11 @@
 //     host's clock ahead      it runs at twice the speed until it has caught up
 //     host's clock behind     it stops until the host's clock has caught up
 //
-// A wrong host clock thus ends sessions early by no more than the duration of the fault. This clock
-// can only jump after startup, until its time is first logged or a majority agrees on the time
-// (`StartingClock`). If the majority disagrees with the host's clock, this clock follows the
-// majority until the host's clock is corrected. The code is pure: clock readings are inputs.
+// A wrong host clock thus ends sessions early by no more than the duration of the fault. These
+// rules apply once the clock is steady: its time has been logged, or a majority has agreed on the
+// time (`StartingClock`). Until then it can jump freely. If the majority disagrees with the
+// host's clock, this clock follows the majority until the host's clock is corrected. The code
+// is pure: clock readings are inputs.
 
 package import RaftCore
 package import SessionMachine
