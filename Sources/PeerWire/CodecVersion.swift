@@ -18,8 +18,8 @@ package import RaftCore
 package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     /// Elections, appends of commands, heartbeats: one frame for each message.
     case v1 = 1
-    /// Adds membership entries, snapshots and fingerprints, and combines the heartbeats of all
-    /// groups in one frame.
+    /// Adds membership entries, snapshots, fingerprints, log repair, loss checks and notices, and
+    /// combines the heartbeats of all groups in one frame.
     case v2 = 2
 
     package static let latest = CodecVersion.v2

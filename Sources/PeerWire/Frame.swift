@@ -3,7 +3,7 @@
 //      4 bytes   length of what follows the checksum
 //      4 bytes   CRC-32C of what follows
 //      1 byte    format version: 1 or 2
-//      1 byte    kind: hello (version 1 only), message, heartbeats and notice (version 2 only)
+//      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (version 2)
 //      ...       body
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both

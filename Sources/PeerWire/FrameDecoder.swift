@@ -1,6 +1,6 @@
-// Decodes frames incrementally: the length says how many bytes to wait for, so no byte is read
-// twice, however the stream is split. It never traps. It throws on a frame that is damaged, belongs
-// to another cluster or has an unknown version; then the connection ends.
+// Decodes frames from a byte stream, however the stream is split: the length at the start of a
+// frame says how many bytes to wait for. It never traps. It throws on a frame that is damaged, has
+// an unknown version, or belongs to another cluster (except a hello); then the connection ends.
 
 package import Bytes
 package import NIOCore

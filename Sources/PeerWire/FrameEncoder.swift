@@ -22,10 +22,10 @@ package enum Encoding: Hashable, Sendable {
     case written
     /// `FrameEncoder.finishTurn` will write the message.
     case deferred
-    /// The peer's version cannot encode the message: a snapshot chunk, a fingerprint, a notice, a
-    /// request of a repairing node, or an append with a membership entry. It is treated as lost,
-    /// which Raft allows for any message: the sender retries until the peer is upgraded. So after a
-    /// membership change, the group continues without any member that runs an older release.
+    /// The message needs a later version than the peer supports (see `CodecVersion.v2`). It is
+    /// treated as lost, which Raft allows for any message. An append with a membership entry is
+    /// such a message, so after a membership change the group continues without any member that
+    /// only supports version 1, until that member is upgraded.
     case unsupportedByPeer
 }
 

@@ -6,7 +6,7 @@
 // cannot be mistaken for a real response.
 //
 //     append response, rejected     previous index   bits 0...2: the highest supported version;
-//                                                    3...7: the highest cluster level, less 1;
+//                                                    3...7: the highest cluster level minus 1;
 //                                                    above: the origin of the data
 //                                                    (DataOrigin.swift)
 //                                   hint's term      the incarnation's upper 32 bits

@@ -17,6 +17,8 @@
 //     case .refused(let refusal): log refusal.reason, close the connection
 //     }
 //
+// The format of `encoded`:
+//
 //     version u8 (1) | cluster 16 | own id u64 | count u32
 //     each peer, ascending:  id u64 | incarnation u64
 //     CRC-32C u32 of all of this
@@ -26,6 +28,8 @@ package import RaftCore
 
 /// Whether a peer is allowed.
 package enum Admission: Hashable, Sendable {
+    /// The peer is allowed, and nothing needs to be stored: its incarnation matches the record, or
+    /// it has never sent one.
     case known
     /// The peer is allowed as soon as the change that `admit` made is durable. Until then, no
     /// message of the peer may be processed.

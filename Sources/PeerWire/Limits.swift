@@ -1,22 +1,28 @@
 // The limits of the peer protocol, each with its reason.
 
-/// Limits for frames from peers, and for the table of known peers.
+/// Limits for frames from peers, and for the table of known peers. A receiver closes the connection
+/// if a frame exceeds a limit, so the limits must allow everything that a correct peer sends.
 package enum Limits {
-    /// Maximum length of a frame. Must hold `appendBytesMax` of payload, or the largest entry: a
-    /// batch of commands plus one value of the largest configurable size, plus overhead.
+    /// Maximum length of a frame. The largest frames are appends. An append carries up to
+    /// `RaftCore.Limits.appendBytesMax` of entries, or a single larger entry: at worst a full batch
+    /// of commands, followed by a command with the largest value that can be configured.
     package static let frameBytesMax = 64 * 1024 * 1024
-    /// Maximum entries in one append; above RaftCore's limit for senders.
+    /// Maximum entries in one append. Senders stop earlier, at `RaftCore.Limits.appendEntriesMax`.
     package static let entriesMax = 4_096
-    /// Maximum length of a snapshot chunk; above RaftCore's limit for senders.
+    /// Maximum length of a snapshot chunk. Senders stop earlier, at
+    /// `RaftCore.Limits.snapshotChunkBytesMax`.
     package static let chunkBytesMax = 4 * 1024 * 1024
-    /// Maximum length of an encoded membership; more than RaftCore's limits allow.
+    /// Maximum length of an encoded membership. The largest valid membership takes about 8 KiB.
     package static let membershipBytesMax = 16 * 1024
-    /// Maximum heartbeats, and maximum responses, in one frame: four times the maximum number of
-    /// groups, or about 100 KiB.
+    /// Maximum heartbeats in one frame. The frame can hold as many heartbeat responses in addition.
+    /// A cluster has at most 1,024 groups, so a full frame (about 100 KiB) has four per group.
+    /// A sender that has more starts another frame.
     package static let heartbeatsMax = 4_096
-    /// Maximum memory that a receiver reserves at once for an unverified frame length.
+    /// Maximum memory that a receiver reserves ahead for the rest of an incomplete frame. The
+    /// announced length may be damaged or forged, so it must not cause a large allocation.
     package static let reserveBytesMax = 1024 * 1024
-    /// Maximum peers whose incarnations are stored, including removed peers. Enough to replace a
-    /// node every day for ten years. The file, up to 64 KiB, is rewritten for each new peer.
+    /// Maximum peers in `KnownPeers`, which never forgets a peer, even a removed one. Enough to
+    /// replace a node every day for ten years. It also keeps the table's file at about 64 KiB,
+    /// which matters because the whole file is rewritten for each new peer.
     package static let knownPeersMax = 4_096
 }

@@ -1,5 +1,5 @@
-// Decodes the body of a message frame. Payloads are slices of the frame: nothing is copied between
-// the socket's bytes and the state machine.
+// Decodes the body of a message frame. `FrameDecoder` copies the frame out of the socket's buffer
+// once; the decoded payloads are slices of that copy.
 
 import Bytes
 import RaftCore

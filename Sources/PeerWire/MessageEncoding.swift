@@ -69,8 +69,8 @@ extension ByteWriter {
         }
     }
 
-    /// Entries are consecutive, so only the first index is written. Terms repeat, so each is
-    /// written as a delta from the previous term.
+    /// Writes an append. The entries' indexes are omitted, because they count up from `previous`.
+    /// Terms repeat, so each is written as a delta from the previous term.
     private mutating func write(_ request: AppendRequest) {
         write(request.previous)
         writeVarint(request.commit.rawValue)
