@@ -1,10 +1,10 @@
-// The hash that links the rows of the journal: SipHash-2-4 with 128 bits of output (Aumasson and
-// Bernstein 2012; the 128-bit variant of the reference implementation), with a fixed key. It
-// detects lost, swapped and changed rows, but gives no protection from attackers who can write to
-// the disk, because they know the key.
+// The hash that links the rows of the journal, and the sections of a snapshot: SipHash-2-4 with 128
+// bits of output (Aumasson and Bernstein 2012; the 128-bit variant of the reference
+// implementation), with a fixed key. It detects lost, swapped and changed rows, but gives no
+// protection from attackers who can write to the disk, because they know the key.
 //
-// A row contains the chain value of the previous row, and its own value is the hash of all its
-// bytes. So the last value covers the whole log. The first row continues a value computed from the
+// A row's chain value is the hash of all its bytes, which include the chain value of the previous
+// row. So the last value covers the whole log. The first row continues a value computed from the
 // identity.
 
 import Bytes
@@ -100,7 +100,7 @@ extension ChainMark {
 }
 
 extension ChainValue {
-    /// Returns the value after `block`; `self` is the value before it.
+    /// Returns the hash of this value and `block`. Snapshots chain their sections with it.
     func continued(by block: ArraySlice<UInt8>) -> ChainValue {
         let blockHash = ChainHash.value(of: Array(block))
         var writer = ByteWriter(capacity: 32)

@@ -9,7 +9,7 @@
 //     snapshots   a directory with all snapshots
 //     log.db.new  a database that is being created to replace the other one
 //     damaged-N   a journal that was set aside
-//     founders    the initial members of the node's groups   } each replaced as a whole: see `Node`
+//     founders    the initial members of the node's groups   } each replaced as a whole: see Node/
 //     founding    exists while a new cluster is bootstrapped }
 //     peers       the peers that the node has met            }
 //     restored    the backup that the data comes from        }

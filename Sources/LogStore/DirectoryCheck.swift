@@ -129,6 +129,7 @@ package struct DirectoryCheck {
         _ identity: Identity,
         isJournalValid: Bool
     ) throws(LogStoreError) {
+        // A new directory, without rows and without damage, may not have a vote file yet.
         guard report.rows > 0 || !report.isReadable else { return }
         let needsRepair = report.findings.contains { $0.consequence == .repaired }
         if let votes, needsRepair, !isJournalValid {
@@ -226,8 +227,8 @@ package struct DirectoryCheck {
 
     // MARK: Snapshots
 
-    /// Reads the snapshots. `groups` comes from the journal, and is `nil` if the journal is
-    /// damaged.
+    /// Reads the snapshots. `groups` comes from the journal, and is `nil` if the journal is missing
+    /// or damaged.
     private mutating func readSnapshots(
         _ identity: Identity,
         _ groups: [RecoveredGroup]?

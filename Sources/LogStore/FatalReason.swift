@@ -10,7 +10,7 @@ package enum FatalReason: Sendable {
     case usage(String)
     /// Durable data in the data directory is missing or changed.
     case damage(String)
-    /// A port is in use.
+    /// A port cannot be opened, or a tool cannot reach the cluster.
     case unavailable(String)
     /// A safety rule of consensus was violated; if the node continued, replicas could diverge.
     case violation(String)
@@ -18,7 +18,8 @@ package enum FatalReason: Sendable {
     case diverged(String)
     /// An internal error, not caused by the operator.
     case bug(String)
-    /// The data directory belongs to another node or is in use.
+    /// The data directory cannot be used: for example, it belongs to another node, is in use, or
+    /// needs a newer release.
     case refused(String)
     /// The disk failed; it is unknown which data reached it.
     case disk(String)

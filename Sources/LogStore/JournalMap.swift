@@ -71,12 +71,12 @@ struct JournalMap {
     /// Records an appended row and its parts.
     mutating func record(_ parts: some Collection<RowPart>, bytes: Int) {
         let row = nextRow
-        let weight = bytes + Limits.rowOverheadBytes
-        rowBytes.append(UInt32(clamping: weight))
-        totalBytes += weight
-        let payload = parts.reduce(0) { $0 + $1.weight }
+        let size = bytes + Limits.rowOverheadBytes
+        rowBytes.append(UInt32(clamping: size))
+        totalBytes += size
+        let totalWeight = parts.reduce(0) { $0 + $1.weight }
         for part in parts {
-            let share = payload == 0 ? 0 : weight * part.weight / payload
+            let share = totalWeight == 0 ? 0 : size * part.weight / totalWeight
             record(part, row: row, bytes: share)
         }
     }

@@ -1,4 +1,4 @@
-// Compresses log payloads as LZ4 blocks (no frame), with the system's liblz4.
+// Compresses journal rows and snapshot sections as LZ4 blocks (no frame), with the system's liblz4.
 //
 // In and out: byte arrays. A compressed block does not contain its original length. The caller
 // stores that, and `decompress` checks it against a limit before it allocates memory.

@@ -1,6 +1,7 @@
-// The limits of the log store, each with its reason. All can be changed without a new format,
-// except `entryBytesMax`: a directory written with a higher limit may contain entries that a lower
-// limit rejects.
+// The limits of the log store, each with its reason. Most can be changed without a new format. The
+// exceptions: `pageBytes` determines the layout of the vote file, and the maximums for groups,
+// entries, rows, memberships and snapshot sections are also checked when data is read, so lowering
+// one can make existing data unreadable.
 
 /// The limits of rows, steps and files.
 enum Limits {
@@ -13,7 +14,8 @@ enum Limits {
     /// The size at which a batch continues in another row of the same transaction, so that reading
     /// needs the memory of one row at most.
     static let rowBytesTarget = 4 * 1024 * 1024
-    /// The maximum size of a row: an entry of maximum size follows a row just below its target.
+    /// An upper bound for the size of a row's body. A row can exceed its target, because an entry
+    /// is never split.
     static let rowBytesMax = rowBytesTarget + entryBytesMax + 1024
     /// The size to which SQLite truncates the write-ahead log after a reset. Smaller logs are
     /// overwritten in place, so `fdatasync` does not need the file system's own journal.
@@ -28,7 +30,7 @@ enum Limits {
     static let checkpointPages = 2_048
     /// The size of a database without rows: a few pages.
     static let emptyDatabaseBytes: UInt64 = 64 * 1024
-    /// Maximum entries per group in one row.
+    /// Maximum entries in one `RowPart`.
     static let rowEntriesMax = 65_536
     /// Maximum size of the identity file, which has seven short lines.
     static let identityBytesMax = 512
@@ -70,7 +72,7 @@ enum Limits {
     /// write-back is followed by an equally long pause. This caps snapshot writes at 64 MiB per
     /// second on any disk.
     static let snapshotPauseMin = Duration.milliseconds(4)
-    /// The maximum pause: followers wait for the same thread.
+    /// The maximum pause. It is short because the same thread reads snapshots for followers.
     static let snapshotPauseMax = Duration.milliseconds(20)
     /// The number of bytes truncated at a time when deleting a file. Each step delays a commit by
     /// less than a millisecond.

@@ -26,7 +26,8 @@ struct CleaningRule {
     /// Maximum time that a step spends reading rows.
     var stepTime = Limits.cleaningStepTime
     var clock: () -> ContinuousClock.Instant = { .now }
-    /// Maximum rows deleted per step.
+    /// Maximum rows and bytes deleted per step. After a large store, `removeObsoleteRows` exceeds
+    /// them to keep up.
     var removedRowsMax = Limits.cleaningRemovedRowsMax
     var removedBytesMax = Limits.cleaningRemovedBytesMax
 }
@@ -35,7 +36,7 @@ struct CleaningRule {
 struct CleaningPlan {
     /// Rows before this one will be removed.
     let cutoff: UInt64
-    /// Groups to relocate, in reverse order.
+    /// Groups to relocate; the last one is next.
     var groups: [GroupID]
     /// The entries read so far for the next group, consecutive from its base.
     var entriesRead: [Entry] = []
@@ -82,6 +83,7 @@ extension JournalMap {
 extension LogStore {
     /// Whether `clean` has more to do.
     package enum Cleaning: Hashable, Sendable {
+        /// Nothing is left to do, or the remaining work waits for free space.
         case done
         case unfinished
     }
@@ -101,10 +103,11 @@ extension LogStore {
         )
     }
 
-    /// Performs one bounded cleaning step, if there is work. Call it between calls to `store`; it
-    /// costs almost nothing if the journal needs no cleaning. `freeBytes` is the number of bytes
-    /// that can be written before any are removed: if the groups to relocate need more, cleaning
-    /// waits.
+    /// Performs one bounded cleaning step or, if there is nothing to clean, one step of resealing
+    /// (see `LogStore+Resealing`). Call it between calls to `store`; it costs almost nothing if the
+    /// journal needs no cleaning. `freeBytes` is the number of bytes that can be written before any
+    /// are removed: if the groups to relocate need more, cleaning waits. Resealing waits for space,
+    /// too.
     package func clean(freeBytes: Int = .max) throws(LogStoreError) -> Cleaning {
         try checkUsable()
         precondition(isRecovered, "call recover first")

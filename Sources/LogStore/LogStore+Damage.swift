@@ -1,4 +1,4 @@
-// Handles a damaged journal if the group has other nodes: the journal is set aside (moved to a
+// Handles a damaged journal if the cluster has other nodes: the journal is set aside (moved to a
 // directory `damaged-N`), and the node continues from its snapshots and repairs its log from the
 // other nodes. For that, it must know its votes, so the vote file must be up to date. A disk that
 // lost rows may have lost votes, too; in that case the `Sidecar` or the remaining rows record later
@@ -10,8 +10,8 @@ package import Sealing
 
 extension LogStore {
     /// Sets the journal of a directory aside, so that the next `open` creates a new one, with
-    /// repairing groups. Returns the path of the old one. Throws `LogStoreError.damage` if the node
-    /// cannot continue because it does not know its votes.
+    /// repairing groups. Returns the directory that now holds the old journal. Throws
+    /// `LogStoreError.damage` if the node cannot continue because it does not know its votes.
     ///
     /// After a crash at any point, the directory is either still damaged or ready for a new
     /// journal: the groups are marked as repairing before anything is moved.

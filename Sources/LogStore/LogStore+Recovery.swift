@@ -66,10 +66,10 @@ extension LogStore {
             if keys.current == nil { try journal.setFullySealed(false) }
             let isJournalReset =
                 last.sequence == 0 && groups.contains(where: \.hardState.isRepairing)
-            let indexes = groups.indices.filter { index in
+            let groupsToStore = groups.indices.filter { index in
                 isJournalReset || changed.contains(index) || groups[index].loss != nil
             }
-            try appendRecovered(indexes.map { groups[$0] })
+            try appendRecovered(groupsToStore.map { groups[$0] })
             // A power cut may have lost the sidecar updates that Linux had not written back (about
             // 30 seconds). Sync the sidecar now, because from here on the recovered data may be
             // acknowledged without any further write.
@@ -84,7 +84,7 @@ extension LogStore {
 
     /// Reconciles the vote file with the journal. The file's votes may be newer than the journal's
     /// last row, if the process ended between the two writes: they then take precedence, and the
-    /// indexes of their groups are returned. If the file is outdated or missing, the valid journal
+    /// numbers of their groups are returned. If the file is outdated or missing, the valid journal
     /// contains all votes, and the file is recreated.
     private func reconcileVotes(
         of groups: inout [RecoveredGroup],
@@ -101,7 +101,8 @@ extension LogStore {
             }
             groups[index].hardState.term = record.term
             groups[index].hardState.vote = record.vote
-            // If the two differ, one may be outdated; an unnecessary repair costs little.
+            // Repair if either flag is set: the other one may be outdated, and an unnecessary
+            // repair costs little.
             groups[index].hardState.isRepairing = state.isRepairing || record.isRepairing
             changed.append(index)
         }
@@ -164,8 +165,8 @@ extension LogStore {
                 load
             )
         }
-        // A node that received a snapshot has a vote file. If that file and all rows are lost, the
-        // node does not know its votes.
+        // Only a new directory may have neither a vote file nor rows. In any other, both were lost,
+        // and the node does not know its votes.
         let isNewDirectory =
             mark.position == .origin && !Self.hasSetAsideJournal(in: directory.path)
         guard hadVoteFile || last.sequence > 0 || isNewDirectory else {

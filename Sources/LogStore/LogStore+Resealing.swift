@@ -1,6 +1,6 @@
 // Rotates the encryption key while the node runs. Rows are resealed (re-encrypted) in place, a few
 // at a time between log writes, so commit latency does not depend on the size of the log, and the
-// database does not grow.
+// disk needs no space for a second copy of the journal.
 //
 // After a crash, each row is intact under either the old or the new key, and resealing resumes at
 // startup. A key is in use until no row is sealed with it.
@@ -19,7 +19,7 @@ extension LogStore {
     /// Seals the next rows that do not have the current key, as many as one step allows.
     func reseal() throws(LogStoreError) -> Cleaning {
         let key = keys.current
-        guard let last = keyUsage.latestRow(without: key) else {
+        guard let lastToReseal = keyUsage.latestRow(without: key) else {
             resealing = nil
             return .done
         }
@@ -27,7 +27,7 @@ extension LogStore {
         if let resealing, resealing.key == key { next = max(next, resealing.next) }
         var budget = WorkBudget(cleaning)
         var rows: [(sequence: UInt64, row: [UInt8])] = []
-        while next <= last, !budget.isSpent {
+        while next <= lastToReseal, !budget.isSpent {
             let (row, oldKey) = try decryptedRow(next)
             if oldKey != key {
                 let (blob, newKey) = RowSeal.seal(row, sequence: next, keys)

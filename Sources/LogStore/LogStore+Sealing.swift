@@ -15,11 +15,11 @@ extension LogStore {
 
     /// Seals all unencrypted rows and snapshots, and removes leftover plaintext from the files in
     /// use. Does nothing if the journal is already sealed (an unencrypted snapshot from a node
-    /// without encryption is sealed by the running node), or if new rows are not sealed either.
-    /// Takes as long as writing all of the data. Call this at each startup, between `recover` and
-    /// the first `store`: a crash leaves a partly sealed directory. `free` is the free space of the
-    /// disk in bytes, if known: throws `LogStoreError.noSpaceToSeal` without any change if it may
-    /// be too small. `report` receives each completed step.
+    /// without encryption is sealed by the running node), or if encryption is off. Takes as long as
+    /// writing all of the data. Call this at each startup, between `recover` and the first `store`:
+    /// a crash leaves a partly sealed directory. `free` is the free space of the disk in bytes, if
+    /// known: throws `LogStoreError.noSpaceToSeal` without any change if it may be too small.
+    /// `report` receives each completed step.
     package func sealUnencrypted(
         free: UInt64?,
         _ report: (SealingStep) -> Void

@@ -26,7 +26,7 @@ package final class LogStore {
     var journal: Journal
     /// Records the last durable row outside the database, to detect lost writes.
     let sidecar: Sidecar
-    /// `nil` until the journal is read, if the directory has no readable vote file.
+    /// The vote file. `nil` if it was missing or unreadable, until `recover` creates it.
     var votes: VoteFile?
     let groupCount: Int
     /// The virtual row 0, which the first row continues.
@@ -223,7 +223,8 @@ package final class LogStore {
         )
     }
 
-    /// Appends rows with the parts, and replaces older rows, in one transaction.
+    /// Appends rows with the parts, and replaces older rows, in one transaction. `call` names the
+    /// operation in errors.
     func append(
         _ parts: [RowPart],
         replacing older: [(sequence: UInt64, row: [UInt8])] = [],
@@ -320,8 +321,8 @@ package final class LogStore {
         statistics.checkpoints += 1
     }
 
-    /// Closes the files. Stored data is durable without this, and without the checkpoint, which
-    /// only makes the next startup faster.
+    /// Closes the files. Stored data is already durable; the checkpoint only makes the next startup
+    /// faster.
     package func close(checkpointing: Bool = true) throws(LogStoreError) {
         defer {
             sidecar.close()

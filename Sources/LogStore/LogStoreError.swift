@@ -1,4 +1,4 @@
-// The errors of the log store. There are three kinds, which the server must distinguish:
+// The errors of the log store. There are three main kinds, which the server must distinguish:
 // - refused: the directory belongs to another node or is in use, or a key is missing. Nothing was
 //   written.
 // - damage: the directory is this node's, but durable data is missing or changed. The node must not
@@ -62,8 +62,8 @@ package enum Damage: Hashable, Sendable {
     case votes
     /// The vote file is outdated: the node has cast later votes.
     case oldVotes
-    /// A snapshot covers entries after the end of the group's log, although only this node writes
-    /// both.
+    /// A snapshot covers entries after the end of the group's log, although this node is the only
+    /// voter and so stores each entry before it applies it.
     case oldLog(GroupID, last: LogIndex, snapshot: LogIndex)
     /// The log ends before the row that the sidecar records as durable.
     case shorterThanDurable(last: UInt64, durable: UInt64)
@@ -101,8 +101,10 @@ package enum Damage: Hashable, Sendable {
 }
 
 extension Damage {
-    /// Whether a disk fault could explain the damage. Data that is intact but invalid comes from
-    /// another build or from a bug, so every node would have the same problem.
+    /// Whether the damage is a disk fault that the node can repair from other nodes. `false` for
+    /// data that is intact but invalid: it comes from another build or from a bug, so every node
+    /// would have the same problem. Also `false` for data that no other node can replace, such as
+    /// this node's identity and votes.
     package var isDiskFault: Bool {
         switch self {
         case .missingFile, .shorterThanDurable, .otherHistory, .missingRow, .brokenChain, .start,

@@ -1,5 +1,5 @@
 // Encodes and decodes one row of the journal: the data that one `LogStore.store` made durable, for
-// all groups.
+// all groups. Large batches take several rows.
 //
 //     1 byte    format version
 //     1 byte    flags: bit 0, the body is an LZ4 block
@@ -8,9 +8,9 @@
 //     ...       body
 //     4 bytes   CRC-32C of everything before
 //
-// The body, for each group:
+// The body is the number of parts (`RowPart`), followed by each part:
 //
-//     u16       number
+//     u16       group
 //     varints   term, vote (0: none), commit
 //     1 byte    change of the stored log: 0 none, 1 trimmed, 2 reset; plus 128 if the node is
 //               repairing
@@ -21,8 +21,8 @@
 // A row that will be sealed (encrypted, see `RowSeal`) is not compressed: its length would reveal
 // what the entries of two sessions have in common.
 //
-// The checksum of a row is checked first, then its chain value, and only then is its content
-// decoded.
+// `decode` verifies the checksum before it reads any field. `Recovery` then compares the chain
+// value with the previous row's hash, before it applies the parts.
 
 import Bytes
 import RaftCore

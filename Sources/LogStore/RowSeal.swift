@@ -2,11 +2,12 @@
 // key. If encryption is off, a row is stored unchanged. A sealed row has this format:
 //
 //     1 byte     3 (an unencrypted row starts with its version, which differs from 3)
-//     40 bytes   master key and salt (`SealedHead`)
+//     40 bytes   the master key's id, and a salt (`SealedHead`)
 //     4 bytes    CRC-32C of everything before: a flipped bit must not look like a missing key
-//     ...        the row and its tag, which also authenticates the row's number
+//     ...        the encrypted row and its tag, which also authenticates the sequence number
 //
-// The chain value is part of the plaintext, so the chain is independent of the keys.
+// The hash chain that links the rows (`ChainHash`) is computed over the plaintext, so resealing a
+// row with another key does not change it.
 
 import Bytes
 import Sealing
@@ -16,7 +17,7 @@ enum RowSeal {
     private static let headBytes = 1 + SealedHead.byteCount + 4
     private static let purpose = "holdfast journal row 1"
 
-    /// The key of a row; `nil` if it is unencrypted.
+    /// The id of a row's master key; `nil` if the row is unencrypted.
     typealias Key = KeyID?
 
     /// Returns the bytes to store for `row`, and the id of the master key that sealed them.

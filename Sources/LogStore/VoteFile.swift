@@ -2,11 +2,13 @@
 // the votes must not be lost with it: with them the node can continue, repair its log (see
 // `LogRepair.swift` of RaftCore), and get the missing entries from the other nodes.
 //
-//     twice      8 bytes   number of writes
-//                4 bytes   number of groups
-//                each      group: term u64, vote u64 (0: none), repairing flag u8
-//                4 bytes   CRC-32C of all of this
-//                zeros up to a whole page
+// The file holds two copies of this:
+//
+//     8 bytes    number of writes, which identifies the newer copy
+//     4 bytes    number of groups
+//     17 bytes   for each group: term u64, vote u64 (0: none), repairing flag u8
+//     4 bytes    CRC-32C of all of this
+//     ...        zeros up to a whole page
 //
 // Each copy fills whole pages, because Linux reads a page before a partial write, and that read
 // could fail. Both copies are written, and synced one after the other, before a row with a new term

@@ -24,7 +24,8 @@ package struct BackupHeader: Hashable, Sendable {
     package var cluster: ClusterID
     package var groupCount: Int
     /// When the backup started, in milliseconds since 1970. The backup contains every write
-    /// acknowledged before then.
+    /// acknowledged before then. For data salvaged from a stopped node, this is the latest time of
+    /// its state machines instead.
     package var takenAt: UInt64
 
     package init(cluster: ClusterID, groupCount: Int, takenAt: UInt64) {
@@ -59,6 +60,7 @@ enum BackupFormat {
         return writer.bytes
     }
 
+    /// Decodes the header of a backup.
     static func header(_ bytes: [UInt8]) throws(DecodeError) -> BackupHeader {
         var start = ByteReader(bytes)
         guard try start.readBytes(count: magic.count) == magic[...] else {
@@ -88,6 +90,7 @@ enum BackupFormat {
         return writer.bytes
     }
 
+    /// Decodes the fields that precede a group's snapshot file.
     static func part(_ bytes: [UInt8]) throws(DecodeError) -> BackupPart {
         var reader = try ByteReader(checked: bytes[...])
         let group = GroupID(try reader.readUInt16())

@@ -51,7 +51,7 @@ package final class BackupWriter {
         "\(path).unfinished-\(getpid())"
     }
 
-    /// Removes the unfinished backup of this process, if the process ends before `deinit` runs.
+    /// Removes the unfinished backup of this process. Call this before an exit that skips `deinit`.
     package static func removeUnfinished(for path: String) {
         unlink(temporary(for: path))
         // The scratch directory usually does not exist.

@@ -7,7 +7,7 @@ import Glibc
 enum ExclusiveRename: CaseIterable {
     /// A rename that fails if the name is taken. Supported by local file systems.
     case rename
-    /// A hard link; the old name is removed later. Supported by network file systems.
+    /// A hard link; the caller must remove the old name. Supported by network file systems.
     case link
     /// An empty file reserves the name first, and is then replaced. A crash in between leaves the
     /// empty file, which no restore accepts.
@@ -37,7 +37,7 @@ enum ExclusiveRename: CaseIterable {
             let file = open(new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
             guard file >= 0 else { return false }
             close(file)
-            guard Glibc.rename(old, new) != 0 else { return true }
+            if Glibc.rename(old, new) == 0 { return true }
             let reason = errno
             unlink(new)
             errno = reason

@@ -9,8 +9,8 @@
 //     ended 12                           by --revoked or --end-all
 //     crc32c 5f0a91c2                    of the lines above
 //
-// A node that was added to a restored cluster has the same `state`, and no other lines. Nodes with
-// different states refuse each other (PeerWire, DataOrigin.swift).
+// A node that was added to a restored cluster has the same `state`, and no lines about the backup.
+// Nodes with different states refuse each other (PeerWire, DataOrigin.swift).
 
 import Bytes
 package import PeerWire

@@ -7,7 +7,8 @@ extension SnapshotFiles {
     /// A snapshot that could not be resealed. It is unchanged.
     package typealias Failure = (file: String, error: LogStoreError)
 
-    /// Returns the keys with which snapshots are sealed. `nil`: some are unencrypted.
+    /// Returns the keys with which snapshots are sealed. The set contains `nil` if some are
+    /// unencrypted.
     package func keysInUse() throws(LogStoreError) -> Set<KeyID?> {
         var keys: Set<KeyID?> = []
         for name in try names() {
@@ -16,7 +17,8 @@ extension SnapshotFiles {
                 guard let reader = try reader(of: name.group, at: name.position) else { continue }
                 keys.insert(reader.key)
             } catch {
-                // No key can help with damaged files, but an unreadable one may need its key later.
+                // Skip a corrupt file, which no key can open. But a read error may be temporary, so
+                // the key of that file may still be needed: throw.
                 if case .damage(.unreadable) = error { throw error }
                 guard case .damage = error else { throw error }
             }

@@ -138,8 +138,9 @@ package struct SnapshotFiles: Sendable {
         return (nil, unusable)
     }
 
-    /// Renames a file so that it no longer counts as a snapshot: otherwise the next snapshot would
-    /// replace a valid one. It is not removed, because the operator may want to examine it.
+    /// Renames a file so that it no longer counts as a snapshot: otherwise it would be one of the
+    /// two that are kept, and storing the next snapshot would remove a valid one. The file is not
+    /// removed, because the operator may want to examine it.
     func setAside(_ name: SnapshotName, because error: LogStoreError) throws(LogStoreError)
         -> SkippedSnapshot
     {

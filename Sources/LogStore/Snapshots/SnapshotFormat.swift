@@ -7,22 +7,26 @@
 //                2 bytes   group
 //                16 bytes  term and index of the last entry that the snapshot covers
 //                2 bytes   length of the membership, and that many bytes (`Membership.encoded`)
-//                40 bytes  if sealed: master key and salt (`SealedHead`)
+//                40 bytes  if sealed: the master key's id, and a salt (`SealedHead`)
 //                4 bytes   CRC-32C of the header so far
-//     section    1 byte    kind: 1 uncompressed, 2 an LZ4 block, 3 sealed
-//     (many)     4 bytes   length in the file
-//                4 bytes   length before compression
+//
+//     for each section:
+//     frame      1 byte    kind: 1 uncompressed, 2 compressed with LZ4, 3 sealed
+//                4 bytes   length of the section in the file
+//                4 bytes   its original length, before compression or sealing
 //                4 bytes   CRC-32C of the 9 bytes before and of the section
-//                ...       the section
+//     section    ...       the section's bytes
+//
 //     trailer    1 byte    kind: 0
 //                8 bytes   number of sections
-//                8 bytes   sum of their lengths before compression
-//                16 bytes  chain value over the header and all sections
+//                8 bytes   sum of their original lengths
+//                16 bytes  chain value: a running hash of the header and of each section with its
+//                          frame (`ChainValue.continued`)
 //                4 bytes   CRC-32C of the trailer
 //                16 bytes  if sealed: a tag that authenticates the trailer
 //
 // The file ends there. The caller defines the content of the sections. The checksums detect changed
-// bytes; the chain detects sections that are missing, repeated or from another snapshot; the
+// bytes; the chain value detects sections that are missing, repeated or from another snapshot; the
 // trailer detects an early end. Sealed sections are not compressed, because their length would
 // reveal what the sessions in them have in common.
 
@@ -53,10 +57,12 @@ enum SnapshotFormat {
         case sealed = 3
     }
 
-    /// The frame before the bytes of a section.
+    /// The fields that precede each section.
     struct Frame: Hashable {
         var kind: Kind
+        /// The length of the section in the file.
         var byteCount: Int
+        /// The length before compression or sealing.
         var originalCount: Int
         var checksum: UInt32
     }
@@ -67,22 +73,23 @@ enum SnapshotFormat {
         var bytes: UInt64 = 0
         var chain: ChainValue
 
-        mutating func add(_ block: ArraySlice<UInt8>, originalCount: Int) {
+        /// Counts a section. `framed` is its frame and its bytes, as they are in the file.
+        mutating func add(_ framed: ArraySlice<UInt8>, originalCount: Int) {
             sections += 1
             bytes += UInt64(originalCount)
-            chain = chain.continued(by: block)
+            chain = chain.continued(by: framed)
         }
     }
 
     // MARK: Writing
 
-    /// Encodes the header. `head` is set if the sections will be sealed.
-    static func encode(_ header: SnapshotHeader, _ head: SealedHead? = nil) -> [UInt8] {
+    /// Encodes the header. `sealedHead` is set if the sections will be sealed.
+    static func encode(_ header: SnapshotHeader, _ sealedHead: SealedHead? = nil) -> [UInt8] {
         let membership = header.mark.membership.encoded
         let capacity = fixedHeaderBytes + membership.count + SealedHead.byteCount + 4
         var writer = ByteWriter(capacity: capacity)
         writer.write(magic)
-        writer.write(head == nil ? version : sealedVersion)
+        writer.write(sealedHead == nil ? version : sealedVersion)
         writer.write(header.cluster.high)
         writer.write(header.cluster.low)
         writer.write(header.group.rawValue)
@@ -90,31 +97,32 @@ enum SnapshotFormat {
         writer.write(header.mark.position.index.rawValue)
         writer.write(UInt16(membership.count))
         writer.write(membership)
-        head?.write(to: &writer)
+        sealedHead?.write(to: &writer)
         writer.write(CRC32C.checksum(writer.bytes))
         return writer.bytes
     }
 
-    /// Encodes a section with its frame: sealed with `number` if there is a seal, otherwise
-    /// compressed if that makes it smaller.
+    /// Encodes a section with its frame: sealed if there is a seal, otherwise compressed if that
+    /// makes it smaller. `number` counts the file's sections from 0.
     static func encode(
         section: ArraySlice<UInt8>,
         _ seal: SnapshotSeal? = nil,
         number: UInt64 = 0
     ) -> [UInt8] {
         if let seal {
-            return frame(.sealed, seal.encrypt(section, number: number)[...], of: section.count)
+            let ciphertext = seal.encrypt(section, number: number)
+            return prependFrame(.sealed, to: ciphertext[...], originalCount: section.count)
         }
         guard let compressed = LZ4Block.compress(section) else {
-            return frame(.uncompressed, section, of: section.count)
+            return prependFrame(.uncompressed, to: section, originalCount: section.count)
         }
-        return frame(.compressed, compressed[...], of: section.count)
+        return prependFrame(.compressed, to: compressed[...], originalCount: section.count)
     }
 
-    private static func frame(
+    private static func prependFrame(
         _ kind: Kind,
-        _ bytes: ArraySlice<UInt8>,
-        of originalCount: Int
+        to bytes: ArraySlice<UInt8>,
+        originalCount: Int
     ) -> [UInt8] {
         var writer = ByteWriter(capacity: frameBytes + bytes.count)
         writer.write(kind.rawValue)
@@ -126,6 +134,7 @@ enum SnapshotFormat {
         return writer.bytes
     }
 
+    /// Encodes the trailer, without the authentication tag of a sealed file.
     static func encode(_ totals: Totals) -> [UInt8] {
         var writer = ByteWriter(capacity: trailerBytes)
         writer.write(Kind.trailer.rawValue)
@@ -160,7 +169,7 @@ enum SnapshotFormat {
     /// Decodes the header at the start of `bytes`; `nil` if the header is incomplete.
     static func headerIfComplete(
         _ bytes: [UInt8]
-    ) throws(DecodeError) -> (header: SnapshotHeader, head: SealedHead?)? {
+    ) throws(DecodeError) -> (header: SnapshotHeader, sealedHead: SealedHead?)? {
         guard bytes.count >= fixedHeaderBytes else { return nil }
         let rest = try headerRestBytes(Array(bytes.prefix(fixedHeaderBytes)))
         guard bytes.count >= fixedHeaderBytes + rest else { return nil }
@@ -176,11 +185,12 @@ enum SnapshotFormat {
         else { throw .invalid("position of a snapshot") }
     }
 
+    /// Decodes a complete header, whose fixed part has passed `headerRestBytes`.
     static func header(
         _ bytes: [UInt8]
-    ) throws(DecodeError) -> (header: SnapshotHeader, head: SealedHead?) {
+    ) throws(DecodeError) -> (header: SnapshotHeader, sealedHead: SealedHead?) {
         var reader = try ByteReader(checked: bytes[...])
-        // The magic bytes and the version were already checked.
+        // Skip the magic bytes.
         _ = try reader.readBytes(count: 4)
         let isSealed = try reader.readUInt8() == sealedVersion
         let cluster = ClusterID(high: try reader.readUInt64(), low: try reader.readUInt64())
@@ -191,15 +201,15 @@ enum SnapshotFormat {
         try check(LogPosition(term: term, index: index))
         guard let membership = Membership(encoded: try reader.readBytes(count: membershipBytes))
         else { throw .invalid("membership of a snapshot") }
-        let head = isSealed ? try SealedHead(from: &reader) : nil
+        let sealedHead = isSealed ? try SealedHead(from: &reader) : nil
         try reader.expectEnd()
         let position = LogPosition(term: term, index: index)
         let mark = SnapshotMark(position: position, membership: membership)
-        return (SnapshotHeader(cluster: cluster, group: group, mark: mark), head)
+        return (SnapshotHeader(cluster: cluster, group: group, mark: mark), sealedHead)
     }
 
-    /// Decodes the frame of a section other than the trailer.
-    static func frame(_ bytes: [UInt8]) throws(DecodeError) -> Frame {
+    /// Decodes the frame of a section. Throws if `bytes` is the start of the trailer.
+    static func decodeFrame(_ bytes: [UInt8]) throws(DecodeError) -> Frame {
         var reader = ByteReader(bytes)
         let tag = try reader.readUInt8()
         guard let kind = Kind(rawValue: tag), kind != .trailer else { throw .unknownTag(tag) }
@@ -218,23 +228,23 @@ enum SnapshotFormat {
         )
     }
 
-    static func verifyChecksum(_ block: [UInt8], _ frame: Frame) throws(DecodeError) {
-        let seed = CRC32C.checksum(block[..<(frameBytes - 4)])
-        guard CRC32C.checksum(block[frameBytes...], seed: seed) == frame.checksum else {
+    static func verifyChecksum(_ framed: [UInt8], _ frame: Frame) throws(DecodeError) {
+        let seed = CRC32C.checksum(framed[..<(frameBytes - 4)])
+        guard CRC32C.checksum(framed[frameBytes...], seed: seed) == frame.checksum else {
             throw .checksumMismatch
         }
     }
 
-    /// Decodes a section from the bytes of its frame and its content. It must be sealed if, and
-    /// only if, there is a seal.
-    static func section(
-        _ block: [UInt8],
+    /// Decodes a section. `framed` is its frame and its bytes, as they are in the file. The section
+    /// must be sealed if, and only if, there is a seal.
+    static func decodeSection(
+        _ framed: [UInt8],
         _ frame: Frame,
         _ seal: SnapshotSeal? = nil,
         number: UInt64 = 0
     ) throws(DecodeError) -> ArraySlice<UInt8> {
-        try verifyChecksum(block, frame)
-        let bytes = block[frameBytes...]
+        try verifyChecksum(framed, frame)
+        let bytes = framed[frameBytes...]
         guard (frame.kind == .sealed) == (seal != nil) else {
             throw .invalid("kind of a snapshot section")
         }
@@ -267,7 +277,7 @@ enum SnapshotFormat {
         return total
     }
 
-    static func totals(_ bytes: [UInt8]) throws(DecodeError) -> Totals {
+    static func decodeTrailer(_ bytes: [UInt8]) throws(DecodeError) -> Totals {
         var reader = try ByteReader(checked: bytes[...])
         let tag = try reader.readUInt8()
         guard tag == Kind.trailer.rawValue else { throw .unknownTag(tag) }

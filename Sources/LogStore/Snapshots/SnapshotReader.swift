@@ -14,7 +14,8 @@ package final class SnapshotReader: Sendable {
     private let keys: SealingKeys
     /// The key with which the sections are sealed (encrypted). `nil`: unencrypted.
     package let key: KeyID?
-    /// Distinguishes this file from a resealed copy with the same name.
+    /// The checksum of the header, which distinguishes this file from a resealed copy with the same
+    /// name.
     package let tag: UInt32
 
     /// Throws `LogStoreError.damage` if the file's header does not match its name.
@@ -29,7 +30,7 @@ package final class SnapshotReader: Sendable {
         do {
             let scanner = try SnapshotScanner(file, keys)
             header = scanner.header
-            key = scanner.head?.key
+            key = scanner.sealedHead?.key
             tag = scanner.tag
         } catch {
             throw error.damage(of: file)
@@ -72,8 +73,8 @@ package final class SnapshotReader: Sendable {
         }
     }
 
-    /// Returns the maximum size that the file would have if it were sealed, computed from its
-    /// trailer. Sealed sections are not compressed.
+    /// Returns the maximum size that this unencrypted file would have if it were sealed, computed
+    /// from its trailer. Sealed sections are not compressed.
     func sealedByteCount() throws(LogStoreError) -> UInt64 {
         let trailerBytes = UInt64(SnapshotFormat.trailerBytes)
         let start = byteCount - min(byteCount, trailerBytes)
@@ -84,7 +85,7 @@ package final class SnapshotReader: Sendable {
             throw ScanFailure.io(error).damage(of: file)
         }
         do {
-            return try SnapshotFormat.sealedByteCount(SnapshotFormat.totals(trailer))
+            return try SnapshotFormat.sealedByteCount(SnapshotFormat.decodeTrailer(trailer))
         } catch {
             throw ScanFailure.invalid(error).damage(of: file)
         }

@@ -53,7 +53,7 @@ package final class SnapshotReceiver {
     private func readHeader(_ bytes: ArraySlice<UInt8>) throws(LogStoreError) {
         guard let start = partialHeader else { return }
         let buffered = start + bytes.prefix(SnapshotFormat.headerBytesMax)
-        let found: (header: SnapshotHeader, head: SealedHead?)?
+        let found: (header: SnapshotHeader, sealedHead: SealedHead?)?
         do {
             found = try SnapshotFormat.headerIfComplete(buffered)
         } catch {
@@ -62,11 +62,11 @@ package final class SnapshotReceiver {
         partialHeader = found == nil ? buffered : nil
         guard let found else { return }
         guard found.header == header else { throw ScanFailure.otherSnapshot.refusal(of: header) }
-        guard let head = found.head else { return }
-        guard files.keys.has(head.key) else {
-            throw ScanFailure.missingKey(head.key).refusal(of: header)
+        guard let sealedHead = found.sealedHead else { return }
+        guard files.keys.has(sealedHead.key) else {
+            throw ScanFailure.missingKey(sealedHead.key).refusal(of: header)
         }
-        key = head.key
+        key = sealedHead.key
     }
 
     /// Checks the complete file, and passes its sections to `body`. Throws

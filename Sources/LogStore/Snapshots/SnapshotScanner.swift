@@ -14,7 +14,8 @@ enum ScanFailure: Error {
     case io(LogStoreError)
 
     static let truncated = ScanFailure.invalid(.truncated)
-    /// The file holds a different snapshot than expected, as after a misdirected write.
+    /// The file holds a different snapshot than expected, as after a misdirected write. It is
+    /// reported as a checksum mismatch, so that it counts as a disk fault (`Damage.isDiskFault`).
     static let otherSnapshot = ScanFailure.invalid(.checksumMismatch)
     static let misplacedChunk = ScanFailure.invalid(.invalid("offset of a snapshot chunk"))
 
@@ -54,7 +55,7 @@ struct SnapshotScanner {
     private var totals = SnapshotFormat.Totals(chain: ChainValue(high: 0, low: 0))
     let header: SnapshotHeader
     /// The master key id and salt, if the sections are sealed.
-    let head: SealedHead?
+    let sealedHead: SealedHead?
 
     init(_ file: ReadableFile, _ keys: SealingKeys?) throws(ScanFailure) {
         self.file = file
@@ -64,7 +65,7 @@ struct SnapshotScanner {
             let count = try Self.headerRestBytes(fixed)
             let rest = try Self.read(file, at: UInt64(fixed.count), count: count)
             headerBytes = fixed + rest
-            (header, head) = try SnapshotFormat.header(headerBytes)
+            (header, sealedHead) = try SnapshotFormat.header(headerBytes)
             totals.chain = ChainHash.value(of: headerBytes)
             offset = UInt64(headerBytes.count)
         } catch {
@@ -72,14 +73,15 @@ struct SnapshotScanner {
         }
     }
 
-    /// The header's own checksum, which covers the salt.
+    /// The header's checksum (not an authentication tag). It covers the random salt, so it changes
+    /// when the file is resealed.
     var tag: UInt32 { headerBytes.suffix(4).reduce(0) { $0 << 8 | UInt32($1) } }
 
     /// Creates the seal if the sections are sealed.
     private mutating func openSeal() throws(ScanFailure) {
-        guard let head, let keys, seal == nil else { return }
+        guard let sealedHead, let keys, seal == nil else { return }
         do {
-            let context = try keys.resume(head, purpose: SnapshotSeal.purpose)
+            let context = try keys.resume(sealedHead, purpose: SnapshotSeal.purpose)
             seal = SnapshotSeal(context, header: headerBytes)
         } catch {
             switch error {
@@ -99,12 +101,12 @@ struct SnapshotScanner {
                 try readTrailer()
                 return nil
             }
-            let frame = try Self.frame(start)
+            let frame = try Self.decodeFrame(start)
             let body = try Self.read(file, at: offset + UInt64(start.count), count: frame.byteCount)
-            let block = start + body
-            let section = try section(block, frame)
-            totals.add(block[...], originalCount: frame.originalCount)
-            offset += UInt64(block.count)
+            let framed = start + body
+            let section = try decodeSection(framed, frame)
+            totals.add(framed[...], originalCount: frame.originalCount)
+            offset += UInt64(framed.count)
             return section
         } catch {
             throw Self.failure(error)
@@ -124,33 +126,34 @@ struct SnapshotScanner {
         }
     }
 
-    private static func frame(_ start: [UInt8]) throws(DecodeError) -> SnapshotFormat.Frame {
+    private static func decodeFrame(_ start: [UInt8]) throws(DecodeError) -> SnapshotFormat.Frame {
         do {
-            return try SnapshotFormat.frame(start)
+            return try SnapshotFormat.decodeFrame(start)
         } catch {
             throw .checksumMismatch
         }
     }
 
-    private func section(
-        _ block: [UInt8],
+    private func decodeSection(
+        _ framed: [UInt8],
         _ frame: SnapshotFormat.Frame
     ) throws(DecodeError) -> ArraySlice<UInt8> {
-        guard keys == nil, head != nil else {
-            return try SnapshotFormat.section(block, frame, seal, number: totals.sections)
+        let isSealedWithoutKeys = sealedHead != nil && keys == nil
+        guard isSealedWithoutKeys else {
+            return try SnapshotFormat.decodeSection(framed, frame, seal, number: totals.sections)
         }
         guard frame.kind == .sealed else { throw .invalid("kind of a snapshot section") }
-        try SnapshotFormat.verifyChecksum(block, frame)
+        try SnapshotFormat.verifyChecksum(framed, frame)
         return []
     }
 
     private mutating func readTrailer() throws {
         let bytes = try Self.read(file, at: offset, count: SnapshotFormat.trailerBytes)
-        guard try SnapshotFormat.totals(bytes) == totals else {
+        guard try SnapshotFormat.decodeTrailer(bytes) == totals else {
             throw DecodeError.invalid("totals of a snapshot")
         }
         var end = offset + UInt64(bytes.count)
-        if head != nil {
+        if sealedHead != nil {
             let tag = try Self.read(file, at: end, count: SealingContext.tagByteCount)
             try seal?.check(tag[...], of: bytes)
             end += UInt64(tag.count)
@@ -162,7 +165,7 @@ struct SnapshotScanner {
 
     /// Checks only the authentication tag at the file's end, if it has one.
     mutating func checkEnd() throws(ScanFailure) {
-        guard head != nil else { return }
+        guard sealedHead != nil else { return }
         try openSeal()
         let count = SnapshotFormat.trailerBytes + SealingContext.tagByteCount
         guard file.byteCount >= UInt64(count) else { throw .truncated }

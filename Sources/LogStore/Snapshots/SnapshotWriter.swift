@@ -34,9 +34,9 @@ package final class SnapshotWriter {
     package func append(_ section: ArraySlice<UInt8>) throws(LogStoreError) {
         precondition(!isFinished)
         precondition(section.count <= Limits.snapshotSectionBytesMax)
-        let block = SnapshotFormat.encode(section: section, seal, number: totals.sections)
-        totals.add(block[...], originalCount: section.count)
-        try file.append(block[...])
+        let framed = SnapshotFormat.encode(section: section, seal, number: totals.sections)
+        totals.add(framed[...], originalCount: section.count)
+        try file.append(framed[...])
     }
 
     /// Makes the snapshot durable and visible to recovery. `level` is the group's cluster level.
