@@ -2,9 +2,9 @@
 // too much.
 //
 // In: the program with its arguments, and a time limit. Out: how it ended, and what it printed. It
-// must never leave a child process or a descriptor behind, must never run a shell, and must never
-// wait without a limit. It blocks its thread and polls the child every few milliseconds instead of
-// waiting for signals, which belong to the whole process.
+// must never leak a descriptor, run a shell, or wait without a limit. It leaves the command running
+// only if it cannot be killed. It blocks its thread and polls the child every few milliseconds
+// instead of waiting for signals, which belong to the whole process.
 
 import Foundation
 import Glibc
@@ -167,7 +167,8 @@ private struct Child {
         }
     }
 
-    /// Reads available output, waiting at most this long. Returns whether there was any.
+    /// Reads available output, waiting at most this long. Returns `false` if no stream was ready,
+    /// and `true` if there may be more to read.
     private mutating func receive(waiting milliseconds: CInt) -> Bool {
         let count = poll(&streams, nfds_t(streams.count), milliseconds)
         // Interrupted: the caller checks the time and calls again.

@@ -1,5 +1,5 @@
-// The creation time of a key, as information for operators who rotate keys; no decision depends on
-// it. Its text is an ISO 8601 UTC time to the second, in exactly one form: 2026-11-27T22:40:00Z.
+// A time that operators read, such as when a key was created or a backup was taken. Its text is an
+// ISO 8601 UTC time to the second, in exactly one form: 2026-11-27T22:40:00Z.
 
 import Glibc
 

@@ -1,6 +1,7 @@
-// Reads and writes a key ring in a file. The file is read only if no other user can have read or
-// changed it (`KeyFileAccess`). It is replaced atomically: after a power cut the old or the new
-// ring is there, never a mixture, and other users can never read the new file, not even briefly.
+// Reads and writes a key ring in a file. The file is read only if no other user can change it, and
+// at most a trusted group can read it (`KeyFileAccess`). It is replaced atomically: after a power
+// cut the old or the new ring is there, never a mixture, and the new file is never open to more
+// users than that, not even briefly.
 //
 // In: a path, and a ring to write. Out: the ring in the file. It must never write a key to any file
 // except this one and the temporary file that replaces it.
@@ -37,7 +38,8 @@ package enum KeyFile {
     }
 
     /// Locks the file against other processes that call this, until this process ends. Call it
-    /// before reading a ring that is to be changed. Waits while another process has the lock.
+    /// before reading a ring that is to be changed. Waits up to `Limits.lockTimeout` if another
+    /// process has the lock.
     package static func lock(_ path: String) throws(KeySourceError) {
         // A separate, empty file, because each change replaces the keys file. It is never removed:
         // otherwise two processes could each lock a file of this name.
@@ -72,8 +74,8 @@ package enum KeyFile {
             throw .systemError("lstat", path)
         }
         let temporary = path + ".new"
-        // Removes a file that a crash has left, which may have any mode. If this fails, the next
-        // call reports it.
+        // Removes a file that a crash has left, which may have any mode. If this fails,
+        // `createFile` reports it.
         unlink(temporary)
         do throws(KeySourceError) {
             try createFile(temporary, ring.encoded, for: group)

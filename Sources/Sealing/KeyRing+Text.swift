@@ -6,10 +6,10 @@
 //     key 0b3c30a370dd23a0 2027-11-27T09:12:31Z 64 hexadecimal digits
 //     crc32c 5f0a91c2        (of the lines above)
 //
-// The keys are in the order in which they were added. Line ends, blanks and empty lines are
-// ignored, because vaults, editors and copying change them. The input is untrusted: parsing never
-// traps, and errors never quote a line with a key. The bytes of a key are read directly from the
-// input; only other words become strings.
+// The keys are in the order in which they were added. The style of line ends, extra blanks and
+// empty lines are ignored, because vaults, editors and copying change them. The input is untrusted:
+// parsing never traps, and errors never quote a line with a key. The bytes of a key are read
+// directly from the input; only other words become strings.
 
 import Bytes
 

@@ -6,7 +6,7 @@ package enum KeySource: Hashable, Sendable {
     /// The program and its arguments.
     case command([String])
 
-    /// Reads the ring. Blocks the thread for at most `KeyCommand.limit`.
+    /// Reads the ring. Blocks the thread; a command is killed after `KeyCommand.limit`.
     package func read() throws(KeySourceError) -> KeyRing {
         switch self {
         case .file(let path): try KeyFile.read(path)

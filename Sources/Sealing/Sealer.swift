@@ -6,14 +6,14 @@
 //     master key, salt, purpose --HKDF-SHA256--> key of the object
 //     0 0 0 0, number (8 bytes, big-endian)      nonce of one box in it
 //
-// All security depends on this rule: a context is used for one object (a row, a snapshot's file, a
-// backup), whose salt is drawn at random when the object is created, and no number is used twice in
-// it. Two boxes with the same key and nonce reveal both plaintexts and allow forgeries. So a nonce
-// must never be derived from a term and an index, or from anything else that repeats when a disk
-// image is restored: then the same term and index are written again, with different data. Nor may a
-// process append to an object after a restart with `resume`, which is only for reading. The purpose
-// separates the keys of different kinds of objects; change it whenever the meaning of the sealed
-// data changes.
+// All security depends on this rule: a context is used for one object (a journal row or a snapshot
+// file), whose salt is drawn at random when the object is created, and no number is used twice in
+// it. Two boxes with the same key and nonce reveal the XOR of their plaintexts and allow forgeries.
+// So a nonce must never be derived from a term and an index, or from anything else that repeats
+// when a disk image is restored: then the same term and index are written again, with different
+// data. A context from `resume` is only for reading: sealing with it could repeat a number. The
+// purpose separates the keys of different kinds of objects; change it whenever the meaning of the
+// sealed data changes.
 //
 // Opened data is returned as a whole, and only if it is authentic. Lengths are not hidden.
 

@@ -13,7 +13,7 @@ extension String {
             default: false
             }
         }
-        guard !isShellSafe || isEmpty else { return self }
+        if isShellSafe, !isEmpty { return self }
         let parts = split(separator: "'", omittingEmptySubsequences: false)
         return "'" + parts.joined(separator: "'\\''") + "'"
     }
