@@ -39,7 +39,7 @@ struct ConnectionMachine<Caller> {
         case connecting
         /// HELLO was sent. Next: `ready` with its reply.
         case handshaking
-        /// Requests are sent. Back to `handshaking` after a long silence.
+        /// Requests are sent. Back to `handshaking` if a request comes after `Bounds.idle`.
         case ready
         /// The connection has ended and no caller is waiting.
         case closed
@@ -55,7 +55,7 @@ struct ConnectionMachine<Caller> {
 
     private(set) var phase = Phase.connecting
     private let bounds: Bounds
-    /// When the connect began, or HELLO was last sent.
+    /// When the connect began, or when HELLO was sent again after an idle time.
     private var handshakeStartedAt: NIODeadline
     private var waiting = CircularBuffer<Request>()
     private var inFlight = CircularBuffer<InFlightRequest>()
@@ -97,7 +97,8 @@ struct ConnectionMachine<Caller> {
         return true
     }
 
-    /// Returns the bytes of the next request, if one may be sent now. The caller must write them.
+    /// Returns the bytes of the next request, if one may be sent now. From then on the request
+    /// counts as sent, so the bytes must be written.
     mutating func nextToSend(now: NIODeadline) -> ByteBuffer? {
         guard phase == .ready, inFlight.count < bounds.inFlight else { return nil }
         guard let request = waiting.popFirst() else { return nil }

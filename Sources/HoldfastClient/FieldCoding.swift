@@ -3,9 +3,9 @@
 // other languages can read them one by one.
 //
 // The members of the JSON object are copied as text; their contents are not parsed. Reading ignores
-// a field that is not exactly one JSON value, so that a field written by other code can neither
-// inject a member nor make the whole value unreadable. It also ignores empty fields, which
-// properties leave behind when they become `nil`.
+// a field that is not exactly one JSON value, so that a field written by other code cannot inject a
+// member. If a non-optional property needs that field, decoding fails. Reading also ignores empty
+// fields, which properties leave behind when they become `nil`.
 //
 // A session may lack fields: a plain login stores none, and an older application release may have
 // had fewer properties. The caller's initial value supplies the missing fields. Without an initial
@@ -52,7 +52,8 @@ enum FieldCoding {
     }
 
     /// Decodes the members. A missing required member gets its default. If there is no default, it
-    /// gets an empty array, or an empty object if the property is a dictionary.
+    /// gets an empty array, or an empty object if the property is a dictionary. A member whose
+    /// field is in `stored` but is not JSON gets neither: an update would hide or overwrite it.
     private static func decoded<Value: Decodable>(
         _ type: Value.Type,
         _ members: [String: [UInt8]],

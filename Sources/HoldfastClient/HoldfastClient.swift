@@ -53,9 +53,10 @@ public final class HoldfastClient: Service, Sendable {
         enum Phase { case open, draining, closed }
 
         var phase = Phase.open
-        var isRunning = false
+        var wasRunCalled = false
         /// Calls in progress.
         var calls = 0
+        /// Set by `drain`; completed when the last call ends.
         var drained: EventLoopPromise<Void>?
     }
 
@@ -119,8 +120,8 @@ public final class HoldfastClient: Service, Sendable {
     /// - Throws: ``HoldfastError`` with code `invalidArgument` if `run` was called before.
     public func run() async throws {
         let isFirst = lifecycle.withLockedValue { lifecycle in
-            defer { lifecycle.isRunning = true }
-            return !lifecycle.isRunning
+            defer { lifecycle.wasRunCalled = true }
+            return !lifecycle.wasRunCalled
         }
         guard isFirst else { throw HoldfastError.invalid("a client can be run only once") }
         await cancelWhenGracefulShutdown {

@@ -22,7 +22,7 @@ final class Node: Sendable {
         var connections: [Connection?]
         /// Index of the connection that the next request uses.
         var nextIndex = 0
-        /// Failed connects since the last success.
+        /// Connections that ended or failed to open since the last reply to HELLO.
         var failures = 0
         /// No connection is opened before this time.
         var backOffEnd: NIODeadline?
@@ -30,6 +30,7 @@ final class Node: Sendable {
         var reason = ""
         /// Indexes of the connections for which a probe is running.
         var activeProbes: Set<Int> = []
+        /// Whether the client has shut down, or has retired this node.
         var isShutDown = false
     }
 
@@ -63,7 +64,8 @@ final class Node: Sendable {
         }
     }
 
-    /// Returns the next connection in round-robin order. It may still be connecting.
+    /// Returns the next connection in round-robin order. It may still be connecting. Fails during
+    /// the backoff after a connection has ended, and after shutdown.
     func connection(now: NIODeadline) -> Result<Connection, AttemptFailure> {
         let (connection, isNew, reason): (Connection?, Bool, String) = state.withLockedValue {
             state in

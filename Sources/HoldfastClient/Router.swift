@@ -44,8 +44,9 @@ final class Router: Sendable {
 
     // MARK: Routing
 
-    /// Returns `target` if given, otherwise the slot's leader. If that node is `avoided` or
-    /// unreachable, picks a random node, preferably a reachable one. Returns `nil` after shutdown.
+    /// Returns `target` if given, otherwise the slot's leader. If that node is unknown, `avoided`
+    /// or unreachable, picks a random node, preferably a reachable one; `avoided` only if no other
+    /// node is known. Returns `nil` after shutdown.
     func node(
         for slot: UInt16?,
         target: NodeAddress?,
@@ -159,7 +160,7 @@ final class Router: Sendable {
     /// Waits, and returns `false` if the task was cancelled meanwhile.
     static func sleepUnlessCancelled(for duration: Duration) async -> Bool {
         do {
-            // Without a pause between attempts, clients would flood a cluster without a leader.
+            // Retries and polls pause here, so that they do not flood the cluster.
             try await Task.sleep(for: duration)
             return true
         } catch {

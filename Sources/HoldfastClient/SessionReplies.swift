@@ -1,6 +1,6 @@
-// Converts replies to results. A field that is missing or of the wrong type is a protocol violation
-// and never gets a default: a session must not count as valid because a reply could not be read.
-// Unknown fields are ignored, so that newer servers can add fields.
+// Converts map replies to results. A required entry that is missing or of the wrong type is a
+// protocol violation and never gets a default: a session must not count as valid because a reply
+// could not be read. Unknown entries are ignored, so that newer servers can add some.
 
 import HoldfastWire
 

@@ -1,12 +1,15 @@
-// Stores a Codable value of the application in a session, one field for each property. An update
-// writes only the fields that it changed, if the session still has the version that was read; if
-// another request has changed it, the update is retried.
+// Stores the application's attributes in a session. Attributes are one Codable value, stored as one
+// field for each property (see FieldCoding).
+//
+// An update reads all fields, applies the caller's change, and writes the fields that changed and
+// those that the session lacks. The write succeeds only if the session still has the version that
+// was read; otherwise the update starts again.
 
 extension Sessions {
     /// Maximum number of attempts of an update.
     private static let updateAttemptsMax = 8
 
-    /// Creates a session with a value.
+    /// Creates a session with attributes.
     ///
     /// - Parameters:
     ///   - subject: The session's owner, 1 to 1,024 bytes of UTF-8.
@@ -15,7 +18,8 @@ extension Sessions {
     ///     precedence.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its token, which is returned only here.
-    /// - Throws: ``HoldfastError``, as ``create(for:_:deadline:)``.
+    /// - Throws: ``HoldfastError``, as ``create(for:_:deadline:)``; with code `invalidArgument` if
+    ///   `attributes` cannot be encoded as a JSON object.
     public func create(
         for subject: String,
         attributes: some Encodable & Sendable,
@@ -27,9 +31,9 @@ extension Sessions {
         return try await create(for: subject, options, deadline: deadline)
     }
 
-    /// Changes the value in a session. Writes only the properties that `change` modifies and those
+    /// Changes a session's attributes. Writes only the properties that `change` modifies and those
     /// that the session lacks. If another request has changed the session meanwhile, `change` is
-    /// called again with the new value.
+    /// called again with the new attributes.
     ///
     /// ```swift
     /// try await client.sessions.update(Basket(), of: token) { $0.items.append("a book") }
@@ -41,10 +45,14 @@ extension Sessions {
     ///   - token: The session's token.
     ///   - origin: Where the token was presented from, for policies that bind sessions.
     ///   - deadline: Time limit for the whole call.
-    ///   - change: Changes the value. Runs on the caller's actor, perhaps several times.
-    /// - Returns: The value as it was stored; `nil` if the session is not valid.
-    /// - Throws: ``HoldfastError``: with ``HoldfastError/Refusal/conflict`` if other requests
-    ///   changed the session each time.
+    ///   - change: Changes the attributes. Runs on the caller's actor, perhaps several times.
+    /// - Returns: The attributes after the change; `nil` if the session is not valid.
+    /// - Throws: ``HoldfastError``. Its code is `undecodable` if the fields do not decode to
+    ///   `Attributes`, for example if the field of a non-optional property is not JSON. Its refusal
+    ///   is ``HoldfastError/Refusal/conflict`` in two cases. With outcome `notDone`, other requests
+    ///   changed the session during each of eight attempts. With outcome `unknown`, a write was
+    ///   resent and then conflicted, perhaps with itself: the update stops at once, since the
+    ///   change may already be stored.
     @discardableResult
     public nonisolated(nonsending) func update<Attributes: Codable & Sendable>(
         _ initial: Attributes,
@@ -56,19 +64,20 @@ extension Sessions {
         try await applyUpdate(initial: initial, token, origin, deadline, change)?.attributes
     }
 
-    /// Changes the value in a session without an initial value. Missing collections default to
+    /// Changes a session's attributes without an initial value. Missing collections default to
     /// empty; any other missing non-optional property is an error.
     ///
     /// - Parameters:
-    ///   - type: The type of the value. Fields that are not JSON are ignored.
+    ///   - type: The type of the attributes.
     ///   - token: The session's token.
     ///   - origin: Where the token was presented from, for policies that bind sessions.
     ///   - deadline: Time limit for the whole call.
-    ///   - change: Changes the value. Runs on the caller's actor, perhaps several times.
-    /// - Returns: The value as it was stored; `nil` if the session is not valid.
-    /// - Throws: ``HoldfastError``: with ``HoldfastError/Refusal/conflict`` if other requests
-    ///   changed the session each time, with code `undecodable` if the fields do not decode to the
-    ///   type.
+    ///   - change: Changes the attributes. Runs on the caller's actor, perhaps several times.
+    /// - Returns: The attributes after the change; `nil` if the session is not valid.
+    /// - Throws: ``HoldfastError``. Its code is `undecodable` if the fields do not decode to
+    ///   `type`, for example if the field of a non-optional property is not JSON. Its refusal is
+    ///   ``HoldfastError/Refusal/conflict`` in the same two cases as with an initial value: after
+    ///   eight attempts with outcome `notDone`, or at once with outcome `unknown`.
     @discardableResult
     public nonisolated(nonsending) func update<Attributes: Codable & Sendable>(
         _ type: Attributes.Type,
@@ -80,7 +89,7 @@ extension Sessions {
         try await applyUpdate(initial: nil, token, origin, deadline, change)?.attributes
     }
 
-    /// Runs the read-modify-write loop of `update`. Returns the stored value and the session after
+    /// Runs the read-modify-write loop of `update`. Returns the attributes and the session after
     /// the write; `nil` if the session is not valid.
     package nonisolated(nonsending) func applyUpdate<Attributes: Codable & Sendable>(
         initial: Attributes?,
@@ -104,25 +113,31 @@ extension Sessions {
             guard case .valid(var session) = validation else { return nil }
             let stored = session.fields
             var attributes = try FieldCoding.value(Attributes.self, of: stored, defaults: defaults)
+            // Compare two encodings by this client: `stored` may format the same JSON differently.
             let before = try FieldCoding.fields(of: attributes)
             change(&attributes)
-            let fields = try FieldCoding.fields(of: attributes)
-            let changed = Self.changes(fields, before, stored, hasInitial: !defaults.isEmpty)
-            guard !changed.isEmpty else { return (attributes, session) }
+            let after = try FieldCoding.fields(of: attributes)
+            let writes = Self.fieldsToWrite(
+                before: before,
+                after: after,
+                stored: stored,
+                hasInitial: !defaults.isEmpty
+            )
+            if writes.isEmpty { return (attributes, session) }
             do throws(HoldfastError) {
                 let version = try await set(
-                    changed,
+                    writes,
                     in: token,
                     ifVersion: session.state.version,
                     deadline: try budget.remaining()
                 )
                 guard let version else { return nil }
                 session.state.version = version
-                for (name, value) in changed { session.exactFields[name] = value }
+                for (name, value) in writes { session.exactFields[name] = value }
                 return (attributes, session)
             } catch {
-                // If an earlier attempt of this same write may have caused the conflict, applying
-                // the change again could apply it twice.
+                // Start again only if this write certainly stored nothing. A resent write may have
+                // conflicted with its own first copy, and `change` would then be applied twice.
                 guard error.refusal == .conflict, error.outcome == .notDone,
                     attempt < Self.updateAttemptsMax
                 else { throw error }
@@ -131,28 +146,35 @@ extension Sessions {
         }
     }
 
-    /// Returns the fields to write. Fields that the session lacks are written with any change, and
-    /// always if there is an initial value: the next request may pass a different initial value.
-    private static func changes(
-        _ fields: [String: [UInt8]],
-        _ before: [String: [UInt8]],
-        _ stored: [String: [UInt8]],
+    /// Returns the fields that the caller changed, and those that the session lacks.
+    ///
+    /// - Parameters:
+    ///   - before: The encoded attributes before the caller's change, defaults included.
+    ///   - after: The encoded attributes after the change.
+    ///   - stored: The fields that the session has.
+    ///   - hasInitial: Whether an initial value supplied the defaults. If so, they are written even
+    ///     if nothing changed, because the next request may pass a different initial value.
+    private static func fieldsToWrite(
+        before: [String: [UInt8]],
+        after: [String: [UInt8]],
+        stored: [String: [UInt8]],
         hasInitial: Bool
     ) -> [String: [UInt8]] {
-        var changed = fields.filter { before[$0.key] != $0.value }
-        // A property that became `nil` is not in the JSON.
-        for name in before.keys where fields[name] == nil { changed[name] = [] }
-        guard hasInitial || !changed.isEmpty else { return [:] }
-        // Other clients must be able to read the whole value.
-        return fields.filter { stored[$0.key, default: []].isEmpty }.merging(changed) { $1 }
+        var changed = after.filter { before[$0.key] != $0.value }
+        // JSON omits a property that became `nil`. Empty its field, which readers then ignore.
+        for name in before.keys where after[name] == nil { changed[name] = [] }
+        if changed.isEmpty, !hasInitial { return [:] }
+        // Store the defaults too, so that a client without them can decode the attributes.
+        let missing = after.filter { stored[$0.key, default: []].isEmpty }
+        return missing.merging(changed) { $1 }
     }
 }
 
 extension ValidSession {
-    /// Decodes the fields to an application value. Validate with `fields: .all` to use this.
+    /// Decodes the attributes from the fields. Validate with `fields: .all` to use this.
     ///
-    /// - Parameter type: The type of the value. Missing collections default to empty.
-    /// - Returns: The value.
+    /// - Parameter type: The type of the attributes. Missing collections default to empty.
+    /// - Returns: The attributes.
     /// - Throws: ``HoldfastError`` with code `undecodable` if the fields do not decode to the type.
     public func attributes<Attributes: Decodable>(
         _ type: Attributes.Type
@@ -160,10 +182,10 @@ extension ValidSession {
         try FieldCoding.value(type, of: fields)
     }
 
-    /// Decodes the fields to an application value. Validate with `fields: .all` to use this.
+    /// Decodes the attributes from the fields. Validate with `fields: .all` to use this.
     ///
     /// - Parameter initial: Supplies the properties that the session lacks.
-    /// - Returns: The value.
+    /// - Returns: The attributes.
     /// - Throws: ``HoldfastError`` with code `undecodable` if the fields do not decode to the type.
     public func attributes<Attributes: Codable>(
         _ initial: Attributes

@@ -59,6 +59,6 @@ public enum ProofOutcome: Hashable, Sendable {
     case proven
     /// The key or the challenge is wrong, or the challenge has expired.
     case notProven
-    /// The session has ended.
+    /// The session is not valid.
     case notValid
 }

@@ -158,10 +158,10 @@ public struct SessionEvents: AsyncSequence, Sendable {
         let interval: Duration
         var isFirst = true
 
-        /// Returns the next page that is not empty. The first page is returned even if it is empty,
-        /// so that the caller gets a cursor. Returns `nil` if the task was cancelled.
+        /// Returns the next page that has events or reports lost ones. The first page is returned
+        /// even if it is empty, so that the caller gets a cursor.
         ///
-        /// - Returns: The page.
+        /// - Returns: The page; `nil` if the task was cancelled.
         /// - Throws: ``HoldfastError``.
         public mutating func next() async throws -> EventPage? {
             while true {

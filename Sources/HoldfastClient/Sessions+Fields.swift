@@ -89,6 +89,7 @@ extension Sessions {
         guard !fields.isEmpty else { throw .invalid("no fields given") }
         guard version ?? 1 > 0 else { throw .invalid("the version must be above zero") }
         // Always send IFVERSION and REQ, or a field with either name would be parsed as an option.
+        // IFVERSION 0 accepts any version.
         var arguments = Arguments("SESSION", "SET", token.rawValue, "IFVERSION", "\(version ?? 0)")
         arguments.addOption("REQ", Self.requestID())
         for (name, value) in fields.values { arguments.list += [name, value] }

@@ -16,9 +16,9 @@ extension Sessions {
     ///   - deadline: Time limit for each request. The whole call takes at most `timeout` plus
     ///     `deadline`.
     /// - Returns: The lock; `held` if others held it for all of `timeout`.
-    /// - Throws: ``HoldfastError``. A cancelled call releases the lock, or its place in the queue,
-    ///   before it throws. If the outcome is unknown for another reason, the lock may be held until
-    ///   its lease ends.
+    /// - Throws: ``HoldfastError``. A cancelled call first tries for a few seconds to release the
+    ///   lock or its place in the queue. If that fails, or the outcome is unknown for another
+    ///   reason, the lock may be held until its lease ends.
     public func lock(
         _ token: SessionToken,
         lease: Duration,
@@ -65,7 +65,8 @@ extension Sessions {
             guard let fence else { return .notValid }
             if fence > 0 { return .locked(SessionLock(token: request.token, fence: fence)) }
             guard shouldQueue else { return .held }
-            // The server does not report that a lock is free. Polling keeps the place in the queue.
+            // The server sends no notification when the lock becomes free, so poll. Each request
+            // also keeps the caller's place in the queue.
             let remaining = ContinuousClock.now.duration(to: end)
             guard await Router.sleepUnlessCancelled(for: min(pause, remaining)) else {
                 throw Self.lockCancelled
@@ -174,7 +175,8 @@ private struct LockRequest {
 
     /// Releases the lock or the place in the queue, whichever the caller has by now.
     func withdraw() async {
-        // If the lock is free, this request takes it, for a millisecond.
+        // A request without WAIT leaves the queue, and returns the fencing number if this caller
+        // has the lock. If the lock is free, the request takes it, so ask for the shortest lease.
         let fence = try? await send(lease: 1, shouldQueue: false, Limits.lockReleaseTimeout)
         guard let fence, fence > 0 else { return }
         let lock = SessionLock(token: token, fence: fence)

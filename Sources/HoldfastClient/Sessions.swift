@@ -5,10 +5,12 @@ import HoldfastWire
 
 /// The operations on login sessions; see ``HoldfastClient/sessions``.
 ///
-/// Methods throw ``HoldfastError`` only if the cluster could not execute the call: an ended session
-/// is a result. A call is retried until its deadline and takes effect at most once. Calling again
-/// after an error is a new request; each method documents the consequences. `deadline` limits the
-/// whole call and must be above zero; `nil` means ``HoldfastClient/Configuration/deadline``.
+/// Methods throw ``HoldfastError`` if a call is invalid, is refused, or gets no usable reply. An
+/// ended session is a result, not an error.
+///
+/// A call is retried until its deadline and takes effect at most once. Calling again after an error
+/// is a new request; each method documents the consequences. `deadline` limits the whole call and
+/// must be above zero; `nil` means ``HoldfastClient/Configuration/deadline``.
 public struct Sessions: Sendable {
     let client: HoldfastClient
 
@@ -195,13 +197,13 @@ public struct Sessions: Sendable {
     // MARK: Helpers
 
     private func revoke(
-        _ name: String,
+        _ tokenOrHandle: String,
         _ slot: UInt16,
         _ reason: String?,
         _ actor: String?,
         _ deadline: Duration?
     ) async throws(HoldfastError) -> Bool {
-        var arguments = Arguments("SESSION", "REVOKE", name)
+        var arguments = Arguments("SESSION", "REVOKE", tokenOrHandle)
         arguments.addOption("REASON", reason)
         arguments.addOption("BY", actor)
         let reply = try await send(arguments, slot, .idempotent, deadline)

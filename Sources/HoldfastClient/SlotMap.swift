@@ -5,7 +5,7 @@
 import HoldfastWire
 
 struct SlotMap: Sendable {
-    /// Nodes that lead a slot, each once, in the order of their first slot.
+    /// Every node that was named as a leader, each once. After a redirection, one may lead no slot.
     private(set) var nodes: [NodeAddress] = []
     /// For each slot, the index in `nodes` of its leader, or `noNode`.
     private var leaders: [UInt16]

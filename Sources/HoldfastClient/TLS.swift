@@ -1,5 +1,5 @@
-// Encrypts the client's connections. Certificates are read when a connection is opened, and again
-// if their file has changed since.
+// Encrypts the client's connections. The trusted certificates are read each time a connection is
+// opened; the TLS context is rebuilt only if they have changed.
 
 import NIOConcurrencyHelpers
 import NIOCore
