@@ -1,9 +1,9 @@
 // Adds login sessions to Hummingbird: reads the session cookie of a request, gives handlers the
 // session, and sets the cookie of the response.
 //
-// It must never: accept an id that the store does not know; treat a request as not logged in if the
-// store cannot be reached (that is a 503); leave the old id valid after a login; expose the id to
-// scripts or unencrypted connections.
+// It must never: accept a token that the store does not know; treat a request as not logged in if
+// the store cannot be reached (that is a 503); leave the old token valid after a login; expose the
+// token to scripts or, unless `isSecure` is turned off, to unencrypted connections.
 
 import HTTPTypes
 public import HoldfastClient
@@ -39,8 +39,8 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         public var cookieLife: Duration?
         /// How long each call to the store may take before the request fails with 503. Above zero;
         /// default 3 s, which is longer than most elections. The client's own deadline applies too.
-        /// After a call has timed out, further calls wait at most half a second until the store
-        /// answers again.
+        /// After a call has timed out, further calls wait at most half a second, until the store
+        /// answers again or ten seconds pass without a timeout.
         public var deadline: Duration = .seconds(3)
         /// Returns a request's origin, for device lists and for policies that bind sessions. The
         /// default supplies only the user agent, because which address header can be trusted
@@ -96,7 +96,7 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         } catch {
             await session.rotateIfDue(context.logger)
             guard let change = session.takeCookie() else { throw error }
-            // The session has a new id, even though the request failed.
+            // The token was replaced or revoked: the error response must still update the cookie.
             throw ErrorWithCookie(error: error, cookie: cookie(change))
         }
     }
@@ -122,7 +122,7 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
 
 extension Response {
     /// Sets the cookie and overrides the handler's `Cache-Control`: a response that contains a
-    /// session id must not be cached.
+    /// session token must not be cached.
     fileprivate mutating func setSessionCookie(_ cookie: Cookie) {
         setCookie(cookie)
         headers[.cacheControl] = "no-store"

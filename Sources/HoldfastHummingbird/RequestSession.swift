@@ -2,7 +2,7 @@
 // resulting cookie change for the response.
 //
 // A browser sends several requests at once and gets their responses in any order. So only a logout
-// deletes the cookie: an invalid id is harmless, and a late deletion could remove a newer id.
+// deletes the cookie: an invalid token is harmless, and a late deletion could remove a newer one.
 
 public import HoldfastClient
 import Hummingbird
@@ -47,8 +47,8 @@ public final class RequestSession: Sendable {
     /// The session's subject; `nil` if the user is not logged in.
     public var subject: String? { current?.state.subject }
 
-    /// The request's token, valid or not. Use it for `Sessions` methods that this type does not
-    /// wrap.
+    /// The token from the request's cookie, valid or not; after a login or a step-up, the new
+    /// token. Use it for `Sessions` methods that this type does not wrap.
     public var token: SessionToken? { state.withLockedValue { $0.token } }
 
     /// The mismatch, if the token is valid but came from an origin that does not match. If its
@@ -104,7 +104,7 @@ public final class RequestSession: Sendable {
             guard case .rotated(let new) = rotation else { return }
             state.withLockedValue { $0.cookie = .set(new.token) }
         } catch {
-            // The old id is still valid, and the next request tries again.
+            // The old token is still valid, and the next request tries again.
             logger.warning(
                 "rotating the session failed; the next request will retry",
                 metadata: ["error": "\(error)"]
@@ -114,7 +114,7 @@ public final class RequestSession: Sendable {
 
     // MARK: Logging in and out
 
-    /// Logs a user in, always with a new id. Revokes the request's previous session, to prevent
+    /// Logs a user in, always with a new token. Revokes the request's previous session, to prevent
     /// session fixation.
     ///
     /// - Parameters:
@@ -149,8 +149,8 @@ public final class RequestSession: Sendable {
     }
 
     /// Records that the holder authenticated again, with another factor or from a new origin.
-    /// The session keeps its fields and gets a new id. The old id ends at once, so requests in
-    /// progress with it fail with 401.
+    /// The session keeps its fields and gets a new token. The old token ends at once, so requests
+    /// in progress with it fail with 401.
     ///
     /// - Parameter assurance: The new assurance level, 1 to 3.
     /// - Throws: 401 if the session has ended, 503 if the store cannot be reached; `HoldfastError`
@@ -160,7 +160,7 @@ public final class RequestSession: Sendable {
         guard let token else { throw HTTPError(.unauthorized) }
         let newOrigin = mismatch == nil ? nil : origin
         let rotation = try await store.perform { deadline in
-            // No grace period: an attacker may have the old id (OWASP ASVS 7.2.4).
+            // No grace period: an attacker may have the old token (OWASP ASVS 7.2.4).
             try await store.sessions.rotate(
                 token,
                 grace: .zero,
@@ -222,13 +222,14 @@ public final class RequestSession: Sendable {
 
     // MARK: Attributes
 
-    /// Changes the value in the session, and in ``current``; see `Sessions.update`.
+    /// Changes the session's attributes, also in ``current``; see `Sessions.update`.
     ///
     /// - Parameters:
     ///   - initial: Supplies the properties that the session lacks, for example after a login.
-    ///   - change: Changes the value. Runs on the caller's actor, perhaps several times.
-    /// - Returns: The value as it was stored.
-    /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached.
+    ///   - change: Changes the attributes. Runs on the caller's actor, perhaps several times.
+    /// - Returns: The attributes after the change.
+    /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached;
+    ///   `HoldfastError` if the store refuses, as after a conflict, or the fields do not decode.
     @discardableResult
     public nonisolated(nonsending) func update<Attributes: Codable & Sendable>(
         _ initial: Attributes,
@@ -237,14 +238,15 @@ public final class RequestSession: Sendable {
         try await applyUpdate(initial: initial, change)
     }
 
-    /// Changes the value in the session, and in ``current``; see `Sessions.update`.
+    /// Changes the session's attributes, also in ``current``; see `Sessions.update`.
     ///
     /// - Parameters:
-    ///   - type: The type of the value. Missing collections default to empty; if other properties
-    ///     may be missing, pass an initial value instead.
-    ///   - change: Changes the value. Runs on the caller's actor, perhaps several times.
-    /// - Returns: The value as it was stored.
-    /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached.
+    ///   - type: The type of the attributes. Missing collections default to empty; if other
+    ///     properties may be missing, pass an initial value instead.
+    ///   - change: Changes the attributes. Runs on the caller's actor, perhaps several times.
+    /// - Returns: The attributes after the change.
+    /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached;
+    ///   `HoldfastError` if the store refuses, as after a conflict, or the fields do not decode.
     @discardableResult
     public nonisolated(nonsending) func update<Attributes: Codable & Sendable>(
         _ type: Attributes.Type,

@@ -47,7 +47,8 @@ final class StoreAccess: Sendable {
 
     /// Runs a call of the client, which must use the given deadline.
     ///
-    /// - Throws: 503 if the store cannot be reached; `HoldfastError` if it refuses.
+    /// - Throws: `HoldfastError` for a refusal, an invalid argument or undecodable fields; 503 for
+    ///   any other error of the client, even a cancellation.
     nonisolated(nonsending) func perform<Result>(
         _ call: (_ deadline: Duration) async throws -> Result
     ) async throws -> Result {
