@@ -1,5 +1,6 @@
 // A single shard group that owns all slots and is always the leader. It parses each request,
-// applies it as a log entry if necessary, and returns the reply.
+// executes it on the state machine, and returns the reply. Even a read starts a log entry, because
+// only entries advance the state machine's clock.
 
 import Bytes
 import Commands

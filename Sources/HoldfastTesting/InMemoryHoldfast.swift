@@ -2,7 +2,8 @@
 // It uses the cluster's own command parser and state machine, not an imitation: it is one shard
 // group without a log, a disk or a network.
 //
-// It must never: read a clock, or return a reply that a cluster would not.
+// It must never: read a clock, or answer a session, value or policy command differently from a
+// cluster. Commands about nodes and backups get an error.
 
 import Commands
 public import HoldfastClient
