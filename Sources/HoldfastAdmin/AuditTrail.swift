@@ -4,6 +4,9 @@
 //     {"previous":"HASH","time":...}
 //     {"previous":"HASH","time":...,"cursor":"..."}     the last line of a batch
 //
+// A batch is the events of one `add`; its cursor is the position after them in the cluster's event
+// stream.
+//
 // A crash may leave part of a batch. So a reopened trail is truncated after its last line with a
 // cursor, and the events after that are read again: none is lost or duplicated.
 
@@ -28,7 +31,8 @@ struct AuditChain {
     }
 }
 
-/// A destination for events. Added events are neither lost nor duplicated by a crash.
+/// A destination for events. It stores them together with their cursor, so a reader that resumes at
+/// `cursor` after a crash neither skips an event nor adds one twice.
 package protocol AuditLog: AnyObject {
     /// The hash of the last line.
     var head: String { get }
@@ -37,7 +41,7 @@ package protocol AuditLog: AnyObject {
     func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure)
 }
 
-/// An audit log in a local file. A cursor is a position in the cluster's event stream.
+/// An audit log in a local file.
 package final class AuditTrail: AuditLog {
     private let path: String
     /// The cursor of a reader that has read nothing yet.
@@ -141,10 +145,10 @@ package final class AuditTrail: AuditLog {
                 rest = rest[..<start]
             }
             if length == size {
-                let isFirstLine =
+                let isPartialFirstLine =
                     !bytes.contains(UInt8(ascii: "\n"))
                     && zip(bytes, lineStart.utf8).allSatisfy { $0 == $1 }
-                guard isFirstLine else { throw .otherFile(path) }
+                guard isPartialFirstLine else { throw .otherFile(path) }
                 return nil
             }
             length = min(size, length * 4)
@@ -175,8 +179,8 @@ package final class AuditTrail: AuditLog {
     package func add(_ events: [JSON], cursor: String) throws(Failure) {
         var events = events
         if events.isEmpty {
-            // Stores the first cursor even without events: if a later run began at `start`, it
-            // would not notice that the cluster has dropped events.
+            // Store the first real cursor even without events. A later run that began at `start`
+            // again could not tell that the cluster has dropped events in between.
             guard self.cursor == start, cursor != start else { return }
             events = [["event": .text("audit_nothing_yet")]]
         }
@@ -281,6 +285,7 @@ package struct AuditCheck {
                 isUnfinished = true
                 return nil
             }
+            // Only the newest file may end in a partial line: a line after one breaks the chain.
             guard !isUnfinished, extendChain(by: line.dropLast()) else { return number }
         }
     }

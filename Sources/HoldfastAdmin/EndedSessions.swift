@@ -34,7 +34,7 @@ package struct EndedSessions: Hashable, Sendable {
     /// The latest time before which events may be missing.
     private var latestStart: Start?
 
-    /// A header comment: its line number, and when that run of `session events` started.
+    /// A `# cluster` header: its line number, and the time from which its run has all events.
     package struct Start: Hashable, Sendable {
         /// Whether a run of `session events` resumes an earlier run.
         package enum Kind: String, Sendable {
@@ -99,8 +99,8 @@ package struct EndedSessions: Hashable, Sendable {
         guard !ids.isEmpty else { throw .empty }
     }
 
-    /// Returns whether the words after a handle say that it was rotated. Throws if they contain
-    /// another handle.
+    /// Returns whether the words after a handle say that it was rotated. Throws if the line has a
+    /// second handle, or its second word may be a truncated `rotated`.
     private static func isRotated(
         _ words: ArraySlice<Substring>,
         _ line: Int
@@ -123,6 +123,7 @@ package struct EndedSessions: Hashable, Sendable {
     private mutating func readComment(_ words: [Substring], _ line: Int) {
         guard words.count >= 3, words[0] == "#", words[1] == "cluster" else { return }
         let isFirst = clusters.insert(words[2].lowercased()).inserted
+        // A `continued` run leaves a gap only if no earlier run of its cluster is above it.
         guard words.count == 5, let time = CreationTime(String(words[4])),
             words[3] == Start.Kind.new.rawValue || isFirst
         else { return }

@@ -33,6 +33,7 @@ package enum GroupProgress: Hashable, Sendable {
     case waiting(CatchingUp?)
     /// The leader could not start the change now, and is asked again.
     case notBegun
+    /// No leader is known, or the leader did not answer the command.
     case noLeader
     /// The change is impossible, for this reason.
     case refused(String)
@@ -231,17 +232,17 @@ package struct MembershipDriver {
     ) -> Action {
         // Check this before adding the new node, or it would join without replacing any node.
         if let refusal = reasonUnknown(old, view) { return .refused(refusal) }
-        let isUnderWay = view.reports.values.joined().contains { group in
+        let isEitherNodeMember = view.reports.values.joined().contains { group in
             group[old] != nil || group[node.id] != nil
         }
-        guard isUnderWay else {
+        guard isEitherNodeMember else {
             return .refused(
                 "node \(old.rawValue) is no longer a member, so it cannot be replaced; "
                     + "to add \(node.name), run: holdfast members add --node \(node.name.shellWord)"
             )
         }
-        let isVoter = group[old]?.role == .voter
-        let action = actionForVoter(node, group, view, replacing: isVoter ? old : nil)
+        let isOldNodeVoter = group[old]?.role == .voter
+        let action = actionForVoter(node, group, view, replacing: isOldNodeVoter ? old : nil)
         guard case .settled = action else { return action }
         return actionForRemoval(old, group, view)
     }
@@ -253,6 +254,7 @@ package struct MembershipDriver {
         _ group: GroupMembers,
         _ view: MembershipView
     ) -> String? {
+        // Ids are never reused. The leader refuses an id that is too low, with its own message.
         guard node.number > group.highestID else { return nil }
         guard let nodeReport = view.reports[node.id] else {
             let problem = view.problems[node.id] ?? "not asked"
@@ -300,7 +302,7 @@ package struct MembershipDriver {
     }
 
     /// Returns why the group might become unavailable without the node; `nil` if a majority of the
-    /// other voters answers.
+    /// other voters answers, or there is no other voter.
     private func unavailabilityRisk(
         of id: NodeID,
         _ group: GroupMembers,

@@ -81,7 +81,7 @@ package struct MembershipWatch {
 
     /// Returns whether completed groups, replicated entries or received snapshot bytes have reached
     /// a new high. The number of missing entries does not count, since it grows with each write;
-    /// nor does progress that only replaces lost data.
+    /// nor does data that the member had before, lost, and now receives again.
     private mutating func hasAdvanced(_ progress: [GroupProgress]) -> Bool {
         if best.isEmpty { best = progress.map { _ in BestProgress() } }
         let done = progress.count { $0 == .done }

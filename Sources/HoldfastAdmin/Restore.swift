@@ -272,7 +272,8 @@ package struct Restore {
         if case .all = ending { summary.ended += machine.revokeAllSessions(note) }
         for id in ended[group] ?? [] {
             let handle = id.handle
-            // Revoking a rotated id would end the session under its current id.
+            // Revoke a rotated id only if it is still live in the backup. If the backup already has
+            // the rotation, revoking the old id would end its successor, which must stay valid.
             let canRevoke = !id.wasRotated || machine.session(handle) != nil
             let revoke = RevokeSession(handle: handle, note: note)
             if canRevoke, case .revoked(1) = machine.apply(.revoke(revoke)) {

@@ -1,5 +1,7 @@
 // Sends messages to a syslog server: locally through a datagram socket, or remotely over UDP or
-// TCP. It must never wait longer than its timeout, nor count a message that was not delivered.
+// TCP. Over TCP a message counts as sent once the server's host has acknowledged it. A datagram
+// counts once the local kernel has accepted it, so UDP can lose messages unnoticed. Except for
+// resolving a host name, it must never wait longer than its timeout.
 
 import Glibc
 
@@ -41,7 +43,7 @@ package enum SyslogAddress: Equatable, Sendable {
         guard !host.isEmpty, !host.utf8.contains(where: { $0 <= 0x20 || $0 == 0x7f }) else {
             return nil
         }
-        // The default ports of RFC 5426 and RFC 6587.
+        // The registered ports: `syslog` for UDP, `syslog-conn` for TCP.
         let defaultPort: UInt16 = kind == "udp" ? 514 : 601
         guard let number = port.map({ UInt16($0) }) ?? defaultPort, number > 0 else { return nil }
         switch kind {
@@ -84,7 +86,7 @@ package final class SyslogSocket {
         socket = -1
     }
 
-    /// Sends a prefix of `messages`. Returns how many were delivered, at least one.
+    /// Sends a prefix of `messages`. Returns how many count as sent, at least one.
     package func send(_ messages: ArraySlice<[UInt8]>) throws(Failure) -> Int {
         let deadline = ContinuousClock.now + .milliseconds(timeoutMilliseconds)
         do throws(Failure) {
@@ -224,7 +226,7 @@ package final class SyslogSocket {
             // The kernel does not signal acknowledgements, so this polls.
             usleep(1_000)
         }
-        // A reset also empties the queue.
+        // A connection reset also empties the send queue, without delivering the data.
         guard !isClosedByPeer else { throw Failure("the server has closed the connection") }
     }
 }

@@ -7,8 +7,8 @@
 //     <86>1 ...                the messages, one per line
 //
 // The file is replaced before its first message is sent, so no message is lost. The sent count is
-// updated after each batch, so at most one batch is repeated after a crash; receivers recognize
-// repeated messages by their `id`.
+// updated after each batch, but not synced: a process crash repeats at most one batch, a power loss
+// perhaps the whole file. Receivers recognize repeated messages by their `id`.
 
 package import Bytes
 import Glibc
@@ -22,7 +22,7 @@ package final class SyslogTrail: AuditLog {
 
     private let path: String
     private let format: SyslogMessage
-    /// Locked while this process sends.
+    /// The open `PATH.lock`, locked for the lifetime of this object to keep other processes out.
     private let lock: CInt
     /// The open state file.
     private var file: CInt = -1
@@ -93,8 +93,8 @@ package final class SyslogTrail: AuditLog {
     }
 
     private func save() throws(AuditTrail.Failure) {
-        let head = "\(Self.countPrefix)\(Self.zeroPadded(sentCount))\n\(chain.head)\n\(cursor)\n"
-        let bytes = messages.reduce(into: Array(head.utf8)) { $0 += $1 + [UInt8(ascii: "\n")] }
+        let header = "\(Self.countPrefix)\(Self.zeroPadded(sentCount))\n\(chain.head)\n\(cursor)\n"
+        let bytes = messages.reduce(into: Array(header.utf8)) { $0 += $1 + [UInt8(ascii: "\n")] }
         try Self.mappingFileErrors { () throws(LogStoreError) in
             try DurableFile.replace(path, with: bytes)
         }
@@ -116,8 +116,8 @@ package final class SyslogTrail: AuditLog {
 
     /// Stores a message for each event until it is sent.
     package func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure) {
-        // Stores the first cursor even without events: if a later run began at the start, it would
-        // not notice that the cluster has dropped events.
+        // Store the first real cursor even without events. A later run that began at `startCursor`
+        // again could not tell that the cluster has dropped events in between.
         guard !events.isEmpty || self.cursor == startCursor && cursor != startCursor else { return }
         messages = Array(unsent) + events.map { format.encoded($0, line: chain.line($0)) }
         sentCount = 0

@@ -8,9 +8,9 @@ package import Links
 package struct UpgradeStatus: Sendable {
     package struct Node: Sendable {
         package var name: String
-        /// `nil` if the node did not answer.
+        /// `nil` if the node did not answer, or answered with an error.
         package var levels: Levels?
-        /// Why the node did not answer.
+        /// Why `levels` is `nil`.
         package var problem: String?
     }
 

@@ -56,8 +56,8 @@ package struct Users: Sendable {
         try await send(["REMOVE", name]) != .null
     }
 
-    /// Sends the command to the first node that can be reached. A change is never sent to a second
-    /// node, because its outcome may be unknown.
+    /// Sends the command to the first node that answers a PING. Tries the next node only if the
+    /// reply says that nothing was done: otherwise a change could be applied twice.
     private func send(_ arguments: [String]) async throws(Failure) -> RESPValue {
         var problems: [String] = []
         for node in cluster.nodes {

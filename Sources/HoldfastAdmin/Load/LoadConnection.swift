@@ -18,7 +18,7 @@ final class LoadConnection: ChannelInboundHandler {
     struct Milestones: Sendable {
         /// Completed when the client is connected, logged in, and has had one reply.
         let connected: EventLoopPromise<Void>
-        /// Completed when all its keys have values.
+        /// Completed when the writes of its initial values are answered, even with errors.
         let filled: EventLoopPromise<Void>
         /// The start time of the test.
         let start: EventLoopFuture<NIODeadline>
@@ -72,6 +72,7 @@ final class LoadConnection: ChannelInboundHandler {
         self.login = login
         self.milestones = milestones
         self.reconnect = reconnect
+        // A test that only writes needs no initial values.
         unfilled = plan.writes < 100 ? keysToFill : []
         value = (0..<plan.valueBytes).map { UInt8(ascii: "a") + UInt8($0 % 26) }
         random = UInt64(seed)

@@ -30,8 +30,9 @@ package struct LoadResult: Sendable {
     package var lost = 0
     /// Requests without a reply a few seconds after the end of the test.
     package var unanswered = 0
-    /// Time until each client was connected and had its first reply.
+    /// Time until all clients were connected and had their first reply.
     package var connecting = Duration.zero
+    /// How long the load ran, without connecting and writing the initial values.
     package var running = Duration.zero
 
     mutating func add(_ other: LoadResult) {
