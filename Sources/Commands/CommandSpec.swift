@@ -27,7 +27,7 @@ package enum Access: Sendable {
 package struct CommandSpec: Sendable {
     /// The positions of the keys: first, last (if negative, counted from the end) and step.
     package typealias Keys = (first: Int, last: Int, step: Int)
-    typealias Read =
+    typealias Parser =
         @Sendable (RequestReader) -> (RequestFrame) throws(RequestError) -> Operation
 
     /// The name in lower case.
@@ -36,55 +36,60 @@ package struct CommandSpec: Sendable {
     /// least N.
     package let arity: Int
     package let access: Access
+    /// The Redis flags that COMMAND INFO reports, such as `write` or `denyoom`.
     package let flags: [String]
     /// The key positions; all zero if the command has no keys.
     package let keys: Keys
+    /// The description that COMMAND DOCS returns. It ends with the subcommands, if there are any.
     package let summary: String
-    /// The category of the command in Redis.
+    /// The Redis category that COMMAND DOCS reports as `group`, such as `string`.
     package internal(set) var group = ""
     /// The index of the command in `CommandTable.names`.
     package internal(set) var number = 0
     package internal(set) var subcommands: [CommandSpec]
     /// Parses a request into an operation; `nil` if the command needs a subcommand.
-    let read: Read?
-    /// The reply if the key is too long or the session id is malformed; `nil` to send an error.
-    let absent: AbsentReply?
+    let parser: Parser?
+    /// The reply if the key is too long or the session id is malformed, so that it cannot exist;
+    /// `nil` to send an error instead.
+    let absentReply: AbsentReply?
     private let packedName: CommandName?
 
     init(
         _ name: String,
         _ arity: Int,
         _ access: Access,
-        _ flags: [String] = [],
-        _ keys: Keys = (0, 0, 0),
-        _ summary: String = "",
-        by read: Read? = nil,
-        or absent: AbsentReply? = nil,
+        flags: [String] = [],
+        keys: Keys = (0, 0, 0),
+        summary: String = "",
+        parser: Parser? = nil,
+        absentReply: AbsentReply? = nil,
         subcommands: [CommandSpec] = []
     ) {
-        let names = subcommands.map { $0.name.uppercased() }
+        let names = subcommands.map { $0.name.uppercased() }.joined(separator: ", ")
         self.name = name
         self.arity = arity
         self.access = access
         self.flags = access == .anyone ? flags + ["noauth"] : flags
         self.keys = keys
-        self.summary = names.isEmpty ? summary : names.joined(separator: ", ") + "."
+        self.summary = names.isEmpty ? summary : "\(summary) Subcommands: \(names)."
         self.subcommands = subcommands
-        self.read = read
-        self.absent = absent
+        self.parser = parser
+        self.absentReply = absentReply
         packedName = CommandName(name.utf8)
     }
 
-    /// Creates a command that always has the same operation.
+    /// Creates a command that needs no parser: every request for it becomes `localCommand`.
     init(
         _ name: String,
         _ arity: Int,
         _ access: Access,
-        _ flags: [String] = [],
-        _ summary: String = "",
-        always command: LocalCommand
+        flags: [String] = [],
+        summary: String = "",
+        localCommand: LocalCommand
     ) {
-        self.init(name, arity, access, flags, (0, 0, 0), summary) { _ in { _ in .local(command) } }
+        self.init(name, arity, access, flags: flags, summary: summary) { _ in
+            { _ in .local(localCommand) }
+        }
     }
 
     /// Returns whether `count` arguments satisfy the command's arity.
@@ -102,7 +107,8 @@ package struct CommandSpec: Sendable {
         let lines =
             ["\(path) <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"]
             + names + ["HELP", "    Print this help."]
-        var help = CommandSpec("help", -2, .user, always: .help(lines))
+        var help = CommandSpec("help", -2, .user, localCommand: .help(lines))
+        // HELP has no entry in the table, so the statistics count it as its parent command.
         help.number = number
         return help
     }
@@ -118,7 +124,7 @@ struct CommandName: Hashable, Sendable {
     init?(_ bytes: some Sequence<UInt8>) {
         var count = 0
         for byte in bytes {
-            // A leading zero byte would be lost.
+            // Packing drops leading zero bytes, so "\0GET" would otherwise equal "GET".
             guard count < 16, byte != 0 else { return nil }
             let upper = byte >= 0x61 && byte <= 0x7a ? byte & ~0x20 : byte
             high = high << 8 | low >> 56

@@ -1,33 +1,38 @@
 // Lists all commands that clients may send, with the required permission, the parser, and the data
-// that COMMAND returns. A command that is not listed does not exist.
+// that COMMAND returns. The commands for keys and values are in `CommandTable+Values`. A command
+// that is not listed is rejected as unknown.
 //
-// An entry has: name, arity (-N means at least N), permission, flags, key positions, summary, the
-// parser (`by:`), and the reply if the key or session cannot exist (`or:`). See `CommandSpec`.
+// Each entry begins with the name, the arity (-N means at least N arguments, counting the name) and
+// the required permission. `CommandSpec` documents the labeled arguments.
 
 package enum CommandTable {
-    package static var all: [CommandSpec] { numbered.commands }
+    /// All top-level commands.
+    package static var all: [CommandSpec] { catalog.commands }
 
-    /// The names of all commands and subcommands, such as `session|create`, indexed by number.
-    package static var names: [String] { numbered.names }
+    /// The names of all commands and subcommands, such as `session|create`, indexed by
+    /// `CommandSpec.number`.
+    package static var names: [String] { catalog.names }
 
-    private static let numbered: (commands: [CommandSpec], names: [String]) = {
+    /// The entries of the table, completed with their Redis categories and consecutive numbers, and
+    /// the full name for each number.
+    private static let catalog: (commands: [CommandSpec], names: [String]) = {
         var names: [String] = []
-        func number(_ command: CommandSpec, _ path: String) -> CommandSpec {
+        func assignNumbers(_ command: CommandSpec, prefix: String) -> CommandSpec {
             var command = command
             command.number = names.count
-            names.append(path + command.name)
-            let subcommandPath = path + command.name + "|"
-            command.subcommands = command.subcommands.map { number($0, subcommandPath) }
+            names.append(prefix + command.name)
+            let ownPrefix = prefix + command.name + "|"
+            command.subcommands = command.subcommands.map { assignNumbers($0, prefix: ownPrefix) }
             return command
         }
-        let groups = [
+        let categories = [
             ("string", strings), ("generic", keyspace), ("session", sessions),
             ("connection", connection), ("server", server), ("cluster", cluster),
         ]
-        let commands = groups.flatMap { group, commands in
+        let commands = categories.flatMap { category, commands in
             commands.map { command in
-                var command = number(command, "")
-                command.group = group
+                var command = assignNumbers(command, prefix: "")
+                command.group = category
                 return command
             }
         }
@@ -48,194 +53,274 @@ package enum CommandTable {
         CommandName(name).flatMap { byName[$0] }
     }
 
-    private typealias Read = RequestReader
-
-    // Key positions: the first argument, all arguments, or no argument.
-    private static let one = (first: 1, last: 1, step: 1)
-    private static let many = (first: 1, last: -1, step: 1)
-    private static let none = (first: 0, last: 0, step: 0)
-
-    private static let readOnly = ["readonly", "fast"]
-    private static let update = ["write", "fast"]
-    private static let insert = ["write", "denyoom"]
-
-    private static let strings: [CommandSpec] = [
-        .init("get", 2, .app, readOnly, one, "The value of a key.", by: Read.get, or: .null),
-        .init("set", -3, .app, insert, one, "Sets a key's value.", by: Read.set),
-        .init("setex", 4, .app, insert, one, "Sets a value with a TTL in s.", by: Read.setex),
-        .init("psetex", 4, .app, insert, one, "Sets a value with a TTL in ms.", by: Read.psetex),
-        .init("setnx", 3, .app, insert + ["fast"], one, "Sets a new key.", by: Read.setnx),
-        .init("getex", -2, .app, update, one, "Reads, sets expiry.", by: Read.getex, or: .null),
-        .init("getdel", 2, .app, update, one, "Reads and deletes.", by: Read.getdel, or: .null),
-        .init("strlen", 2, .app, readOnly, one, "Length of a value.", by: Read.strlen, or: .zero),
-        .init("mget", -2, .app, readOnly, many, "Values of several keys.", by: Read.mget),
-    ]
-
-    private static let keyspace: [CommandSpec] = [
-        .init("del", -2, .app, ["write"], many, "Deletes keys.", by: Read.del, or: .zero),
-        .init("unlink", -2, .app, update, many, "Deletes keys.", by: Read.del, or: .zero),
-        .init("exists", -2, .app, readOnly, many, "Counts keys.", by: Read.exists, or: .zero),
-        .init("expire", -3, .app, update, one, "Expiry in seconds.", by: Read.expire, or: .zero),
-        .init("pexpire", -3, .app, update, one, "Expiry in ms.", by: Read.pexpire, or: .zero),
-        .init("expireat", -3, .app, update, one, "Expiry, Unix s.", by: Read.expireat, or: .zero),
-        .init(
-            "pexpireat",
-            -3,
-            .app,
-            update,
-            one,
-            "Expiry, Unix ms.",
-            by: Read.pexpireat,
-            or: .zero
-        ),
-        .init("ttl", 2, .app, readOnly, one, "Seconds left.", by: Read.ttl, or: .integer(-2)),
-        .init(
-            "pttl",
-            2,
-            .app,
-            readOnly,
-            one,
-            "Milliseconds left.",
-            by: Read.pttl,
-            or: .integer(-2)
-        ),
-        .init("persist", 2, .app, update, one, "Drops the expiry.", by: Read.persist, or: .zero),
-        .init("type", 2, .app, readOnly, one, "The type of a value.", by: Read.type, or: .noType),
-        .init("scan", -2, .app, ["readonly"], none, "Iterates over the keys.", by: Read.scan),
-    ]
+    // MARK: Commands
 
     private static let sessions: [CommandSpec] = [
         .init(
             "session",
             -3,
             .app,
-            insert,
-            (first: 2, last: 2, step: 1),
+            flags: ["write", "denyoom"],
+            keys: (first: 2, last: 2, step: 1),
+            summary: "Creates, validates, changes and ends sessions.",
             subcommands: [
-                .init("create", -3, .app, by: Read.create),
-                .init("validate", -3, .checker, by: Read.validate, or: .unknownSession),
-                .init("renew", -3, .app, by: Read.renew, or: .unknownSession),
-                .init("rotate", -3, .app, by: Read.rotate, or: .unknownSession),
-                .init("revoke", -3, .app, by: Read.revoke, or: .zero),
-                .init("revokeall", -3, .app, by: Read.revokeAll),
-                .init("list", 3, .app, by: Read.list),
-                .init("get", -3, .app, by: Read.getFields, or: .null),
-                .init("set", -3, .app, by: Read.setFields, or: .null),
-                .init("unset", -3, .app, by: Read.unsetFields, or: .null),
-                .init("take", -3, .app, by: Read.takeField, or: .null),
-                .init("lock", -4, .app, by: Read.lock, or: .null),
-                .init("unlock", 4, .app, by: Read.unlock, or: .null),
-                .init("challenge", 3, .app, by: Read.challenge, or: .null),
-                .init("prove", 6, .app, by: Read.prove, or: .null),
-                .init("events", -3, .app, by: Read.events),
+                .init("create", -3, .app, parser: RequestReader.create),
+                .init(
+                    "validate",
+                    -3,
+                    .checker,
+                    parser: RequestReader.validate,
+                    absentReply: .unknownSession
+                ),
+                .init("renew", -3, .app, parser: RequestReader.renew, absentReply: .unknownSession),
+                .init(
+                    "rotate",
+                    -3,
+                    .app,
+                    parser: RequestReader.rotate,
+                    absentReply: .unknownSession
+                ),
+                .init("revoke", -3, .app, parser: RequestReader.revoke, absentReply: .zero),
+                .init("revokeall", -3, .app, parser: RequestReader.revokeAll),
+                .init("list", 3, .app, parser: RequestReader.list),
+                .init("get", -3, .app, parser: RequestReader.getFields, absentReply: .null),
+                .init("set", -3, .app, parser: RequestReader.setFields, absentReply: .null),
+                .init("unset", -3, .app, parser: RequestReader.unsetFields, absentReply: .null),
+                .init("take", -3, .app, parser: RequestReader.takeField, absentReply: .null),
+                .init("lock", -4, .app, parser: RequestReader.lock, absentReply: .null),
+                .init("unlock", 4, .app, parser: RequestReader.unlock, absentReply: .null),
+                .init("challenge", 3, .app, parser: RequestReader.challenge, absentReply: .null),
+                .init("prove", 6, .app, parser: RequestReader.prove, absentReply: .null),
+                .init("events", -3, .app, parser: RequestReader.events),
             ]
         )
     ]
 
     private static let connection: [CommandSpec] = [
-        .init("ping", -1, .user, ["fast"], none, "Returns PONG.", by: Read.ping),
-        .init("echo", 2, .user, ["fast"], none, "Returns its argument.", by: Read.echo),
-        .init("hello", -1, .anyone, ["fast"], none, "Sets the protocol version.", by: Read.hello),
-        .init("select", 2, .user, ["fast"], none, "There is one database, 0.", by: Read.select),
-        .init("auth", -2, .anyone, ["fast"], none, "Logs a user in.", by: Read.auth),
+        .init(
+            "ping",
+            -1,
+            .user,
+            flags: ["fast"],
+            summary: "Returns PONG, or the given message.",
+            parser: RequestReader.ping
+        ),
+        .init(
+            "echo",
+            2,
+            .user,
+            flags: ["fast"],
+            summary: "Returns the given message.",
+            parser: RequestReader.echo
+        ),
+        .init(
+            "hello",
+            -1,
+            .anyone,
+            flags: ["fast"],
+            summary: "Describes the server, and optionally selects the protocol and logs in.",
+            parser: RequestReader.hello
+        ),
+        .init(
+            "select",
+            2,
+            .user,
+            flags: ["fast"],
+            summary: "Selects a database; only database 0 exists.",
+            parser: RequestReader.select
+        ),
+        .init(
+            "auth",
+            -2,
+            .anyone,
+            flags: ["fast"],
+            summary: "Logs the connection in as a user.",
+            parser: RequestReader.auth
+        ),
         .init(
             "client",
             -2,
             .user,
+            summary: "Describes and names client connections.",
             subcommands: [
-                .init("id", 2, .user, always: .client(.id)),
-                .init("getname", 2, .user, always: .client(.name)),
-                .init("setname", 3, .user, by: Read.clientSetName),
-                .init("setinfo", 4, .user, always: .client(.accepted)),
-                .init("no-evict", 3, .user, always: .client(.accepted)),
-                .init("no-touch", 3, .user, always: .client(.accepted)),
-                .init("info", 2, .user, always: .client(.info)),
-                .init("list", -2, .user, always: .client(.list)),
+                .init("id", 2, .user, localCommand: .client(.id)),
+                .init("getname", 2, .user, localCommand: .client(.name)),
+                .init("setname", 3, .user, parser: RequestReader.clientSetName),
+                .init("setinfo", 4, .user, localCommand: .client(.accepted)),
+                .init("no-evict", 3, .user, localCommand: .client(.accepted)),
+                .init("no-touch", 3, .user, localCommand: .client(.accepted)),
+                .init("info", 2, .user, localCommand: .client(.info)),
+                .init("list", -2, .user, localCommand: .client(.list)),
             ]
         ),
         .init(
             "acl",
             -2,
             .user,
+            summary: "Lists the users, or returns the user of the connection.",
             subcommands: [
-                .init("whoami", 2, .user, always: .client(.user)),
-                .init("users", 2, .monitor, always: .users(.names)),
-                .init("list", 2, .monitor, always: .users(.rules)),
+                .init("whoami", 2, .user, localCommand: .client(.user)),
+                .init("users", 2, .monitor, localCommand: .users(.names)),
+                .init("list", 2, .monitor, localCommand: .users(.rules)),
             ]
         ),
-        .init("quit", -1, .anyone, ["fast"], "Closes the connection.", always: .quit),
-        .init("reset", 1, .anyone, ["fast"], "Resets the connection.", always: .reset),
+        .init(
+            "quit",
+            -1,
+            .anyone,
+            flags: ["fast"],
+            summary: "Closes the connection.",
+            localCommand: .quit
+        ),
+        .init(
+            "reset",
+            1,
+            .anyone,
+            flags: ["fast"],
+            summary: "Logs the connection out, clears its name and returns it to RESP2.",
+            localCommand: .reset
+        ),
     ]
 
     private static let server: [CommandSpec] = [
-        .init("dbsize", 1, .app, readOnly, none, "The number of keys.", by: Read.dbsize),
-        .init("info", -1, .user, ["loading", "stale"], none, "About this node.", by: Read.info),
+        .init(
+            "dbsize",
+            1,
+            .app,
+            flags: ["readonly", "fast"],
+            summary: "Returns the number of keys, not counting sessions.",
+            parser: RequestReader.dbsize
+        ),
+        .init(
+            "info",
+            -1,
+            .user,
+            flags: ["loading", "stale"],
+            summary: "Returns the state and the statistics of this node.",
+            parser: RequestReader.info
+        ),
         .init(
             "command",
             -1,
             .user,
-            ["loading", "stale"],
-            by: Read.command,
+            flags: ["loading", "stale"],
+            summary: "Describes the supported commands.",
+            parser: RequestReader.command,
             subcommands: [
-                .init("count", 2, .user, always: .command(.count)),
-                .init("docs", -2, .user, by: Read.commandDocs),
-                .init("info", -2, .user, by: Read.commandInfo),
-                .init("list", 2, .user, always: .command(.list)),
+                .init("count", 2, .user, localCommand: .command(.count)),
+                .init("docs", -2, .user, parser: RequestReader.commandDocs),
+                .init("info", -2, .user, parser: RequestReader.commandInfo),
+                .init("list", 2, .user, localCommand: .command(.list)),
             ]
         ),
         .init(
             "config",
             -2,
             .user,
-            ["admin", "loading"],
-            subcommands: [.init("get", -3, .user, by: Read.configGet)]
+            flags: ["admin", "loading"],
+            summary: "Returns settings under their Redis names.",
+            subcommands: [.init("get", -3, .user, parser: RequestReader.configGet)]
         ),
         .init(
             "slowlog",
             -2,
             .user,
-            ["loading", "stale"],
+            flags: ["loading", "stale"],
+            summary: "Reads or clears this node's log of slow requests.",
             subcommands: [
-                .init("get", -2, .user, by: Read.slowLog),
-                .init("len", 2, .user, always: .slowLog(.count)),
-                .init("reset", 2, .admin, always: .slowLog(.reset)),
+                .init("get", -2, .user, parser: RequestReader.slowLog),
+                .init("len", 2, .user, localCommand: .slowLog(.count)),
+                .init("reset", 2, .admin, localCommand: .slowLog(.reset)),
             ]
         ),
         .init(
             "latency",
             -2,
             .user,
-            ["loading", "stale"],
+            flags: ["loading", "stale"],
+            summary: "Returns the latency statistics of this node.",
             subcommands: [
-                .init("latest", 2, .user, always: .latency(.latest)),
-                .init("histogram", -2, .user, by: Read.latencyHistogram),
+                .init("latest", 2, .user, localCommand: .latency(.latest)),
+                .init("histogram", -2, .user, parser: RequestReader.latencyHistogram),
             ]
         ),
-        .init("role", 1, .user, ["fast"], "The role of this node.", always: .role),
-        .init("time", 1, .user, ["fast"], "The time of this node.", always: .time),
+        .init(
+            "role",
+            1,
+            .user,
+            flags: ["fast"],
+            summary: "Returns 'master' on every node, whichever shard groups it leads.",
+            localCommand: .role
+        ),
+        .init(
+            "time",
+            1,
+            .user,
+            flags: ["fast"],
+            summary: "Returns this node's Unix time in seconds and microseconds.",
+            localCommand: .time
+        ),
         .init(
             "holdfast",
             -3,
             .admin,
-            ["admin", "stale"],
+            flags: ["admin", "stale"],
+            summary: "Administers the cluster.",
             subcommands: [
                 members, backup, policy, upgrade, users,
-                .init("nonce", 2, .anyone, always: .nonce),
-                .init("events", -2, .admin, by: Read.allEvents),
-                .init("log", 3, .node, by: Read.logEvent),
+                .init("nonce", 2, .anyone, localCommand: .nonce),
+                .init("events", -2, .admin, parser: RequestReader.allEvents),
+                .init("log", 3, .node, parser: RequestReader.logEvent),
             ]
         ),
     ]
+
+    private static let cluster: [CommandSpec] = [
+        .init(
+            "cluster",
+            -2,
+            .user,
+            flags: ["stale"],
+            summary: "Describes the cluster's nodes and slots in the formats of Redis Cluster.",
+            subcommands: [
+                .init("slots", 2, .user, localCommand: .cluster(.slots)),
+                .init("shards", 2, .user, localCommand: .cluster(.shards)),
+                .init("nodes", 2, .user, localCommand: .cluster(.nodes)),
+                .init("info", 2, .user, localCommand: .cluster(.info)),
+                .init("myid", 2, .user, localCommand: .cluster(.myID)),
+                .init("keyslot", 3, .user, parser: RequestReader.keySlot),
+            ]
+        ),
+        .init(
+            "readonly",
+            1,
+            .user,
+            flags: ["fast"],
+            summary: "Has no effect, because reads always return current data.",
+            localCommand: .readMode
+        ),
+        .init(
+            "readwrite",
+            1,
+            .user,
+            flags: ["fast"],
+            summary: "Has no effect, because reads always return current data.",
+            localCommand: .readMode
+        ),
+    ]
+
+    // MARK: Subcommands of HOLDFAST
 
     private static let members = CommandSpec(
         "members",
         -3,
         .admin,
+        summary: "Lists and changes the members of the shard groups.",
         subcommands: [
-            .init("list", 3, .monitor, always: .members(.list)),
-            .init("add", -6, .admin, by: Read.addMember),
-            .init("promote", 5, .admin, by: Read.promoteMember),
-            .init("remove", 5, .admin, by: Read.removeMember),
+            .init("list", 3, .monitor, localCommand: .members(.list)),
+            .init("add", -6, .admin, parser: RequestReader.addMember),
+            .init("promote", 5, .admin, parser: RequestReader.promoteMember),
+            .init("remove", 5, .admin, parser: RequestReader.removeMember),
         ]
     )
 
@@ -243,9 +328,10 @@ package enum CommandTable {
         "backup",
         -3,
         .admin,
+        summary: "Takes and downloads snapshots for a backup.",
         subcommands: [
-            .init("cut", 4, .admin, by: Read.cutBackup),
-            .init("read", -7, .admin, by: Read.readBackup),
+            .init("cut", 4, .admin, parser: RequestReader.cutBackup),
+            .init("read", -7, .admin, parser: RequestReader.readBackup),
         ]
     )
 
@@ -253,10 +339,11 @@ package enum CommandTable {
         "policy",
         -3,
         .admin,
+        summary: "Manages session policies.",
         subcommands: [
-            .init("set", -4, .admin, by: Read.setPolicy),
-            .init("end", -4, .admin, by: Read.endPolicy),
-            .init("list", -3, .monitor, by: Read.listPolicies),
+            .init("set", -4, .admin, parser: RequestReader.setPolicy),
+            .init("end", -4, .admin, parser: RequestReader.endPolicy),
+            .init("list", -3, .monitor, parser: RequestReader.listPolicies),
         ]
     )
 
@@ -264,9 +351,10 @@ package enum CommandTable {
         "upgrade",
         -3,
         .admin,
+        summary: "Reports and raises the cluster level.",
         subcommands: [
-            .init("status", 3, .monitor, always: .upgradeStatus),
-            .init("finalize", -3, .admin, by: Read.finalizeUpgrade),
+            .init("status", 3, .monitor, localCommand: .upgradeStatus),
+            .init("finalize", -3, .admin, parser: RequestReader.finalizeUpgrade),
         ]
     )
 
@@ -274,31 +362,12 @@ package enum CommandTable {
         "users",
         -3,
         .admin,
+        summary: "Manages the users of the cluster.",
         subcommands: [
-            .init("list", -3, .monitor, by: Read.listUsers),
-            .init("add", -6, .admin, by: Read.addUser),
-            .init("change", -4, .admin, by: Read.changeUser),
-            .init("remove", -4, .admin, by: Read.removeUser),
+            .init("list", -3, .monitor, parser: RequestReader.listUsers),
+            .init("add", -6, .admin, parser: RequestReader.addUser),
+            .init("change", -4, .admin, parser: RequestReader.changeUser),
+            .init("remove", -4, .admin, parser: RequestReader.removeUser),
         ]
     )
-
-    private static let cluster: [CommandSpec] = [
-        .init(
-            "cluster",
-            -2,
-            .user,
-            ["stale"],
-            subcommands: [
-                .init("slots", 2, .user, always: .cluster(.slots)),
-                .init("shards", 2, .user, always: .cluster(.shards)),
-                .init("nodes", 2, .user, always: .cluster(.nodes)),
-                .init("info", 2, .user, always: .cluster(.info)),
-                .init("myid", 2, .user, always: .cluster(.myID)),
-                .init("keyslot", 3, .user, by: Read.keySlot),
-            ]
-        ),
-        // All nodes read linearizably, so these commands have no effect.
-        .init("readonly", 1, .user, ["fast"], "Reads are always current.", always: .readMode),
-        .init("readwrite", 1, .user, ["fast"], "Reads are always current.", always: .readMode),
-    ]
 }

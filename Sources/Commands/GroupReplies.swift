@@ -43,20 +43,21 @@ package enum GroupReplies {
         }
     }
 
-    /// Concatenates the events of all groups, and builds a single cursor for the next read.
+    /// Concatenates the events of all groups, and builds a single cursor for the next read. The
+    /// reply's `lost` is the number of groups in which the reader has missed events.
     package static func events(_ parts: [RESPValue], of cluster: UInt64) -> RESPValue? {
         var lastIDs: [EventID] = []
         var events: [RESPValue] = []
         var lostGroups: Int64 = 0
         for part in parts {
             // Each reply is [1 if events were missed, id of the last event, events].
-            guard case .array(let parts) = part, parts.count == 3,
-                case .integer(let isLost) = parts[0], case .bulk(let text) = parts[1],
-                case .array(let groupEvents) = parts[2],
+            guard case .array(let items) = part, items.count == 3,
+                case .integer(let lostFlag) = items[0], case .bulk(let text) = items[1],
+                case .array(let groupEvents) = items[2],
                 let id = EventID(String(decoding: text, as: UTF8.self))
             else { return nil }
             lastIDs.append(id)
-            lostGroups += isLost == 0 ? 0 : 1
+            lostGroups += lostFlag == 0 ? 0 : 1
             events += groupEvents
         }
         return .map([

@@ -1,13 +1,13 @@
 // Represents a parsed request before it is executed. There are three kinds, depending on where it
 // runs:
 //
-//   local        the node itself, at once: PING, HELLO, CLUSTER ...
+//   local        the receiving node, whatever the slot: PING, HELLO, CLUSTER ...
 //   keyed        one shard group: a write (through the log), a read, or a validation
 //   multiGroup   several groups: a command with many keys, DBSIZE, SCAN
 //
 // In: `RequestReader`. Out: the server routes the operation by its slot, and `ReplyWriter` encodes
 // the reply. Operations contain no secrets, except the ids that CREATE and ROTATE return, the old
-// id of a ROTATE, and the password of an AUTH.
+// id of a ROTATE, and the password of an AUTH or HELLO.
 
 package import Bytes
 package import HoldfastWire
@@ -47,7 +47,7 @@ package indirect enum Action: Sendable {
     case write(Command, WriteReply)
     case read(ReadAction)
     case validate(ValidateAction)
-    /// Ensures that there is a snapshot with everything acknowledged so far.
+    /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
     case backup
 
     package var isBackup: Bool { if case .backup = self { true } else { false } }
@@ -55,7 +55,8 @@ package indirect enum Action: Sendable {
 
 /// How to encode the result of a write.
 package enum WriteReply: Sendable {
-    /// SET and related commands: OK, or null if the condition was not met.
+    /// OK, or null if the condition of a SET was not met. Also for changes of users and of the
+    /// cluster level.
     case status
     /// SETNX: 1 or 0.
     case stored
@@ -73,7 +74,7 @@ package enum WriteReply: Sendable {
     case field
     /// `SESSION CHALLENGE`: returns the text to sign.
     case challenge
-    /// `HOLDFAST POLICY SET` and `END`.
+    /// `HOLDFAST POLICY SET`, `HOLDFAST POLICY END` and `HOLDFAST LOG`.
     case policy
     /// `SESSION REVOKE` and `REVOKEALL`.
     case revoked
@@ -141,6 +142,7 @@ package enum FieldSelection: Sendable {
 package enum MultiGroupOperation: Sendable {
     /// DEL, UNLINK, EXISTS, MGET: each key is sent to its group.
     case keys(MultiKeyCommand, [Key])
+    /// DBSIZE.
     case count
     case scan(ScanCursor, ScanAction)
     case policy(PolicyCommand)
@@ -214,7 +216,8 @@ package struct ScanCursor: Sendable, Equatable {
     }
 }
 
-/// A request that the node answers without a group.
+/// A request that is not routed by slot: the receiving node handles it. Only `members` and `backup`
+/// may have to wait for a group.
 package enum LocalCommand: Sendable {
     case ping([UInt8]?)
     case echo([UInt8])
@@ -235,6 +238,7 @@ package enum LocalCommand: Sendable {
     /// `HOLDFAST UPGRADE STATUS`.
     case upgradeStatus
     case backup(BackupCommand)
+    /// A command on a key or session that cannot exist, with its reply.
     case absent(AbsentReply)
     case authenticate(Credentials)
     /// `HOLDFAST NONCE`: returns the nonce that nodes and the CLI use to prove that they hold the

@@ -4,18 +4,17 @@
 //     HOLDFAST BACKUP READ group term index offset [tag]
 //                                                     -> total size, tag, chunk at offset
 //
-// The tag identifies the file: a later file at the same path may be encrypted with another key.
-//
 // CUT ensures that the shard group has a current snapshot, and returns the term and index that
-// identify it. READ downloads that snapshot in chunks.
+// identify it. READ downloads that snapshot in chunks. The tag identifies the snapshot's file, so
+// that a download does not mix two files: a later one at the same path may have another key.
 
 import HoldfastWire
 
 /// A step of a backup. The numbers are checked only against the range of their type.
 package enum BackupCommand: Hashable, Sendable {
-    /// Ensures that there is a snapshot with everything acknowledged so far.
+    /// CUT: ensures that a snapshot covers all writes acknowledged so far.
     case snapshot(group: UInt16)
-    /// Reads part of a snapshot file.
+    /// READ: reads part of a snapshot file.
     case read(group: UInt16, term: UInt64, index: UInt64, offset: UInt64, tag: UInt64?)
 }
 

@@ -5,8 +5,8 @@
 //     HOLDFAST LOG command                         between nodes: records such an event
 //
 // Each group has its own events. The node that receives the request asks all groups and returns one
-// cursor for the next read. Between nodes the command ends with `SLOT n`, and the cursor is the id
-// of a single event.
+// cursor for the next read. Between nodes the command ends with `SLOT n`, and the cursor is a
+// position in that slot's group alone.
 
 import Bytes
 import HoldfastWire

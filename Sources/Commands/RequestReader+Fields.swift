@@ -1,7 +1,7 @@
 // Parses `SESSION GET`, `SET`, `UNSET` and `TAKE`, which read and write the fields of a session.
 //
-// Options precede the fields, each at most once. So if a client sends both options, its fields can
-// have any name; if it sends none, the first field cannot have the name of an option.
+// Options precede the fields, and each is recognized at most once. So the first field can be named
+// `REQ` or `IFVERSION` only if the request has already used that option.
 //
 // `IFVERSION` makes a write conditional on the session's version; 0 means any. `REQ` is a request
 // number that the session remembers, so that a retry is not applied twice.
@@ -92,13 +92,13 @@ extension RequestReader {
         takesVersion: Bool
     ) throws(RequestError) -> FieldOptions {
         var options = FieldOptions()
-        var hasVersion = !takesVersion
+        var isVersionAllowed = takesVersion
         while index + 1 < frame.count {
-            if !hasVersion, frame.equals(index, "IFVERSION") {
+            if isVersionAllowed, frame.equals(index, "IFVERSION") {
                 let version = try integer(frame, index + 1)
                 guard version >= 0 else { throw RequestError("ERR IFVERSION must be 0 or more") }
                 options.version = version == 0 ? nil : UInt64(version)
-                hasVersion = true
+                isVersionAllowed = false
             } else if options.request == nil, frame.equals(index, "REQ") {
                 options.request = try requestID(frame, index + 1)
             } else {

@@ -67,7 +67,8 @@ extension RequestReader {
         return .keyed(slot: slot, action: command.action)
     }
 
-    /// Returns the slot in a final `SLOT n`, if there is one, and the number of other arguments.
+    /// Returns the slot in a final `SLOT n`, if there is one, and the index at which the other
+    /// arguments end.
     func trailingSlot(
         _ frame: RequestFrame
     ) throws(RequestError) -> (slot: UInt16?, end: Int) {

@@ -113,7 +113,8 @@ extension RequestReader {
     }
 
     private func checkSize(_ create: CreateSession) throws(RequestError) {
-        // Allow 16 bytes per field and label, more than the state machine's length prefixes need.
+        // Add 16 bytes per field and 128 for the other texts: more than the state machine needs for
+        // their length prefixes.
         var bytes = create.subject.count + create.ip.count + create.agent.count
         bytes += create.device.count + create.methods.count + create.policy.count + 128
         for field in create.fields { bytes += field.name.count + field.value.count + 16 }
@@ -280,7 +281,7 @@ extension RequestReader {
         return id
     }
 
-    /// Reads a user agent. A long one is truncated deterministically, at a character boundary.
+    /// Reads a user agent. A long one is not rejected but truncated, at a character boundary.
     func agent(_ frame: RequestFrame, _ index: Int) -> ArraySlice<UInt8> {
         frame.bytes(index)[...].prefix(utf8Bytes: RequestBounds.agentBytesMax)
     }

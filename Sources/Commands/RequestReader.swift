@@ -2,8 +2,8 @@
 // `CommandTable` lists the function for each command; they are in `RequestReader+Values`,
 // `+Sessions` and the other extensions. This file has the parts that they share.
 //
-// It must never: trap on any input, put a secret into an operation (they are hashed here), or
-// generate random numbers itself.
+// It must never: trap on any input, put a session's secret into a state machine command (secrets
+// are hashed or encrypted here), or generate random numbers itself.
 
 package import Bytes
 package import HoldfastWire
@@ -74,6 +74,7 @@ package final class RequestReader: Sendable {
                 return spec.help(Self.path(frame, index).uppercased())
             }
             guard let next = frame.withBytes(index, { spec.subcommand($0) }) else {
+                // If the number of arguments is wrong too, report that error instead.
                 guard spec.allows(frame.count) else { break }
                 let word = Self.excerpt(frame, index, Self.excerptBytesMax)
                 let path = Self.path(frame, index).uppercased()
@@ -82,7 +83,7 @@ package final class RequestReader: Sendable {
             spec = next
             index += 1
         }
-        guard spec.allows(frame.count), spec.read != nil else {
+        guard spec.allows(frame.count), spec.parser != nil else {
             throw .arity(Self.path(frame, index, "|"))
         }
         return spec
@@ -93,15 +94,14 @@ package final class RequestReader: Sendable {
         _ frame: RequestFrame,
         of command: CommandSpec
     ) throws(RequestError) -> Operation {
-        guard let read = command.read else { throw .arity(command.name) }
+        guard let parser = command.parser else { throw .arity(command.name) }
         do throws(RequestError) {
-            return try read(self)(frame)
+            return try parser(self)(frame)
         } catch  where error == .malformedID || error == .longKey {
-            // If there are several keys, the others may exist.
-            guard let absent = command.absent, command.keys.last >= 0 || frame.count == 2 else {
-                throw error
-            }
-            return .local(.absent(absent))
+            // With several keys, "not found" could be wrong: the other keys may exist.
+            let hasOneKey = command.keys.last >= 0 || frame.count == 2
+            guard let reply = command.absentReply, hasOneKey else { throw error }
+            return .local(.absent(reply))
         }
     }
 
