@@ -15,14 +15,16 @@ package struct Ports {
     /// machine. Five minutes is enough for a new container's DNS record to appear and for stale
     /// records to expire; after that, startup fails.
     private static let lookupsMax = 300
+    /// While lookups fail, one warning is logged for this many of them.
     private static let lookupsPerReport = 15
-    /// Keepalive of client connections: idle seconds, seconds between probes, and number of probes.
-    /// A client that has vanished is disconnected after two minutes.
+    /// Keepalive of accepted connections: idle seconds, seconds between probes, number of probes.
+    /// On Linux `clientAckTimeout` overrides the number, so a client that has vanished is
+    /// disconnected after three minutes.
     private static let clientKeepalive = (idle: 60, interval: 15, count: 4)
     /// Milliseconds after which a client that does not acknowledge its replies is disconnected.
     private static let clientAckTimeout = 180_000
 
-    /// One socket for each address.
+    /// The bound sockets of each port, one for each address of the host.
     private(set) var cluster: [NIOBSDSocket.Handle] = []
     private(set) var standalone: [NIOBSDSocket.Handle] = []
     private(set) var peer: [NIOBSDSocket.Handle] = []
@@ -103,7 +105,7 @@ package struct Ports {
             for socket in sockets { Glibc.close(socket) }
             throw BindError(text: "\(key) \(host):\(port) cannot be used: \(advice(code))")
         }
-        guard sockets.isEmpty else { return sockets }
+        if !sockets.isEmpty { return sockets }
         let list = addresses.compactMap(\.ipAddress).joined(separator: ", ")
         throw BindError(
             text: "the host '\(host)' is not this machine: no interface has the address \(list). "

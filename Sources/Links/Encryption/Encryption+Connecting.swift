@@ -6,8 +6,9 @@ import NIOSSL
 import RaftCore
 
 extension Encryption {
-    /// Connects to a port of a node. `makeHandler` is called on `loop` when the connection is
-    /// ready, after the handshake. For the other parameters see `Dialing`.
+    /// Connects to a node's peer port if `use` is `peers`, otherwise to its cluster port.
+    /// `makeHandler` is called on `loop` when the connection is ready, after the handshake. For the
+    /// other parameters see `Dialing`.
     package func connect(
         to node: NodeConfiguration,
         _ use: PortUse,
@@ -48,7 +49,7 @@ extension Encryption {
                 }
                 .flatMapError { error in
                     channel.close(promise: nil)
-                    // The node may not accept TLS yet.
+                    // The node may not be configured for TLS yet, so try again without it.
                     if mode == .both { return connectPlaintext() }
                     return loop.makeFailedFuture(Failure(description: "TLS failed: \(error)"))
                 }
@@ -77,6 +78,7 @@ extension Encryption {
     private func name(of node: NodeConfiguration) -> String? {
         switch verification {
         case .node(let cluster):
+            // Id 0 marks a node that is known only by its address.
             node.id.rawValue == 0
                 ? NodeName.any(in: cluster) : NodeName.of(node.id, in: cluster)
         case .host: HostName.isAddress(node.host) ? nil : node.host

@@ -18,8 +18,8 @@ import Synchronization
 /// The TLS settings and the login credentials of a process.
 ///
 /// Nodes derive a certificate authority from the cluster's transport keys (by default the at-rest
-/// keys) and issue their own certificates with it. If the operator configures a certificate, only
-/// clients are presented with that one.
+/// keys) and issue their own certificates with it. If the operator configures a certificate, a node
+/// presents it to clients, but still uses its own with other nodes.
 package final class Encryption: Sendable {
     /// The reason why TLS cannot be used.
     package struct Failure: Error, CustomStringConvertible {
@@ -44,7 +44,7 @@ package final class Encryption: Sendable {
     package let login: Login
     /// The source of the keys for connections, if they differ from the at-rest keys.
     private let transportKeys: KeySource?
-    /// Held during a reload, so that concurrent reloads finish in the order in which they began.
+    /// Held during a reload, so that a slow reload cannot overwrite the result of a later one.
     private let reloadLock = Mutex(())
     private let warningLimiter = LogRateLimiter()
     private let logger: Logger?
@@ -161,7 +161,7 @@ package final class Encryption: Sendable {
 
     func contexts() throws(Failure) -> TLSContexts { try state.withLock { $0 }.get() }
 
-    /// Seconds until this node's certificate expires; `nil` if it has none.
+    /// Seconds until the certificate that clients see expires; `nil` if the node has none.
     package var secondsToExpiry: Int64? {
         guard let expires = try? contexts().expires else { return nil }
         return Int64(expires.timeIntervalSinceNow)

@@ -39,6 +39,7 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
     init(_ encryption: Encryption, completing completion: EventLoopPromise<Void>, limit: TimeAmount)
     {
         self.encryption = encryption
+        // `use` and `address` matter only for accepted connections.
         use = .clients
         address = nil
         self.limit = limit
@@ -90,7 +91,8 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
         context.fireChannelInactive()
     }
 
-    /// Returns the node that the peer's certificate names; `nil` on client ports.
+    /// Returns the node that the peer's certificate names; `nil` unless the connection was accepted
+    /// on the peer port.
     private func certifiedPeer(_ context: ChannelHandlerContext) throws -> NodeID? {
         guard completion == nil, use == .peers, case .node(let cluster) = encryption.verification
         else {

@@ -12,6 +12,7 @@ package final class Login: Sendable {
     package static let clusterUser = "holdfast-cluster"
 
     private let cluster: [UInt8]
+    /// The name and the password, as arguments for AUTH.
     private let user: [String]?
     private let keys: Mutex<KeyRing?>
 
@@ -49,7 +50,14 @@ package final class Login: Sendable {
 
     /// The progress of a command that may need a login; `next` advances it.
     package enum Step: Sendable {
-        case sent, requestingNonce, loggedIn, done
+        /// The command was sent for the first time.
+        case sent
+        /// `HOLDFAST NONCE` was sent.
+        case requestingNonce
+        /// AUTH was sent.
+        case authenticating
+        /// The login succeeded, and the command was sent again.
+        case resent
     }
 
     /// Returns the next command to send: a login step or, once logged in, the original command
@@ -62,19 +70,19 @@ package final class Login: Sendable {
         switch (step, reply) {
         case (.sent, .error(let text)) where text.hasPrefix("NOAUTH"):
             if let user {
-                step = .loggedIn
+                step = .authenticating
                 return ["AUTH"] + user
             }
             guard hasKeys else { return nil }
             step = .requestingNonce
             return ["HOLDFAST", "NONCE"]
         case (.requestingNonce, _):
-            step = .loggedIn
+            step = .authenticating
             return proof(after: reply)
-        case (.loggedIn, .status("OK")):
-            step = .done
+        case (.authenticating, .status("OK")):
+            step = .resent
             return arguments
-        case (.sent, _), (.loggedIn, _), (.done, _): return nil
+        case (.sent, _), (.authenticating, _), (.resent, _): return nil
         }
     }
 }

@@ -134,7 +134,7 @@ struct TLSContexts: Sendable {
     ) throws(Encryption.Failure) -> NIOSSLContext {
         var settings = TLSConfiguration.makeClientConfiguration()
         settings.minimumTLSVersion = .tlsv13
-        // A paused node does not answer the shutdown message.
+        // Close without waiting for the TLS shutdown reply, which a paused node never sends.
         settings.shutdownTimeout = .zero
         if let nodeCertificate {
             settings.certificateChain = [.certificate(nodeCertificate.certificate)]

@@ -69,6 +69,7 @@ package struct ClusterStatus: Sendable {
             )
         }
         for node in nodes {
+            // Without a leader the members are unknown, so every node counts as one.
             let memberGroups = groups.filter { group in
                 leader(of: group)?.groups[group].members.contains(node.id) ?? true
             }
@@ -97,7 +98,7 @@ package struct ClusterStatus: Sendable {
             guard let leader = leader(of: group)?.groups[group], leader.members.contains(node.id)
             else { return sum }
             let applied = node.groups[group].applied
-            // A new leader does not know the others' progress yet.
+            // Ignore a match of 0: a new leader reports it until the member has responded.
             let match = leader.matches.first { $0.id == node.id && $0.match > 0 }?.match
             let present = min(applied, match ?? applied)
             return sum &+ (leader.commit > present ? leader.commit - present : 0)
@@ -123,7 +124,8 @@ package struct ClusterStatus: Sendable {
 // MARK: Output
 
 extension NodeReport {
-    /// Identifies the state that the node was restored from.
+    /// Identifies the contents of the backup that the node was restored from; `nil` if the node was
+    /// not restored.
     package var origin: String? {
         restored.flatMap { InfoReply.fields($0[...])["state"].map(String.init) }
     }

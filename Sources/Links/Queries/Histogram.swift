@@ -7,8 +7,8 @@ package struct Histogram: Hashable, Sendable {
     /// The sum of all durations, in microseconds.
     package private(set) var sum: UInt64 = 0
 
-    /// Four buckets per power of two, up to two minutes. The last bucket holds all longer
-    /// durations.
+    /// Four buckets per power of two, up to about four minutes. The last bucket also holds all
+    /// longer durations.
     private static let bucketCount = 108
 
     package init() {}
@@ -56,7 +56,8 @@ package struct Histogram: Hashable, Sendable {
         return buckets
     }
 
-    /// Returns the duration in microseconds at quantile `thousandths` / 1000; 0 if empty.
+    /// Returns the upper bound, in microseconds, of the bucket that holds the quantile
+    /// `thousandths` / 1000; 0 if the histogram is empty.
     package func permille(_ thousandths: UInt64) -> UInt64 {
         let rank = count / 1_000 * thousandths + (count % 1_000 * thousandths + 999) / 1_000
         var cumulative: UInt64 = 0

@@ -33,6 +33,7 @@ package struct InfoReply {
         lines.first { $0.name == name }.flatMap { $0.value.isEmpty ? nil : String($0.value) }
     }
 
+    /// Returns the number in a line; 0 if the line is missing or is not a number.
     package func number(_ name: String) -> Int { self[name].flatMap { Int($0) } ?? 0 }
 
     /// Parses a value of the form `name=value,name=value`.

@@ -30,7 +30,7 @@ package struct KnownCluster: Sendable {
         for (host, port) in addresses {
             let seed = NodeConfiguration(
                 name: "\(host):\(port)",
-                id: NodeID(0),
+                id: NodeID(0),  // Not known yet; real ids start at 1.
                 host: host,
                 clusterPort: port,
                 standalonePort: 0,

@@ -16,8 +16,8 @@ package struct MembershipView: Sendable {
     /// The error for each node without a report.
     package var problems: [NodeID: String] = [:]
 
-    /// Asks the nodes of `cluster`, then those in `known`, and then the members that are in
-    /// neither.
+    /// Asks the nodes of `cluster`, then those in `known`, and then any other members that the
+    /// leaders have reported.
     package static func fetch(
         _ cluster: KnownCluster,
         known: [NodeConfiguration] = []
@@ -102,7 +102,8 @@ package struct MembershipView: Sendable {
         groups.compactMap { $0?[id]?.role }
     }
 
-    /// Returns whether the node was a member of any group and is in none now.
+    /// Returns whether the node counts as removed: no leader lists it as a member, and its id is
+    /// too low to be added to some group. Groups without a leader are ignored.
     package func isRemoved(_ id: NodeID) -> Bool {
         roles(of: id).isEmpty && groups.contains { ($0?.highestID ?? 0) >= id.rawValue }
     }
@@ -112,7 +113,7 @@ package struct MembershipView: Sendable {
         reports.values.lazy.flatMap(\.self).map(\.highestID).max() ?? 0
     }
 
-    /// Returns how many entries the node lacks in all groups, according to the leaders.
+    /// Returns how many entries the node is behind the leaders, summed over all groups.
     package func lag(of id: NodeID) -> UInt64 {
         groups.reduce(0) { sum, group in
             guard let group, let match = group[id]?.match else { return sum }

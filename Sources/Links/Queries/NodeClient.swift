@@ -59,7 +59,8 @@ package final class NodeClient: Sendable {
         }
         timeout.cancel()
         var isReusable = false
-        // The node may close the connection after an error.
+        // After a timeout a late reply may still arrive, and after an error reply the node may
+        // close the connection.
         if case .success(let value) = result {
             if case .error = value {} else { isReusable = true }
         }
@@ -79,7 +80,7 @@ package final class NodeClient: Sendable {
         }
     }
 
-    /// Keeps the connection for reuse, unless a late reply may still arrive on it.
+    /// Ends a request, and returns its connection to the pool or closes it.
     private func finish(_ connected: EventLoopFuture<any Channel>, isReusable: Bool) {
         state.withLock { $0.requests -= 1 }
         connected.whenSuccess { channel in
@@ -88,6 +89,7 @@ package final class NodeClient: Sendable {
         }
     }
 
+    /// Closes the idle connections. Requests in progress are not affected.
     package func close() {
         for channel in state.withLock({ $0.idle }) { channel.close(promise: nil) }
     }

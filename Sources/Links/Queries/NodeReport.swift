@@ -10,7 +10,7 @@ package struct NodeReport: Sendable {
     package var id: UInt64 = 0
     /// Host and cluster port.
     package var address = ""
-    /// The reason why the node did not answer.
+    /// The reason why the node did not answer; `nil` if it did.
     package var problem: String?
     package var version = ""
     package var clusterID = ""
@@ -23,8 +23,8 @@ package struct NodeReport: Sendable {
     package var memoryBytesMax = 0
     package var disk = DiskCondition.ok
     package var diskFreeBytes: UInt64?
-    /// Groups in which the node has lost part of its log and is repairing it from other nodes. It
-    /// does not vote in them.
+    /// The number of groups in which the node has lost part of its log and is repairing it from
+    /// other nodes. It does not vote in them.
     package var repairing = 0
     /// The id of the key that encrypts the node's files, or `off`.
     package var sealingKey = ""
@@ -32,9 +32,9 @@ package struct NodeReport: Sendable {
     package var sealingKeysInUse = ""
     /// Seconds until the node's certificate expires.
     package var certificateSeconds: Int64?
-    /// Nodes that a new node waits for before it bootstraps its cluster.
+    /// The names of the nodes that a new node waits for before it bootstraps its cluster.
     package var waitsFor: [String] = []
-    /// The backup that the node's data was restored from, if any.
+    /// The backup that the node's data was restored from, if any, as `name=value,name=value`.
     package var restored: String?
 
     /// Attempts with session ids that do not exist.
@@ -76,12 +76,14 @@ package struct NodeReport: Sendable {
     }
 
     package struct Group: Sendable {
+        /// The node's Raft role, such as `leader`.
         package var role = "?"
         package var term: UInt64 = 0
         /// 0 if the node knows no leader.
         package var leader: UInt64 = 0
         package var commit: UInt64 = 0
         package var applied: UInt64 = 0
+        /// The index of the last entry in the node's log.
         package var last: UInt64 = 0
         package var lastTerm: UInt64 = 0
         /// Ids of the members, including learners.
@@ -196,6 +198,7 @@ extension NodeReport.RefusedAttempts {
         total = info.number(name)
         byAddress = InfoReply.fields((info["\(name)_by_address"] ?? "")[...])
             .compactMap { address, count in Int(count).map { (String(address), $0) } }
+            // Most attempts first; ties are sorted by address.
             .sorted { ($1.count, $0.address) < ($0.count, $1.address) }
     }
 }

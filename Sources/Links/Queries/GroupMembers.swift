@@ -6,13 +6,19 @@ package import RaftCore
 
 /// One node's view of a group's members.
 package struct GroupMembers: Hashable, Sendable {
+    /// The number of the shard group.
     package var group: Int
+    /// The reporting node's Raft role: `follower`, `preCandidate`, `candidate` or `leader`.
     package var role: String
     package var term: UInt64
-    /// The leader that the node knows; 0 for none.
+    /// The id of the leader that the node knows; 0 for none.
     package var leader: UInt64
+    /// The node's commit index.
     package var commit: UInt64
+    /// The index of the last entry in the node's log.
     package var last: UInt64
+    /// The highest id that any member of the group ever had, including removed members. Ids are
+    /// never reused, so a new member needs a higher one.
     package var highestID: UInt64
     package var members: [ListedMember]
 
@@ -29,10 +35,10 @@ package struct GroupMembers: Hashable, Sendable {
 package struct ListedMember: Hashable, Sendable {
     package var id: NodeID
     package var role: MemberRole
-    /// The address; `nil` if the contact is invalid.
+    /// The member's name, host and ports; `nil` if its contact text in the reply is invalid.
     package var node: NodeConfiguration?
-    /// The last entry that is durable on the member; `nil` if the reporting node does not lead the
-    /// group.
+    /// The index of the last entry that is durable on the member; `nil` if the reporting node does
+    /// not lead the group.
     package var match: UInt64?
     /// Whether the member could keep up as a voter, according to the leader. `false` if the
     /// reporting node does not lead the group.
