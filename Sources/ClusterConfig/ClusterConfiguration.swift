@@ -86,11 +86,12 @@ package struct NodeConfiguration: Hashable, Sendable {
 package struct Timing: Hashable, Sendable {
     /// The resolution of all timeouts: they are counted in ticks.
     package var tick = 50
+    /// The interval between a leader's heartbeats.
     package var heartbeat = 100
     /// The shortest time without a message from the leader before a follower campaigns. The actual
     /// timeout is random, up to twice as long.
     package var election = 500
-    /// How long a request waits for an election.
+    /// How long a request waits before it fails if its group has no leader or the leader is busy.
     package var parking = 5_000
     /// How long a proposed write waits before its outcome is reported as unknown.
     package var commit = 10_000
@@ -124,11 +125,13 @@ package enum Reads: Hashable, Sendable {
 
 /// When a snapshot replaces a group's log.
 package struct SnapshotSettings: Hashable, Sendable {
-    /// The number of entries that triggers a snapshot.
+    /// The number of entries applied since the last snapshot that triggers the next one. A group
+    /// with a large state uses a higher threshold, both here and for `bytes`.
     package var entries = 100_000
-    /// The total size of entries that triggers a snapshot.
+    /// The total size of those entries that triggers the next snapshot.
     package var bytes = 64 * 1024 * 1024
-    /// Entries before the snapshot that are kept, for nodes that were offline briefly.
+    /// The maximum number of entries before the snapshot that stay in the log, so that a node that
+    /// was offline briefly needs no snapshot. `RaftCore.Limits.trailingBytesMax` limits their size.
     package var trailing = 4_096
 }
 
@@ -136,7 +139,7 @@ package struct SnapshotSettings: Hashable, Sendable {
 package struct AtRest: Hashable, Sendable {
     /// The source of the keys. `nil` only if the data is not encrypted and never was.
     package var source: KeySource?
-    /// Whether new data is encrypted. Data that was encrypted before can be read in any case.
+    /// Whether new data is encrypted. If not, the keys still decrypt data written earlier.
     package var seals: Bool
 
     package init(source: KeySource?, seals: Bool) {

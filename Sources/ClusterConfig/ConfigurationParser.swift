@@ -1,5 +1,5 @@
-// Reads a cluster's configuration from YAML. All values are checked here, before anything starts,
-// so the server can run with every configuration that is accepted.
+// Reads a cluster's configuration from YAML. Values and their combinations are checked here, before
+// anything starts. Files, hosts and ports that the configuration names are checked when used.
 
 import Bytes
 import Commands
@@ -168,10 +168,10 @@ extension ClusterConfiguration {
         let mebibyte = 1024 * 1024
         // Enough for the log and a snapshot of a small group.
         var low = 256 * mebibyte
-        // Enough for a write of 20 MiB and a checkpoint of 16 MiB, which are the maximum and rarely
-        // coincide.
+        // Enough for the largest write (20 MiB) or the largest checkpoint (16 MiB). Both rarely
+        // reach their maximum at once.
         var reserve = 32 * mebibyte
-        // The maximum size of the write-ahead log.
+        // The size to which SQLite truncates its write-ahead log.
         var ballast = 64 * mebibyte
         if var section = try root.mapping("disk") {
             let sizes = 0...1024 * 1024 * mebibyte
@@ -314,7 +314,7 @@ extension ClusterConfiguration {
         _ root: inout YAMLMapping
     ) throws(ConfigurationError) -> [NodeConfiguration] {
         var nodes: [NodeConfiguration] = []
-        var addresses: [String: String] = [:]
+        var ownerByAddress: [String: String] = [:]
         let items = try root.mappings("nodes")
         guard items.count <= 7 else { throw root.error("nodes", "must have at most 7 items") }
         for var item in items {
@@ -332,7 +332,7 @@ extension ClusterConfiguration {
             if let port = node.httpPort { ports.append(("http-port", port)) }
             for (key, port) in ports {
                 let address = "\(node.host):\(port)"
-                if let other = addresses.updateValue("\(node.name) \(key)", forKey: address) {
+                if let other = ownerByAddress.updateValue("\(node.name) \(key)", forKey: address) {
                     throw item.error(key, "\(address) is also \(other)")
                 }
             }

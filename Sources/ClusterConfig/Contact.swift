@@ -8,7 +8,8 @@ package import RaftCore
 
 extension NodeConfiguration {
     /// Returns the node with a wildcard host, such as 0.0.0.0, replaced by `address`, the local
-    /// address that the client connected to. All nodes with a wildcard host run on this host.
+    /// address that the client connected to. A wildcard host works only in a cluster on one
+    /// machine, so that address reaches every such node.
     package func reachable(from address: SocketAddress?) -> NodeConfiguration {
         guard HostName.isWildcard(host), let address = address?.host else { return self }
         var node = self

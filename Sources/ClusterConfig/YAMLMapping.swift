@@ -1,6 +1,6 @@
 // Reads typed values from one mapping of a YAML file. Each method checks the value and reports an
 // invalid one with its line. `finish` rejects keys that were not read, so that a misspelled setting
-// is neither ignored nor reported as missing.
+// is not silently ignored.
 
 import Yams
 
