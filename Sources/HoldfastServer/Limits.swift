@@ -8,7 +8,7 @@ import SessionMachine
 
 enum Limits {
     /// Maximum nanoseconds per turn for parsing and starting client requests. This limit and the
-    /// next two add up to a tenth of the heartbeat interval.
+    /// next two add up to a tenth of the default heartbeat interval.
     static let servingTime: UInt64 = 2_000_000
     /// Maximum nanoseconds per turn for advancing groups.
     static let groupTime: UInt64 = 4_000_000
@@ -29,7 +29,8 @@ enum Limits {
     static let readAheadMax = 4 * 1024
     /// Maximum password checks that are running or queued on the node.
     static let passwordChecksMax = 16
-    /// The lower maximum that applies if the user does not exist.
+    /// Replaces `passwordChecksMax` if the user does not exist or is disabled, so that such logins
+    /// leave capacity for real users.
     static let unknownUserChecksMax = 4
     /// Maximum connections per reactor that nodes and operators may open beyond the client limit.
     /// Sized for six other nodes with two per reactor, plus one per operator command.
@@ -68,7 +69,8 @@ enum Limits {
     /// Nanoseconds after which a stalled snapshot stream is closed: far longer than a healthy
     /// follower takes to store a chunk.
     static let snapshotStreamTimeout: UInt64 = 5_000_000_000
-    /// Ticks between checks for stalled snapshot streams: a few seconds.
+    /// Ticks between checks for stalled snapshot transfers and for snapshots to re-encrypt: a few
+    /// seconds.
     static let snapshotSweepTicks = 64
     /// Ticks between log messages that list the nodes a new cluster is waiting for.
     static let bootstrapReminderTicks = 200
@@ -113,8 +115,8 @@ enum Limits {
     static let guessSourcesMax = 4_096
     /// Maximum addresses with refused attempts that INFO lists.
     static let guessSourcesReported = 10
-    /// The number of unknown session ids per address and minute that triggers a warning. A browser
-    /// with a stale cookie sends only one.
+    /// The number of unknown session ids, or of denied requests, per address and minute that
+    /// triggers a warning. A browser with a stale cookie sends only one unknown id.
     static let guessesToWarn = 100
 
     /// The number of unknown session ids per address and minute that triggers an event. Fewer are

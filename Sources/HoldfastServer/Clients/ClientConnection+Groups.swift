@@ -1,7 +1,8 @@
 // Sends a request to every Raft group and combines the replies. This serves changes to session
 // policies and to the cluster level (feature version), which every group stores, and reads of the
-// groups' event logs. If another node leads a group, the request is forwarded, on either port: it
-// has no key by which a client could be redirected.
+// groups' event logs. Requests about users take the same path, but only to group 0. If another node
+// leads a group, the request is forwarded, on either port: it has no key by which a client could be
+// redirected.
 
 import Bytes
 import ClusterConfig
@@ -18,7 +19,8 @@ extension ClientConnection {
         var command = command
         var arguments = (0..<frame.count).map { frame.bytes($0) }
         if case .set(var policy) = command, policy.revision == 0 {
-            // The later of two changes wins, as far as the clocks of the nodes agree.
+            // The request has no revision yet. Use the time, so that the later of two changes wins,
+            // as far as the clocks of the nodes agree.
             policy.revision = WallClock.now().millisecondsSince1970
             command = .set(policy)
             arguments += [Array("REVISION".utf8), Array("\(policy.revision)".utf8)]
@@ -35,7 +37,7 @@ extension ClientConnection {
                 groupCount: groupCount,
                 cluster: reactor.node.configuration.cluster.low
             )
-            // Only the first group has cluster events. A leader of the first release has none and
+            // Only group 0 has administrative events. A leader of the first release has none and
             // refuses the request; then the client asks for session events only.
             let includesAdminEvents = includesAdminEvents && group == 0
             let arguments =

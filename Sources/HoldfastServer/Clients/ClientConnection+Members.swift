@@ -11,7 +11,7 @@ import RaftCore
 import SessionMachine
 
 extension ClientConnection {
-    /// Starts a change. Returns `false` if the reply is already written.
+    /// Writes the list, or starts a change. Returns `false` if the reply is already written.
     func begin(_ command: MembersCommand) -> Bool {
         switch command {
         case .list:
@@ -40,7 +40,8 @@ extension ClientConnection {
 
     private func begin(_ change: MembershipChange, of group: UInt16) -> Bool {
         guard let group = validatedGroup(group) else { return false }
-        // Groups are changed one by one: only the first group records an event.
+        // The operator sends the same change to each group. Only group 0 records an event, so that
+        // the change appears once.
         let event = group.rawValue == 0 ? event(of: change) : nil
         reactor.submit(
             ChangeRequest(

@@ -17,8 +17,8 @@ extension ClientConnection {
             after: microseconds,
             error: reply.errorWord(at: start)
         )
-        // The size of a login would reveal the length of the password. One slow request per tick is
-        // enough: if the disk is slow, all requests are.
+        // Keep logins (`.anyone`) out of the slow log: their size would reveal the length of the
+        // password. Log at most one request per tick: if the disk is slow, all requests are.
         guard microseconds >= Limits.slowLogThreshold, request.access != .anyone,
             reactor.lastSlowTick != reactor.ticks
         else { return }

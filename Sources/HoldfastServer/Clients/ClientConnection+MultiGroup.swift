@@ -30,9 +30,9 @@ struct Join {
         /// One group's reply, unchanged.
         case single
 
-        /// Whether this node asks all groups, even on the cluster port and if other nodes lead
-        /// them.
-        var spansAllGroups: Bool {
+        /// Whether a part whose group another node leads is forwarded even on the cluster port,
+        /// which otherwise replies MOVED.
+        var isAlwaysForwarded: Bool {
             switch self {
             case .sum, .count, .positions, .scan: false
             case .done, .policies, .events, .single: true
@@ -48,7 +48,7 @@ struct Join {
     private var bytes = 0
     var isTooLarge: Bool { bytes > RequestBounds.replyBytesMax }
 
-    /// Whether some parts may have been executed when another one fails.
+    /// Whether the parts are writes. If one of them fails, others may still have taken effect.
     var isWrite: Bool { parts.first?.isWrite == true }
 
     /// Stores a part's reply. Returns `false` if there already is one.
@@ -154,7 +154,7 @@ extension ClientConnection {
         let ledGroups = status.indices.filter { status[$0].role == .leader }
         let frame = RequestFrame(arguments: [Array("DBSIZE".utf8)])
         var parts = ledGroups.map { part(of: $0, .count, frame) }
-        let local = parts.count
+        let localCount = parts.count
         var remoteLeaders: [NodeID] = []
         if port == .standalone {
             for group in status where group.role != .leader {
@@ -164,6 +164,7 @@ extension ClientConnection {
                 if !remoteLeaders.contains(leader) { remoteLeaders.append(leader) }
             }
         }
+        // Group 0 is a placeholder: each of these nodes counts all groups that it leads.
         parts += remoteLeaders.map { _ in part(of: 0, .count, frame) }
         guard !parts.isEmpty else {
             writer.integer(0)
@@ -171,9 +172,9 @@ extension ClientConnection {
         }
         join = Join(kind: .count, parts: parts)
         let sequence = pipeline.front
-        for index in 0..<local { submit(target(of: sequence, part: index)) }
+        for index in 0..<localCount { submit(target(of: sequence, part: index)) }
         for (index, leader) in remoteLeaders.enumerated() {
-            let target = target(of: sequence, part: local + index)
+            let target = target(of: sequence, part: localCount + index)
             forward(frame, target, .init(peer: leader, isForWrites: false))
         }
     }
@@ -271,7 +272,8 @@ extension ClientConnection {
         finishFront()
     }
 
-    /// Returns the cursor of the next SCAN page; `nil` after the last group.
+    /// Returns the cursor of the next SCAN page; `nil` after the last group. A `position` of 0
+    /// means that the cursor's group is finished.
     private func next(after cursor: ScanCursor, position: UInt64) -> ScanCursor? {
         if position != 0 {
             return ScanCursor(

@@ -34,8 +34,8 @@ extension ClientConnection {
         guard let part = part(target) else { return }
         if isCount(target) { return failCount(target) }
         guard let address = reactor.address(of: leader) else { return retry(target) }
-        let spansAllGroups = target.part != nil && join?.kind.spansAllGroups == true
-        guard port == .cluster, !spansAllGroups else {
+        let isAlwaysForwarded = target.part != nil && join?.kind.isAlwaysForwarded == true
+        if port == .standalone || isAlwaysForwarded {
             return forward(part.frame, target, .init(peer: leader, isForWrites: part.isWrite))
         }
         let host = reactor.node.members.advertised(address, to: channel.localAddress).host
@@ -81,8 +81,8 @@ extension ClientConnection {
         text.hasPrefix("MOVED ") || text.hasPrefix("UNAVAILABLE no leader")
     }
 
-    /// Whether this is a part of DBSIZE. Its result depends on the node that counts, so it is never
-    /// sent to another node.
+    /// Whether this is a part of DBSIZE. Its result depends on the node that counts, so it fails
+    /// instead of being redirected or retried.
     private func isCount(_ target: ReplyTarget) -> Bool {
         guard target.part != nil, case .count? = join?.kind else { return false }
         return true
@@ -95,7 +95,8 @@ extension ClientConnection {
     }
 
     /// Submits the request again at the next tick: by then this node may know the new leader; if
-    /// there is none yet, the request is parked.
+    /// there is none yet, the replica holds (parks) the request. Fails the request instead if it is
+    /// older than the parking timeout; `isBusy` selects the error.
     func retry(_ target: ReplyTarget, isBusy: Bool = false) {
         guard let request = pipeline.running(target.sequence) else { return }
         let limit = reactor.node.configuration.timing.parkingTicks
@@ -109,12 +110,14 @@ extension ClientConnection {
 
     /// Submits postponed requests again until they time out. Called each tick.
     func tick() {
+        // A request that waits for the list of users must be checked again, too.
         if reactor.loginRule == .unknown { serveLater() }
         // Restore request order: they may have been postponed out of order.
         let postponed = pipeline.takePostponed().sorted { $0.sequence < $1.sequence }
         guard !postponed.isEmpty else { return }
         let sequences = Set(postponed.map(\.sequence))
-        // Later writes that still run may be postponed, too; then all are submitted together.
+        // If a later write to the same slot is still running, wait another tick: it may be
+        // postponed, too, and then all can be submitted in their original order.
         let mustWait = postponed.contains {
             hasLaterWrite($0, excluding: sequences, isRunning: true)
         }

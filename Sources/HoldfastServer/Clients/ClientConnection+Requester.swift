@@ -35,15 +35,17 @@ extension ClientConnection {
             HashSlot.group(of: part.slot, groupCount: groupCount) == 0
         else { return part }
         var part = part
-        // HOLDFAST POLICY SET name ... SLOT n. The arguments of other changes are omitted: they
-        // either contain password verifiers or add nothing to the event.
+        // Record the settings of a policy: the arguments between `HOLDFAST POLICY SET name` and
+        // `SLOT n`. The arguments of other changes are omitted: they either contain password
+        // verifiers or add nothing to the event.
         var arguments: [String] = []
         if case .setPolicy = change {
             arguments = (4..<max(4, part.frame.count - 2)).map(part.frame.string)
         }
         let attributed = Command.audited(change, by: requester(arguments: arguments))
         part.action = .write(attributed, reply)
-        // A leader of the first release only knows the original command, and records no event.
+        // If the part is forwarded, send the requester with it. At the first cluster level, keep
+        // the original command: the leader may run the first release, which records no event.
         if max(reactor.node.board.snapshot()[0].level, change.level) > .first {
             let arguments = ["HOLDFAST", "LOG", attributed.text]
             part.frame = RequestFrame(arguments: arguments.map { Array($0.utf8) })

@@ -21,6 +21,7 @@ final class ClientHandler: ChannelInboundHandler {
     func channelActive(context: ChannelHandlerContext) {
         let connection = reactor.open(context.channel, port)
         self.connection = connection
+        // Requests the first read.
         connection.readComplete()
     }
 

@@ -28,10 +28,12 @@ struct ClusterView {
         let known = Set(members.map(\.id))
         var ranges: [NodeID: [ClosedRange<UInt16>]] = [:]
         for (group, status) in groups.enumerated() {
-            // If this node has left the group, it names a member, which knows the leader.
+            // Name the latest leader, or else this node. If neither is a member of the group, name
+            // any member, which can redirect the client.
             let candidates = status.membership.members.map(\.id).filter(known.contains)
-            let preferred = [status.latestLeader, node.id].compactMap(\.self)
-            let leader = preferred.first(where: candidates.contains) ?? candidates.first ?? node.id
+            let firstChoices = [status.latestLeader, node.id].compactMap(\.self)
+            let leader =
+                firstChoices.first(where: candidates.contains) ?? candidates.first ?? node.id
             let range = HashSlot.range(ofGroup: group, groupCount: groups.count)
             var merged = ranges[leader] ?? []
             if let last = merged.last, last.upperBound + 1 == range.lowerBound {
@@ -90,7 +92,7 @@ struct ClusterView {
             writer.pair("endpoint", shard.node.host)
             writer.pair("role", "master")
             writer.pair("health", "online")
-            // Both kinds of connections use the same port.
+            // TLS and plain connections use the same port.
             if mode != .tls { writer.pair("port", Int64(shard.node.clusterPort)) }
             if mode != .plain { writer.pair("tls-port", Int64(shard.node.clusterPort)) }
             writer.pair("replication-offset", 0)
@@ -115,12 +117,13 @@ struct ClusterView {
     }
 
     var infoText: String {
-        let led = groups.indices.filter { groups[$0].leader != nil }
-        let slots = led.reduce(0) {
+        let withLeader = groups.indices.filter { groups[$0].leader != nil }
+        let slots = withLeader.reduce(0) {
             $0 + HashSlot.range(ofGroup: $1, groupCount: groups.count).count
         }
         let lines = [
-            "cluster_enabled:1", "cluster_state:\(led.count == groups.count ? "ok" : "fail")",
+            "cluster_enabled:1",
+            "cluster_state:\(withLeader.count == groups.count ? "ok" : "fail")",
             "cluster_slots_assigned:16384", "cluster_slots_ok:\(slots)",
             "cluster_slots_pfail:0", "cluster_slots_fail:\(HashSlot.count - slots)",
             "cluster_known_nodes:\(members.count)",

@@ -1,6 +1,6 @@
 // Reserves connections beyond the limit of clients for other nodes and operators: an application
 // that leaks connections must not lock them out. A connection is "on trial" for a short time, until
-// its first request identifies it.
+// a request identifies it. A login alone does not.
 //
 //     on trial -> admitted, by a request of a node or an operator
 //              -> closed: by any other request, a timeout, or too many newer connections
@@ -37,7 +37,7 @@ struct ConnectionReserve {
         admitted.remove(id)
     }
 
-    /// Returns the connections that were opened before `tick` and are still on trial.
+    /// Removes and returns the connections whose trial began before `tick`.
     mutating func expire(before tick: Int) -> [UInt64] {
         var expired: [UInt64] = []
         while let first = trials.first, first.tick < tick {

@@ -1,5 +1,6 @@
-// Counts unknown session ids and refused logins by client address, to detect guessing. Each node
-// counts independently, one minute at a time, and reports the last complete minute.
+// Counts refused attempts (unknown session ids, wrong passwords, commands without permission) by
+// client address, to detect guessing. Each node counts independently, one minute at a time, and
+// reports the last complete minute.
 
 import Bytes
 import Links
@@ -21,7 +22,7 @@ struct GuessTally {
     private var counts: [String: Int] = [:]
     private var minuteEndsAt = MachineTime.zero
 
-    /// Counts an unknown id from `address`. Returns `true` when the count reaches the limit for a
+    /// Counts an attempt from `address`. Returns `true` when the count reaches the limit for a
     /// warning.
     mutating func record(_ address: String, at now: MachineTime) -> Bool {
         rollOver(at: now)
@@ -39,6 +40,8 @@ struct GuessTally {
     /// Starts a new minute if the current one is over.
     mutating func rollOver(at now: MachineTime) {
         guard now >= minuteEndsAt else { return }
+        // If a whole minute has passed since the counted one ended, the last minute had no
+        // attempts.
         let isPreviousMinute = now < minuteEndsAt.advanced(by: .seconds(60))
         let sources =
             isPreviousMinute ? counts.map { Source(address: $0.key, count: $0.value) } : []
@@ -85,6 +88,7 @@ final class GuessWatch: Sendable {
             (tally.record(name, at: now), tally.count(of: name))
         }
         if kind == .unknownIDs, count >= Limits.guessesToReport {
+            // The first record includes the attempts below the threshold.
             let isFirst = count == Limits.guessesToReport
             reports.record(
                 .idsGuessed,

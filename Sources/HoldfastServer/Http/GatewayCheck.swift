@@ -54,6 +54,8 @@ struct GatewayCheck {
         }
         var reply = Self.reply(.ok, "valid", answer)
         let elapsed = MonotonicClock.now().milliseconds(since: start)
+        // Rotate only if at least half of the time for the check is left. Otherwise a later request
+        // does it.
         if settings.rotates, answer["rotate"] != nil, elapsed < Limits.gatewayMilliseconds / 2 {
             let remaining = Duration.milliseconds(Limits.gatewayMilliseconds - elapsed)
             if let newID = await rotate(id, within: remaining) {
@@ -102,7 +104,8 @@ struct GatewayCheck {
     static func requiredLevel(_ query: String) -> UInt64 {
         let pairs = query.split(separator: "&").map { $0.split(separator: "=", maxSplits: 1) }
         guard let pair = pairs.first(where: { $0.first == "aal" }) else { return 0 }
-        // An invalid or empty number, as from a proxy's unset variable, admits no login.
+        // An invalid or empty number, as from a proxy's unset variable, requires a level that no
+        // session has.
         guard pair.count == 2 else { return .max }
         return UInt64(pair[1]) ?? .max
     }

@@ -21,10 +21,11 @@ struct HttpLogin {
     init(_ node: NodeContext) { self.node = node }
 
     func check(_ request: HttpRequest, _ access: Access) async -> Decision {
-        // A removed node's list of users is no longer updated.
-        let isUnknown = [.unknown, .removed].contains(node.users.rule)
-        // Administrative requests are refused until the node has the latest users.
-        if isUnknown, access == .admin || !node.users.isLoginRequired && !request.isLocal {
+        // The list of users may be outdated: just after startup, or because the node was removed.
+        let mayBeOutdated = [.unknown, .removed].contains(node.users.rule)
+        // Then refuse administrative requests. If the list is empty, also refuse remote clients:
+        // users may have been added since.
+        if mayBeOutdated, access == .admin || !node.users.isLoginRequired && !request.isLocal {
             return .refused(
                 HttpReply(.serviceUnavailable, "this node does not know the users yet; try later\n")
             )
@@ -35,8 +36,8 @@ struct HttpLogin {
             guard access != .admin || isForThisNode(request) else {
                 return .refused(HttpReply(.forbidden, "open the page by the node's address\n"))
             }
-            let isClosed = node.users.rule != .notNeeded
-            guard isClosed, !request.isLocal else { return .accepted(nil) }
+            let isLocalOnly = node.users.rule != .notNeeded
+            if request.isLocal || !isLocalOnly { return .accepted(nil) }
             return .refused(
                 HttpReply(
                     .forbidden,
@@ -91,7 +92,7 @@ struct HttpLogin {
         guard let header = headers.first(name: "Authorization") else { return nil }
         let fields = header.split(separator: " ", omittingEmptySubsequences: true)
         guard fields.count == 2, fields[0].lowercased() == "basic" else { return nil }
-        // The alphabet of RFC 4648 section 4, with padding.
+        // Convert standard Base64 (RFC 4648 section 4) to the unpadded URL alphabet.
         let digits = fields[1].utf8.filter { $0 != UInt8(ascii: "=") }.map { digit in
             switch digit {
             case UInt8(ascii: "+"): UInt8(ascii: "-")

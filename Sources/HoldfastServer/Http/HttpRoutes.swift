@@ -1,5 +1,6 @@
-// Answers HTTP requests by path. Health is public; the rest needs the same rights as the equivalent
-// commands on the other ports.
+// Answers HTTP requests by path. Health and the dashboard's script and style sheet are public, and
+// trusted proxies may check sessions without a login. The rest needs the same rights as the
+// equivalent commands on the other ports.
 
 import Bytes
 import Commands
@@ -83,7 +84,8 @@ struct HttpRoutes {
         let check = GatewayCheck(observed)
         if !check.isTrusted(request) {
             let answer = await HttpLogin(observed.context).check(request, .checker)
-            // A reply with 401 or 403 would send the proxy's users to the login.
+            // Reply 503: with 401 or 403 the proxy would send its users to the login page, although
+            // the proxy is at fault.
             guard case .accepted = answer else {
                 return HttpReply(
                     .serviceUnavailable,
@@ -98,7 +100,7 @@ struct HttpRoutes {
 
     /// Lists or ends sessions for the dashboard. The body is a subject or a handle.
     private func manageSessions(_ request: HttpRequest) async -> HttpReply {
-        // No page of another origin can send this header.
+        // Prevents cross-site request forgery: no page of another origin can send this header.
         guard request.headers.first(name: "X-Holdfast") == "dashboard" else {
             return HttpReply(.forbidden, "the header 'X-Holdfast: dashboard' is missing\n")
         }

@@ -66,7 +66,8 @@ extension NodeContext {
         }
     }
 
-    /// The address at which the node reaches itself, with `port` as the cluster port.
+    /// Returns the address at which the node reaches its own `port`. The port number is put in
+    /// `clusterPort`, because `NodeClient` and `NodeProbe` always connect to that.
     fileprivate func localAddress(_ port: ClientPort) -> NodeConfiguration {
         var address = localNode
         address.host = localNode.listen ?? localNode.host

@@ -30,7 +30,7 @@ struct ProcessStatistics {
         defer { closedir(directory) }
         var count = 0
         while readdir(directory) != nil { count += 1 }
-        // `.`, `..` and the directory itself.
+        // Exclude `.`, `..` and the descriptor that `opendir` has opened.
         return max(0, count - 3)
     }
 

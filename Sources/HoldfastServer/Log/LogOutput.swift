@@ -1,5 +1,6 @@
 // Writes log lines to standard error on a dedicated thread. A stalled reader causes dropped lines,
-// but never blocks a request, a tick or process exit.
+// but never blocks a request or a tick, and delays process exit by at most
+// `Limits.logFlushTimeout`.
 //
 // In: lines, from any thread, which never waits. Out: the same lines, each in one `write`. It must
 // never block a thread that logs, except in `flush`, and there for a limited time.

@@ -4,8 +4,8 @@
 // identity) it has recorded for this node. Otherwise, two of three nodes that have lost their disks
 // would be a majority, and would start again without the data of the third one.
 //
-//     file `founding`    the node waits. The file is created before anything else marks the node as
-//                        a founder, and removed, durably, once all nodes have agreed
+//     file `founding`    the node waits. The file is created before the initial members are stored,
+//                        and removed, durably, once all nodes have agreed
 //
 // A peer agrees by sending a notice after it accepts this node's hello. The notice contains the
 // incarnation recorded for this node's id. A peer that has recorded a different incarnation rejects

@@ -5,9 +5,9 @@
 //     seen          the host from which the node connects: it may have moved, and this node's
 //                   configuration may be outdated
 //
-// In: memberships and the results of the links, from every reactor; the caller notifies all
-// reactors of a change. Nodes that are in no group are looked up in the configuration: a node that
-// waits to be added finds the others there.
+// In: memberships and the addresses at which links have connected, from every reactor; the caller
+// notifies all reactors of a change. Nodes that are in no group are looked up in the configuration:
+// a node that waits to be added finds the others there.
 
 import ClusterConfig
 import NIOConcurrencyHelpers
@@ -79,8 +79,8 @@ final class MemberDirectory: Sendable {
     /// Returns the address of a node for a client that has reached this one at `address`.
     func advertised(_ node: NodeConfiguration, to address: SocketAddress?) -> NodeConfiguration {
         var node = node
-        // The operator's certificates contain the configured names, but rarely the addresses at
-        // which nodes were found.
+        // Advertise the configured host name, so that the client can verify the certificate: the
+        // operator's certificates rarely contain the address at which a node was found.
         if usesOperatorCertificates, let host = configured[node.id]?.host { node.host = host }
         return node.reachable(from: address)
     }

@@ -51,6 +51,7 @@ struct RemovalWatch {
         )
         return groups.filter { number in
             guard let group = view.groups[number] else { return false }
+            // An id above `highestID` was never added, so it cannot have been removed.
             return group[context.id] == nil && group.highestID >= context.id.rawValue
         }
     }

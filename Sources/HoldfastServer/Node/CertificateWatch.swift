@@ -18,9 +18,10 @@ struct CertificateWatch {
     func run() async {
         guard let transport = context.configuration.transport else { return }
         let paths = transport.files.map { [$0.certificate, $0.privateKey] } ?? []
-        // The files may have changed since startup read them.
+        // Starts empty, so that the first poll reloads the files: they may have changed since
+        // startup read them.
         var loadedStatuses: [FileStatus?] = []
-        // Replaced links and mounts cause no event on the file, so its status is polled.
+        // Poll the files' status: replacing a link or a mount causes no file system event for them.
         while (try? await Task.sleep(for: Self.interval)) != nil {
             // The status follows symbolic links, so it also changes if a link in the path is
             // replaced.

@@ -59,7 +59,7 @@ final class DiskSpace: Sendable {
     /// Free bytes as of the latest check; `nil` if the disk does not report them.
     var free: UInt64? { state.withLockedValue { $0.free } }
 
-    /// Free bytes above the reserve, as of the latest check.
+    /// Free bytes above the reserve, as of the latest check; `.max` if they are unknown.
     var spare: Int {
         guard let free else { return .max }
         return Int(clamping: free - min(free, marks.reserve))
@@ -81,7 +81,7 @@ final class DiskSpace: Sendable {
         case .makeBallast: makeBallast()
         case .releaseBallast:
             releaseBallast()
-            // That may not have been enough.
+            // Measure again: the disk may be full even without the ballast.
             _ = updateLevel()
         }
         return level
@@ -91,22 +91,23 @@ final class DiskSpace: Sendable {
     /// ballast and the files that startup removes count as free space, but both stay for now: the
     /// directory may turn out to belong to another node.
     func waitForSpace() async {
-        var count = 0
+        var secondsWaited = 0
         let ballastExists = FileStatus(ballastPath) != nil
         while true {
             state.withLockedValue { $0.hasBallast = ballastExists }
             _ = updateLevel(adding: LogStore.unfinishedBytes(directory: directory))
             guard level == .exhausted else { break }
-            if count.isMultiple(of: 10) {
+            if secondsWaited.isMultiple(of: 10) {
                 logger.error(
                     "the disk is full: startup waits for free space; delete or move other files",
                     metadata: ["free": "\(free ?? 0)", "needed": "\(marks.reserve)"]
                 )
             }
-            count += 1
+            secondsWaited += 1
             // No file system reports when it has space, so this polls. Startup is never cancelled.
             try? await Task.sleep(for: .seconds(1))
         }
+        // Let the first `check` look for the ballast again and verify its size.
         state.withLockedValue { $0.hasBallast = nil }
     }
 

@@ -70,7 +70,8 @@ final class DiskThread: @unchecked Sendable {
         if mustStart { pool.submit { _ in self.work() } }
     }
 
-    /// Checks the free space, and continues with the batches that waited for it. Called regularly.
+    /// Wakes the thread, which checks the free space and writes the batches that waited for it.
+    /// Called regularly.
     func checkSpace() { submit([]) }
 
     /// Resumes cleaning if work remains and the thread is idle. Called each tick.
@@ -133,6 +134,8 @@ final class DiskThread: @unchecked Sendable {
             }
             state.stores += 1
             let batches = Self.takeFirst(of: &state.waiting)
+            // A write may create more to clean, and a slice that is not due yet is still needed.
+            // `clean` sets the flag again if its slice leaves work.
             state.needsCleaning = !batches.isEmpty || !shouldClean
             return Work(batches: batches, shouldClean: shouldClean)
         }
@@ -160,7 +163,8 @@ final class DiskThread: @unchecked Sendable {
         return space.check(reusable: reusable) != .exhausted
     }
 
-    /// Removes and returns the batches for one write, up to `Limits.storeBytesMax`.
+    /// Removes and returns the batches for one write, ending with the batch that reaches
+    /// `Limits.storeBytesMax`.
     private static func takeFirst(of waiting: inout [DiskBatch]) -> [DiskBatch] {
         var bytes = 0
         let count = waiting.prefix { batch in

@@ -2,11 +2,12 @@
 //
 //   start   configuration -> keys -> ports bound -> space on the disk -> the directory's identity
 //           -> recovery (NodeRecovery) -> reactors run
-//   reload  the keys, while the node runs
+//   reload  the keys and certificates, while the node runs
 //   stop    no new connections -> leaderships transferred -> running requests answered ->
 //           connections closed -> the disk drained and closed
 //
-// All checks that can refuse to start come before the node writes anything or contacts anybody.
+// The configuration, the keys, the ports and the directory's identity are checked before the node
+// changes its data or contacts another node.
 
 package import ClusterConfig
 import Links
@@ -241,7 +242,8 @@ package struct HoldfastNode: Service {
         watchdog.cancel()
     }
 
-    /// Waits until this node leads no group, at most for the configured time.
+    /// Transfers this node's leaderships, and waits until it leads no group, at most for
+    /// `timing.handover`.
     private func drain() async {
         let timing = context.configuration.timing
         for _ in 0..<max(1, timing.handover / timing.tick) {
@@ -256,17 +258,18 @@ package struct HoldfastNode: Service {
         }
     }
 
-    /// Gives running requests, here or on other nodes, a moment to be answered.
+    /// Waits up to a second for running requests, including forwarded ones, to be answered and
+    /// their connections to close.
     private func finishRequests() async {
         let timing = context.configuration.timing
         for _ in 0..<max(1, 1_000 / timing.tick) {
-            var running = 0
+            var openCount = 0
             for reactor in reactors {
                 // A loop that accepts no more tasks runs no requests.
-                running +=
+                openCount +=
                     (try? await reactor.loop.submit { reactor.finishConnections() }.get()) ?? 0
             }
-            guard running > 0 else { return }
+            guard openCount > 0 else { return }
             // Poll until the running requests are answered.
             try? await Task.sleep(for: .milliseconds(timing.tick))
         }

@@ -1,6 +1,6 @@
-// The clock for leader leases, and for the time during which followers refuse to vote.
-// CLOCK_BOOTTIME continues while the host is suspended: a lease must have expired when a leader
-// wakes up, since the other nodes may have elected a new leader.
+// The clock for durations, including leader leases and the time during which followers refuse to
+// vote. CLOCK_BOOTTIME continues while the host is suspended: a lease must have expired when a
+// leader wakes up, since the other nodes may have elected a new leader.
 
 import Glibc
 import RaftCore

@@ -12,8 +12,8 @@ import NIOConcurrencyHelpers
 import Sealing
 
 final class NodeKeys: Sendable {
-    /// The keys that encrypt the files. A `nil` element means unencrypted; a `nil` set means
-    /// unknown.
+    /// The keys that encrypt the log's file (the journal) and the snapshots. A `nil` element means
+    /// unencrypted; a `nil` set means unknown.
     private struct Usage {
         var journal: Set<KeyID?>?
         var snapshots: Set<KeyID?>?

@@ -23,6 +23,7 @@ final class ReactorMeter: Sendable {
         /// Requests for keys and sessions.
         var reads = Histogram()
         var writes = Histogram()
+        /// The time that each turn of the reactor spent advancing its groups.
         var turns = Histogram()
         /// By the first word of the error.
         var errors: [String: UInt64] = [:]
@@ -66,10 +67,12 @@ final class ReactorMeter: Sendable {
 
     private static let rejections: Set = ["MOVED", "NOAUTH", "NOPERM"]
 
-    /// Counts an error reply to a request that named no valid command.
+    /// Counts an error that belongs to no command's statistics, such as the reply to a malformed
+    /// request or to a connection above the client limit.
     func refused(_ error: String) { counts.withLockedValue { Self.count(error, in: &$0) } }
 
-    /// Errors come from this node or other nodes, not from clients, so there are few first words.
+    /// Counts an error by its first word. The limit is rarely reached, because clients cannot
+    /// choose that word.
     private static func count(_ error: String, in counts: inout Counts) {
         guard counts.errors[error] != nil || counts.errors.count < Limits.errorWordsMax else {
             return

@@ -6,7 +6,7 @@
 //                 (`BootstrapAgreement`)
 //     join        none: the node waits until it is added to a running cluster
 //
-// After that the members come from the disk alone; the configuration is not used again.
+// After that the members come from the disk alone: editing the configuration adds or removes none.
 //
 // Damaged data is fetched from the other nodes, if there are any. A damaged log is set aside: all
 // groups continue from their snapshots, or without data. If the log is intact, but a group has no
@@ -47,7 +47,7 @@ struct NodeRecovery {
         var machines: [GroupID: SessionMachine] = [:]
     }
 
-    /// Without other nodes, no data can be fetched.
+    /// Whether there are other nodes from which damaged data can be fetched.
     private var hasPeers: Bool { configuration.nodes.count > 1 }
 
     private var identity: NodeIdentity {
@@ -221,8 +221,9 @@ struct NodeRecovery {
                 contents.store.snapshots
             )
             replica.isNewCluster = isNewCluster
-            // A configuration of the first release has no `transport` section, and serves all
-            // clients.
+            // Protected mode refuses remote clients until there are users. It needs keys, by which
+            // nodes recognize each other. It stays off without a `transport` section, so that a
+            // configuration of the first release still serves all clients.
             replica.startsInProtectedMode =
                 configuration.transport.map { transport in
                     (transport.keys ?? configuration.atRest.source) != nil
@@ -280,7 +281,8 @@ struct NodeRecovery {
     }
 
     /// Logs a changed address. The log contains the address with which this node became a member;
-    /// the other nodes learn the new one only from their configurations.
+    /// the other nodes can see a new host when this node connects, but learn new ports only from
+    /// their configurations.
     private func checkAddress(_ replicas: [Replica], _ logger: Logger) {
         for replica in replicas {
             guard let member = replica.raft.membership[localNode.id],

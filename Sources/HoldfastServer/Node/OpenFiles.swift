@@ -1,6 +1,6 @@
-// Limits how many files and connections this process opens. Clients must not use up the descriptors
-// that the links to other nodes need: a cluster whose nodes cannot reach each other serves no
-// client.
+// Raises the process's limit of open files, and lowers the client limit to fit it. Clients must not
+// use up the descriptors that the links to other nodes need: a cluster whose nodes cannot reach
+// each other serves no client.
 
 import Glibc
 import Logging

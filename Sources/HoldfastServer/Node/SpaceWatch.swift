@@ -8,12 +8,12 @@
 //                 rows, needs space itself
 //     exhausted   less than `reserve` is free, and there is no ballast: nothing is stored
 //
-// The log file never shrinks, but the log can reuse its free pages. They reduce the free space that
-// the disk needs.
+// The log file never shrinks, but the log can reuse its free pages. Their size is subtracted from
+// `low`.
 //
-// Hysteresis prevents flapping: returning to a better level takes an eighth more free space than
-// the threshold, or enough extra to write a snapshot. `ample` also requires that the ballast has
-// been recreated.
+// Hysteresis prevents flapping: leaving `exhausted` takes an eighth more free space than `reserve`.
+// Returning to `ample` takes a margin above `low` (an eighth, or the size of a snapshot if that is
+// more), and the ballast must have been recreated.
 
 import ClusterConfig
 import Replica

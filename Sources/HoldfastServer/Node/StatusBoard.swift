@@ -69,6 +69,7 @@ final class StatusBoard: Sendable {
     /// Bytes that the sessions and values of all groups use.
     var memoryBytes: Int { groups.withLockedValue { $0.reduce(0) { $0 + $1.memoryBytes } } }
 
+    /// Returns a copy of each group's status, by group number.
     func snapshot() -> [GroupStatus] { groups.withLockedValue { $0 } }
 
     var clientCounts: Counts { counts.withLockedValue { $0 } }

@@ -1,5 +1,5 @@
 // Checks whether the memory of this process, which contains every session unencrypted, can be
-// swapped to a disk. Everything else that the node writes to disk is encrypted.
+// swapped to a disk. That would defeat encryption at rest.
 
 import ClusterConfig
 import Glibc

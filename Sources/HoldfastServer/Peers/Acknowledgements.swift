@@ -1,6 +1,6 @@
 // Distinguishes a peer that has vanished from one that is only paused. The kernel of a paused
-// process still acknowledges data, and reports that its buffer is full; the kernel's own time limit
-// (TCP_USER_TIMEOUT) ends the connection in both cases.
+// process still acknowledges data, and reports that its buffer is full. TCP_USER_TIMEOUT is no
+// substitute for this check: it ends the connection in both cases.
 
 import Glibc
 
@@ -20,6 +20,7 @@ struct Acknowledgements {
     /// to acknowledge.
     func areOverdue(for milliseconds: Int) -> Bool {
         guard sinceLastAck >= milliseconds else { return false }
+        // Data was sent after the last acknowledgement, and long enough ago to have been answered.
         let isDataUnanswered = sinceLastSend >= Self.roundTripMax && sinceLastSend < sinceLastAck
         return isDataUnanswered || unansweredProbes >= 2
     }

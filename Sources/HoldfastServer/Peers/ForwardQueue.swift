@@ -17,6 +17,7 @@ struct ForwardQueue {
 
     private struct Client {
         var waiting = CircularBuffer<Entry>(initialCapacity: 1)
+        /// The number of its requests in flight.
         var sent = 0
     }
 

@@ -76,7 +76,7 @@ final class Forwarder {
         channel.flush()
     }
 
-    /// Returns unsent requests that have waited too long. Closes the connection if no reply
+    /// Gives up on unsent requests that have waited too long. Closes the connection if no reply
     /// arrives: after an election timeout if the peer seems down or has not answered HELLO,
     /// otherwise after the longest time that the peer may take for a request.
     func tick() {

@@ -56,7 +56,8 @@ final class PeerAdmissions: Sendable {
         }
     }
 
-    /// Checks a hello without using the disk: a `.new` peer still has to be stored by `admit`.
+    /// Checks a hello without using the disk. Returns `.new` if there is anything to store, even
+    /// for a known peer; the caller must then call `admit`.
     func check(_ hello: Hello) -> Admission {
         state.withLockedValue { state in
             var next = state.known
@@ -84,8 +85,8 @@ final class PeerAdmissions: Sendable {
         state.withLockedValue { $0.known[node] }
     }
 
-    /// Admits a peer, durably. Blocks; called on one thread only, so that no two changes of the
-    /// file race.
+    /// Admits a peer, durably, and returns `.known` unless it is refused. Blocks; called on one
+    /// thread only, so that no two changes of the file race.
     func admit(_ hello: Hello) throws(LogStoreError) -> Admission {
         let (known, restored) = state.withLockedValue { ($0.known, $0.restored) }
         var next = known
@@ -98,7 +99,8 @@ final class PeerAdmissions: Sendable {
         try file.write(next)
         let stored = next
         state.withLockedValue { state in
-            // The node may have been added meanwhile.
+            // Keep the current origin and level: `setJoining` and `reached` may have changed them
+            // during the write. A restore record overrides the origin.
             let origin = record?.origin ?? state.known.origin
             let level = state.known.level
             state.known = stored
@@ -113,8 +115,8 @@ final class PeerAdmissions: Sendable {
     func shouldLog(_ kind: Report, of node: NodeID?, at now: Instant) -> Bool {
         state.withLockedValue { state in
             state.reports.removeAll { $0.at.advanced(by: Limits.reportInterval) <= now }
-            let isKnown = state.reports.contains { $0.kind == kind && $0.node == node }
-            guard !isKnown else { return false }
+            let wasLogged = state.reports.contains { $0.kind == kind && $0.node == node }
+            if wasLogged { return false }
             if state.reports.count == Limits.reportsMax { state.reports.removeFirst() }
             state.reports.append((kind, node, now))
             return true
@@ -122,7 +124,7 @@ final class PeerAdmissions: Sendable {
     }
 
     /// Notes that a group of this node is at this cluster level, which decides which peers are
-    /// admitted from now on. Returns `false` if another group reached it before.
+    /// admitted from now on. Returns `false` if the node had reached the level already.
     @discardableResult
     func reached(_ level: ClusterLevel) -> Bool {
         state.withLockedValue { state in

@@ -1,7 +1,8 @@
 // Receives a peer's frames and passes their messages to the reactors. Closes the connection if the
 // first frame is not a hello from an admitted node, or if a frame cannot be decoded. A peer that
 // does not know this node's address answers on a connection that this node opened (`ReturnPaths`).
-// Such a connection is still needed for sending, so invalid input is ignored instead.
+// Such a connection is still needed for sending, so it stays open after invalid input, and all
+// further input is ignored.
 //
 //   waiting -> open                     a known peer
 //   waiting -> admitting -> open        a new peer: nothing is read until it is stored on the disk
@@ -25,10 +26,11 @@ final class PeerHandler: ChannelInboundHandler {
         case waiting
         case admitting
         case open(NodeID)
+        /// The connection was refused or has closed: input is ignored.
         case refused
     }
 
-    /// The side that has opened the connection.
+    /// The side that has opened the connection: the peer, or this node.
     enum Opener {
         case peer, node
     }
@@ -50,7 +52,7 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // A connection that this node has opened stays open, but its input must not pile up.
+        // Drop the input: a refused connection stays open if this node has opened it.
         if case .refused = state { return }
         var bytes = unwrapInboundIn(data)
         if buffer.readableBytes == 0 {
@@ -107,6 +109,7 @@ final class PeerHandler: ChannelInboundHandler {
         case (.hello(let hello), .waiting):
             handleHello(hello, context)
         case (.message(let group, let message), .open(let peer)):
+            // Without a link to the peer, the answer is sent on this connection.
             if let path = returnPath, reactor.peers[peer] == nil {
                 reactor.node.returnPaths.recordRequest(on: path)
             }

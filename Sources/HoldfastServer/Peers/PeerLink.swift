@@ -39,15 +39,16 @@ final class PeerLink {
     private var state = State.idle(retryIn: 0)
     private var encoder: FrameEncoder
     private var buffer = ByteBuffer()
-    /// Sent before `buffer`: heartbeats and their responses.
+    /// Sent before `buffer`: the hello, heartbeats and their responses.
     private var urgent = ByteBuffer()
     /// Whether the peer was already logged as unreachable.
     private var isReportedOffline = false
     /// Connections in a row that the peer has closed soon after the hello.
     private var refusals = 0
     private var openedAt = 0
-    /// The tick of the peer's latest message, and of the first one after its last silence.
+    /// The tick of the peer's latest message.
     private var lastReceived: Int?
+    /// The tick of the peer's first message since it last counted as offline.
     private var aliveSince = 0
     private var hasNewMessage = false
     /// Whether the peer is a member of any group of this node.
@@ -90,7 +91,7 @@ final class PeerLink {
     /// Notes a message that this reactor has received from the peer.
     func received(at tick: Int) {
         hasNewMessage = true
-        receivedElsewhere(at: tick)
+        markAlive(at: tick)
     }
 
     /// Returns whether this reactor has received a message from the peer since the last call.
@@ -99,8 +100,8 @@ final class PeerLink {
         return hasNewMessage
     }
 
-    /// Notes a message that another reactor has received from the peer.
-    func receivedElsewhere(at tick: Int) {
+    /// Notes that any reactor of this node has received a message from the peer.
+    func markAlive(at tick: Int) {
         if !isAlive(at: tick) { aliveSince = tick }
         lastReceived = tick
     }
@@ -146,7 +147,8 @@ final class PeerLink {
         guard case .open(let channel) = state else { return }
         encoder.finishTurn(into: &urgent)
         guard urgent.readableBytes > 0 || buffer.readableBytes > 0 else { return }
-        // With TLS each write becomes a record, which costs more than copying a few kilobytes.
+        // Merge the buffers if that copies little: with TLS each write becomes a record, which
+        // costs more than copying a few kilobytes.
         if urgent.readableBytes > 0, buffer.readableBytes <= Limits.peerBytesKept / 4 {
             urgent.writeBuffer(&buffer)
         }
@@ -179,7 +181,7 @@ final class PeerLink {
 
     /// Closes the connection if the peer has acknowledged nothing for two election timeouts. A peer
     /// that lost its power sends nothing, and TCP would wait for minutes even if the peer has
-    /// restarted.
+    /// restarted. Also records the round-trip time for the metrics.
     private func closeIfUnresponsive(_ channel: any Channel) {
         let timing = reactor.node.configuration.timing
         let timeout = 2 * timing.electionTicks * timing.tick
@@ -208,7 +210,7 @@ final class PeerLink {
         if !isReportedOffline {
             log(.warning, "cannot reach peer; retrying", ["reason": "\(error)"])
         }
-        guard !useNextAddress() else { return connect() }
+        if useNextAddress() { return connect() }
         isReportedOffline = true
         disconnected()
     }

@@ -44,6 +44,7 @@ final class ReturnPaths: Sendable {
     }
 
     private static func isSame(_ bound: NIOLoopBound<ReturnPath>, _ path: ReturnPath) -> Bool {
+        // `value` may be read only on its own loop, and a path of another loop is not `path`.
         bound.eventLoop.inEventLoop && bound.value === path
     }
 

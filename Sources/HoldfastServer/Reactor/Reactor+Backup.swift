@@ -107,6 +107,7 @@ struct BackupChunkRequest: Sendable {
     var group: GroupID
     var position: LogPosition
     var offset: UInt64
-    /// The tag of the file from which the earlier chunks came; `nil` for the first chunk.
+    /// The tag that was returned with the earlier chunks, by which a replaced file is detected;
+    /// `nil` for the first chunk.
     var tag: UInt64?
 }

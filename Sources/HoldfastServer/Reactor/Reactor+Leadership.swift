@@ -43,6 +43,8 @@ extension Reactor {
         )
     }
 
+    /// Copies the group's state to the `StatusBoard` and, for group 0, its users to the
+    /// `UserDirectory`.
     func publish(_ group: LocalGroup) {
         let raft = group.replica.raft
         let gauges = group.replica.machine.gauges
@@ -76,6 +78,8 @@ extension Reactor {
         )
     }
 
+    /// Records and logs the cluster level (feature version) when the first of this node's groups
+    /// reaches it.
     private func reportLevel(of group: LocalGroup) {
         let level = group.replica.machine.level
         guard node.admissions.reached(level) else { return }
@@ -119,8 +123,9 @@ extension Reactor {
         if node.space.level == .ample {
             return raft.progress.first { $0.id == preferred && isEligible($0, raft) }?.id
         }
-        // The numbers of this node's groups differ by the number of voters. Dividing by it spreads
-        // the groups over all eligible nodes.
+        // This node is low on space, so any eligible voter will do. With round-robin leaders, the
+        // ids of the groups led here are a voter count apart; dividing by that count makes them
+        // consecutive, which spreads the groups evenly.
         let eligible = raft.progress.filter { !raft.membership.isJoint && isEligible($0, raft) }
         return eligible.isEmpty
             ? nil : eligible[Int(group.id.rawValue) / raft.progress.count % eligible.count].id
@@ -136,22 +141,22 @@ extension Reactor {
         return raft.log.last.index.distance(from: progress.match) <= 64
     }
 
-    /// Returns the preferred leader if it is alive, otherwise the peer with the highest match
-    /// index.
+    /// Chooses the next leader at shutdown, among the live voters: the preferred leader if
+    /// possible, otherwise the one with the highest match index.
     private func drainTarget(of group: LocalGroup, preferred: NodeID?) -> NodeID? {
         let raft = group.replica.raft
         let alive = raft.progress.filter { progress in
             progress.id != node.id && raft.membership.isVoter(progress.id)
                 && peers[progress.id]?.isAlive(at: ticks) == true
         }
-        // A node without free disk space is better than none.
+        // Choose a node that is low on disk space only if there is no other.
         let withFreeSpace = alive.filter { peers[$0.id]?.isLowOnSpace == false }
         let targets = withFreeSpace.isEmpty ? alive : withFreeSpace
         if targets.contains(where: { $0.id == preferred }) { return preferred }
         return targets.max { $0.match < $1.match }?.id
     }
 
-    /// Transfers all leaderships. Returns how many are left here.
+    /// Starts transferring all leaderships. Returns how many groups this reactor still leads.
     func drain() -> Int {
         loop.preconditionInEventLoop()
         if !balance.isDraining {

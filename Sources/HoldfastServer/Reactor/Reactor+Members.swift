@@ -92,8 +92,9 @@ extension Reactor {
         if isBootstrapping, let agreement = node.bootstrap {
             return checkAgreement(notice, agreement)
         }
-        // Only a joining node, which has no data yet, exits. A node with data may have run on
-        // another disk when the peer first saw it, and had its original disk restored since.
+        // If the peer has recorded another incarnation (disk identity) for this node, exit only if
+        // this node is joining and so has no data. A node with data may have run on another disk
+        // when the peer first saw it, and had its original disk restored since.
         let isJoining = node.members.byID.isEmpty
         if isJoining, let recorded = notice.recordedIncarnation, recorded != node.hello.incarnation
         {
@@ -172,7 +173,7 @@ extension Reactor {
         members = node.members.byID
         for (id, peer) in peers {
             peer.isMember = members[id] != nil
-            // The node has moved: its old address is useless.
+            // If the member's address has changed, close its link. A new one is created below.
             guard let member = members[id], member != peer.peer else { continue }
             peer.close()
             peers[id] = nil
@@ -198,7 +199,8 @@ extension Reactor {
         guard group.memberState != .removed else { return }
         group.memberState = .removed
         node.users.recordMembership(in: group.id, isRemoved: true)
-        // The reactor of the first group publishes the users to all.
+        // Removal from the last group changes the login rule, which the reactor of group 0
+        // publishes with the users.
         let first = reactors[0]
         first.loop.execute {
             if let group = first.groups[0] { first.publishUsers(of: group) }

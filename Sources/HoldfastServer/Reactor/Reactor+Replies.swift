@@ -13,6 +13,7 @@ import SessionMachine
 
 /// The result of writing a reply that may depend on a lease.
 enum Completion {
+    /// The reply was written, or is no longer needed because the client or request is gone.
     case written
     /// The lease expired before the reply was complete, so the reply was discarded.
     case late
@@ -38,6 +39,7 @@ extension Reactor {
             route(.redirect(leader), to: request.target)
         case .applied(let outcome):
             guard case .write(_, let reply) = request.action else { return }
+            // The session id is unknown and may be a guess. It is counted without an address.
             if case .unknown = outcome { node.guesses.record([], at: now) }
             render(request.target) { $0.outcome(outcome, as: reply) }
         case .readable(let validUntil):
@@ -93,7 +95,8 @@ extension Reactor {
         for request in reads { submit(request) }
     }
 
-    /// Writes a reply with `body`: to the connection, or to the outbox for its reactor.
+    /// Writes a reply with `body`: to the connection, or to the outbox for its reactor. Discards
+    /// the reply if the lease has ended (`validUntil`) by the time it is complete.
     @discardableResult
     func render(
         _ target: ReplyTarget,

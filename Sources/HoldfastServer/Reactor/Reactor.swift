@@ -12,7 +12,8 @@
 // Confinement makes it Sendable: every stored property that is not constant is used on `loop` only.
 // Other threads use `loop.execute`.
 //
-// It must never block or wait, or send a reply that is not in the effects of a group.
+// It must never block or wait, or reply that a group's request succeeded before the group's effects
+// contain that answer.
 
 import ClusterConfig
 import Commands
@@ -98,7 +99,7 @@ final class Reactor: @unchecked Sendable {
     var clock = SteadyClock(startingAt: WallClock.now(), MonotonicClock.now())
     var isClockSkewed = false
 
-    /// `unknown` until the first group has reported whether there are users.
+    /// Whether clients must log in; `unknown` until this node has the latest users (`UserWatch`).
     var loginRule = LoginRule.unknown
     /// Whether the cluster has not started yet: then messages to the groups are dropped, so no
     /// leader is elected.
@@ -113,7 +114,7 @@ final class Reactor: @unchecked Sendable {
     /// Connections with replies to write out.
     var unflushed: [ClientConnection] = []
     var diskBatches: [DiskBatch] = []
-    /// Data for other reactors, which is passed on when the turn ends.
+    /// Data for the other reactors, by reactor index. It is passed on when the turn ends.
     var outgoing: [Outbox]
     var isTurnScheduled = false
     var isInTurn = false
@@ -161,7 +162,8 @@ final class Reactor: @unchecked Sendable {
             publish(group)
         }
         let tick = TimeAmount.milliseconds(Int64(node.configuration.timing.tick))
-        // A weak reference would slow down each retain of the reactor. `stop` cancels the task.
+        // Capture `self` strongly: a weak reference would slow down each retain of the reactor.
+        // `stop` breaks the cycle by cancelling the task.
         tickTask = loop.scheduleRepeatedTask(initialDelay: tick, delay: tick) { _ in self.tick() }
     }
 
@@ -227,14 +229,14 @@ final class Reactor: @unchecked Sendable {
         node.disk.checkSpace()
     }
 
-    /// Notifies the other reactors of the peers that sent messages to this reactor: all connections
-    /// of a peer, and all groups that it leads, may belong to one reactor.
+    /// Notifies the other reactors of the peers that sent messages to this reactor. Otherwise a
+    /// reactor that happens to receive nothing from a live peer would consider it offline.
     private func shareLiveness() {
         let alive = peers.values.filter { $0.takeHasNewMessage() }.map(\.peer.id)
         guard !alive.isEmpty, reactors.count > 1 else { return }
         for other in reactors where other !== self {
             other.loop.execute {
-                for id in alive { other.peers[id]?.receivedElsewhere(at: other.ticks) }
+                for id in alive { other.peers[id]?.markAlive(at: other.ticks) }
             }
         }
     }
@@ -257,7 +259,8 @@ final class Reactor: @unchecked Sendable {
         markDirty(local)
     }
 
-    /// Notes that the link to a peer broke, which happens at once when the peer's process dies.
+    /// Notes that the link to a peer broke or could not connect. A link breaks at once when the
+    /// peer's process dies.
     func lostContact(with peer: NodeID) {
         for case let group? in groups {
             group.replica.lostContact(with: peer)
@@ -291,7 +294,8 @@ final class Reactor: @unchecked Sendable {
         guard local.memberState != .removed else {
             let others = local.replica.raft.membership.members.map(\.id).filter { $0 != node.id }
             if !others.isEmpty, !request.action.isBackup {
-                // The members know the leader. Each retry is redirected to a different member.
+                // This node no longer learns who leads, so redirect to a remaining member. `waited`
+                // grows with each retry, which varies the choice.
                 return route(
                     .redirect(others[request.waited % others.count]),
                     to: request.target
@@ -301,8 +305,8 @@ final class Reactor: @unchecked Sendable {
             return
         }
         // Redirect without waiting for the group's turn, unless that could overtake an earlier
-        // request. Multi-group requests are excluded: they must submit all parts before any result
-        // arrives.
+        // request. Parts of a multi-group request always wait: all parts must be submitted before
+        // any result arrives.
         if let leader = local.redirectTarget, !local.isDirty, answers.isEmpty,
             request.target.part == nil, !request.action.isBackup
         {

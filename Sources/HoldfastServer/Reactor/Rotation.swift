@@ -5,24 +5,24 @@
 
 import NIOCore
 
-struct Rotation<Member> {
-    /// Maximum newcomers served in a row while busy members wait: a steady stream of short requests
-    /// must not starve long pipelines.
+struct Rotation<Element> {
+    /// Maximum newcomers served in a row while busy connections wait: a steady stream of short
+    /// requests must not starve long pipelines.
     private static var newcomersMax: Int { 8 }
 
-    private var newcomers = CircularBuffer<Member>()
-    private var busy = CircularBuffer<Member>()
+    private var newcomers = CircularBuffer<Element>()
+    private var busy = CircularBuffer<Element>()
     private var newcomersInRow = 0
 
     var isEmpty: Bool { newcomers.isEmpty && busy.isEmpty }
 
-    /// Adds a member at the end of its queue. A member that `isBusy` has running requests.
-    mutating func add(_ member: Member, isBusy: Bool) {
-        if isBusy { busy.append(member) } else { newcomers.append(member) }
+    /// Adds a connection at the end of its queue. A connection that `isBusy` has running requests.
+    mutating func add(_ element: Element, isBusy: Bool) {
+        if isBusy { busy.append(element) } else { newcomers.append(element) }
     }
 
-    /// Removes and returns the member that is served next.
-    mutating func next() -> Member? {
+    /// Removes and returns the connection that is served next.
+    mutating func next() -> Element? {
         if newcomersInRow < Self.newcomersMax || busy.isEmpty, let newcomer = newcomers.popFirst() {
             newcomersInRow += 1
             return newcomer

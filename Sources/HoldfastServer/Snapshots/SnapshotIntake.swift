@@ -3,9 +3,9 @@
 // machine, and made durable.
 //
 // In: chunks, from the snapshot thread, which is the only user. Out: the results, to the group's
-// reactor. A snapshot that cannot be stored is requested again: at once if the bytes were damaged,
-// after a pause if the disk is full or a key is missing. It must never report a snapshot as
-// received before it is durable.
+// reactor. A snapshot that cannot be stored is requested again, by reporting `snapshotDamaged`
+// whatever the cause: at once if the bytes were damaged, after a pause if the disk is full or a key
+// is missing. It must never report a snapshot as received before it is durable.
 
 import Bytes
 import LogStore
@@ -40,7 +40,7 @@ struct SnapshotIntake {
 
     mutating func removeAll() { transfers = [:] }
 
-    /// Stores a chunk, and reports `chunkStored`. Returns whether it was the last one.
+    /// Stores a chunk, and reports `chunkStored`. Returns `true` if the last chunk is now stored.
     mutating func store(
         _ chunk: ReceivedChunk,
         of group: GroupID,

@@ -3,7 +3,7 @@
 // persisting new peers.
 //
 //     cuts           one at a time, in sections, with other jobs between them
-//     new seals      one file at a time, in sections too, while no snapshot is created
+//     resealing      one file at a time, in sections too, while no snapshot is created
 //     other jobs     in the order of their arrival
 //
 // In: jobs, from any reactor. Out: their results, to the reactor that asked, on its loop. It must
@@ -270,7 +270,8 @@ final class SnapshotThread: @unchecked Sendable {
         job.reactor.snapshotStored(job.cut.mark, of: job.group)
     }
 
-    /// The remaining space is reserved for the log.
+    /// The reason given when no snapshot is stored because the remaining space is reserved for the
+    /// log.
     static let diskFull = "the disk is full; free some space"
 
     /// Abandons a snapshot after an error. The partial file is removed and the log keeps its
@@ -291,9 +292,9 @@ final class SnapshotThread: @unchecked Sendable {
         job.reactor.snapshotAbandoned(of: job.group)
     }
 
-    // MARK: Streams
+    // MARK: Maintenance
 
-    /// Closes the files of followers that are gone, and seals a snapshot again if one needs it.
+    /// Ends stalled transfers, outgoing and incoming, and starts resealing if a snapshot needs it.
     /// Called regularly.
     func sweep() {
         perform {
@@ -305,7 +306,8 @@ final class SnapshotThread: @unchecked Sendable {
         }
     }
 
-    /// Notes that a group has reached a cluster level that older releases do not understand.
+    /// Records on the disk that a group has reached a cluster level, so that older releases refuse
+    /// to open the data.
     func recordLevel(_ level: ClusterLevel) {
         perform {
             do throws(LogStoreError) {
@@ -388,6 +390,8 @@ final class SnapshotThread: @unchecked Sendable {
             logger.error("the snapshots cannot be read", metadata: ["reason": "\(error)"])
         }
     }
+
+    // MARK: Sending
 
     private func closeStalledStreams(at now: Instant) {
         for stream in gate.takeStalled(at: now) {

@@ -10,6 +10,7 @@
 import RaftCore
 
 struct StreamGate: Sendable {
+    /// The transfer of one group's snapshot to one follower.
     struct Stream: Hashable, Sendable {
         var group: GroupID
         var follower: NodeID
@@ -76,7 +77,7 @@ struct StreamGate: Sendable {
         }
     }
 
-    /// Closes a stream whose last chunk was read.
+    /// Closes a stream whose last chunk was read, or whose snapshot can no longer be read.
     mutating func close(_ stream: Stream) { open.removeAll { $0.stream == stream } }
 
     /// Closes and returns the streams that have stalled for too long, even if they still request

@@ -1,5 +1,5 @@
-// Collects events that are not changes to a group: refused attempts, and new keys. The node sends
-// them to the first Raft group (group 0), which records them, at most once a minute, so that
+// Collects events that are not changes to a group: refused attempts, and new keys. The first Raft
+// group (group 0) records them. The node sends them there at most once a minute, so that
 // unauthenticated clients cannot cause a flood of writes or events (decisions/0021).
 
 import Bytes
@@ -62,7 +62,9 @@ struct EventReporter {
     let context: NodeContext
     let reactors: [Reactor]
 
+    /// The pause between checks for new events, and between attempts to send them.
     private static let retryInterval = Duration.seconds(1)
+    /// The pause after a report. With `retryInterval` it adds up to a minute.
     private static let reportInterval = Duration.seconds(59)
 
     /// Sends the events until the task is cancelled. The first refused attempt after a quiet minute
@@ -70,7 +72,7 @@ struct EventReporter {
     func run() async {
         while (try? await Task.sleep(for: Self.retryInterval)) != nil {
             let events = context.reports.take(of: context.localNode.name)
-            // The first cluster level has no such events.
+            // Drop the events at the first cluster level, which cannot record them.
             guard !events.isEmpty, firstGroup.level > .first else { continue }
             // If the leader fails after writing the events, the retry records them twice.
             while await !send(events) {
@@ -90,7 +92,8 @@ struct EventReporter {
     private var firstGroup: GroupStatus { context.board.snapshot()[0] }
 
     private func send(_ events: [SessionEvent]) async -> Bool {
-        // A node may not reach itself by the address that others use.
+        // Submit directly if this node leads: it might be unable to reach itself at the address
+        // that others use.
         if firstGroup.role == .leader {
             let first = reactors[0]
             let report = first.loop.submit {

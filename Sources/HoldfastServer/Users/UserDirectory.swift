@@ -90,7 +90,8 @@ final class UserDirectory: Sendable {
     func check(_ name: [UInt8], _ password: [UInt8], on loop: any EventLoop) -> PasswordCheck {
         let user = user(named: name).flatMap { $0.isEnabled ? $0 : nil }
         // If any user has a slow verifier, every refusal must be equally slow; otherwise timing
-        // would reveal which names exist.
+        // would reveal which names exist. So the password for an unknown or disabled user is
+        // checked against another user's slow verifier, and refused whatever the result.
         guard let verifier = user.map({ PasswordVerifier($0.verifier) }) ?? slowVerifier else {
             return .checked(nil)
         }

@@ -1,6 +1,6 @@
-// Delays requests after startup until this node has the latest users, which may have changed while
-// it was offline. The node asks the first group's leader for its last index, and waits until that
-// entry is applied locally.
+// Detects when this node has the latest users, which may have changed while it was offline. Until
+// then the login rule is `unknown`, which delays requests. The node asks the first group's leader
+// for its last index, and waits until that entry is committed and applied locally.
 
 import ClusterConfig
 import Links
@@ -18,8 +18,9 @@ struct UserWatch {
         var target: (term: UInt64, last: UInt64)?
         while !Task.isCancelled {
             if let group = await fetchLeaderLogState() {
-                // The leader may not have committed its last entries yet. Once it has, in the same
-                // term, they include all that were committed before.
+                // A new leader's commit index may lag, but its log contains every committed entry.
+                // So wait until its last entry is committed, and start over if the term changes:
+                // another leader may replace that entry.
                 if let awaited = target, awaited.term == group.term, group.commit >= awaited.last {
                     guard await waitUntilApplied(awaited.last) else { return }
                     return finish()
@@ -41,7 +42,8 @@ struct UserWatch {
         guard let status = context.board.snapshot().first, let leader = status.leader else {
             return nil
         }
-        // A leader may not reach itself by the address that others use.
+        // Use the local state if this node leads: it might be unable to reach itself at the address
+        // that others use.
         if status.role == .leader {
             return LeaderLogState(
                 term: status.term.rawValue,
