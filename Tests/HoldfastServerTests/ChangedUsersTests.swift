@@ -2,8 +2,10 @@
 // that made the change may be running on one of them, and `holdfast` prints a new password only
 // after its reply.
 
+import HoldfastWire
 import NIOCore
 import NIOEmbedded
+import RaftCore
 import SessionMachine
 import Testing
 
