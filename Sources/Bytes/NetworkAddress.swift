@@ -116,13 +116,15 @@ package struct NetworkRange: Hashable, Sendable {
         guard (1...2).contains(parts.count), let address = NetworkAddress(Array(parts[0].utf8)[...])
         else { return nil }
         self.address = address
-        // An IPv4 address is stored in the last 32 of the 128 bits, so its prefix starts at bit 96.
-        let offset = address.isIPv4 ? 96 : 0
         guard parts.count == 2 else {
             bits = 128
             return
         }
-        guard let bits = Int(parts[1]), 0...128 - offset ~= bits else { return nil }
+        // An IPv4 address is stored in the last 32 of the 128 bits. In IPv6 notation
+        // (`::ffff:10.0.0.0/104`), its prefix includes the 96 bits before them.
+        let firstBit = address.isIPv4 ? 96 : 0
+        let offset = parts[0].contains(":") ? 0 : firstBit
+        guard let bits = Int(parts[1]), firstBit - offset...128 - offset ~= bits else { return nil }
         self.bits = bits + offset
     }
 

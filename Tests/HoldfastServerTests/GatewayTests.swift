@@ -63,5 +63,8 @@ struct GatewayTests {
         for text in ["", "/8", "10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8/8", "host", "::/129"] {
             #expect(NetworkRange(text) == nil, "\(text)")
         }
+        #expect(NetworkRange("::ffff:192.168.4.0/118") == range)
+        // As an IPv6 prefix, this would include every IPv4 address.
+        #expect(NetworkRange("::ffff:192.168.4.0/22") == nil)
     }
 }
