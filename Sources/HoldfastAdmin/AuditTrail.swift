@@ -104,13 +104,13 @@ package final class AuditTrail: AuditLog {
             guard file >= 0 else { throw .file(.systemError("open of \(path)")) }
             var tries = 0
             // An exiting process may still hold the lock briefly, so poll for up to a second.
-            while flock(file, LOCK_EX | LOCK_NB) != 0, tries < 20 {
+            while flock(file, LOCK_EX | LOCK_NB) != 0 {
+                guard tries < 20 else {
+                    close(file)
+                    throw .inUse(path)
+                }
                 tries += 1
                 usleep(50_000)
-            }
-            guard tries < 20 else {
-                close(file)
-                throw .inUse(path)
             }
             // Another process may have replaced the file meanwhile.
             if FileStatus(descriptor: file)?.number == FileStatus(path)?.number { return file }

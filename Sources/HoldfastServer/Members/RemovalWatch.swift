@@ -29,8 +29,7 @@ struct RemovalWatch {
             let leaderless = Set(groups.indices.filter { isLeaderless(groups[$0]) })
             let candidates = leaderless.intersection(previouslyLeaderless)
             previouslyLeaderless = leaderless
-            guard !candidates.isEmpty else { continue }
-            let removed = await removals(among: candidates)
+            let removed = candidates.isEmpty ? [] : await removals(among: candidates)
             // The removal may not be committed yet, and may be undone: report it only if two
             // consecutive checks find it.
             for group in removed.intersection(previouslyRemoved) { report(group) }

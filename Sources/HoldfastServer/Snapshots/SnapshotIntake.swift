@@ -115,6 +115,8 @@ struct SnapshotIntake {
         var metadata: Logger.Metadata = ["group": "\(group.rawValue)"]
         switch error {
         case .namesNotDurable: fatal(FatalReason(error))
+        case .noSpace(let call):
+            abandon(chunk, .io(call: call, reason: "the disk is full"), group, reactor)
         case .io(let call, let reason):
             metadata["call"] = "\(call)"
             metadata["reason"] = "\(reason)"
