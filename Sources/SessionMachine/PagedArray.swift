@@ -1,27 +1,29 @@
-// An array in pages of 256 elements, for tables that are written while a snapshot reads them.
+// An array in pages of 4 KiB, for tables that are written while a snapshot reads them.
 //
 // A copy shares all pages. The first write to the copy or the original duplicates the list of pages
-// (one pointer for 256 elements) and the one page that it changes. So a snapshot costs the writer a
-// few microseconds at a time, whereas a flat array would be copied as a whole. Growth never moves a
+// (one pointer for each) and the one page that it changes. So a snapshot costs the writer a few
+// microseconds at a time, whereas a flat array would be copied as a whole. Growth never moves a
 // page.
 
 struct PagedArray<Element: Sendable>: Sendable {
     private var pages: [[Element]] = []
     private(set) var count = 0
 
-    private static var pageShift: Int { 8 }
-    private static var pageSize: Int { 1 << pageShift }
-    private static var pageMask: Int { pageSize - 1 }
+    /// Elements in a page. With the array's header of 32 bytes they fill exactly one page of
+    /// memory. Any other size shares memory pages with short-lived log entries, and keeps the
+    /// allocator from returning those pages when the log is compacted.
+    @inline(__always)
+    private static var pageSize: Int { (4_096 - 32) / MemoryLayout<Element>.stride }
 
     subscript(index: Int) -> Element {
         @inline(__always)
-        get { pages[index >> Self.pageShift][index & Self.pageMask] }
+        get { pages[index / Self.pageSize][index % Self.pageSize] }
         @inline(__always)
-        _modify { yield &pages[index >> Self.pageShift][index & Self.pageMask] }
+        _modify { yield &pages[index / Self.pageSize][index % Self.pageSize] }
     }
 
     mutating func append(_ element: Element) {
-        let page = count >> Self.pageShift
+        let page = count / Self.pageSize
         if page == pages.count {
             pages.append([])
             // The first page grows as it fills: an empty group must stay small.
@@ -35,7 +37,7 @@ struct PagedArray<Element: Sendable>: Sendable {
     mutating func removeLast() -> Element {
         precondition(count > 0)
         count -= 1
-        let page = count >> Self.pageShift
+        let page = count / Self.pageSize
         let element = pages[page].removeLast()
         if pages[page].isEmpty { pages.removeLast() }
         return element
