@@ -59,19 +59,24 @@ extension Replica {
                 commandCount: entry.count,
                 index: index.rawValue
             )
-            var commandIndex = 0
+            var commands: [Command] = []
+            commands.reserveCapacity(entry.count)
             while let command = try entry.next() {
+                // The commands after this one may be unknown to this release.
                 if case .raiseLevel(let level) = command.withoutRequester, level > highestLevel {
                     stop(.newerLevel(group, level, supported: highestLevel))
                     return true
                 }
+                commands.append(command)
+            }
+            if commands.count >= SessionMachine.prefetchCountMin { machine.prefetch(for: commands) }
+            for (commandIndex, command) in commands.enumerated() {
                 let outcome = machine.apply(command)
                 // The leader's own commands come last in an entry, and no request waits for them.
                 if commandIndex < tokens.count {
                     effects.answer(tokens[commandIndex], .applied(outcome))
                 }
                 if case .attest(let attestation) = command { compare(with: attestation) }
-                commandIndex += 1
             }
             return true
         } catch {

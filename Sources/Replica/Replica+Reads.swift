@@ -1,6 +1,7 @@
 // Serves linearizable reads and session validations once their barrier (a ReadIndex request, see
 // `ReadBarriers`) is confirmed and the state machine has applied its index.
 
+import Bytes
 import RaftCore
 package import SessionMachine
 
@@ -19,8 +20,17 @@ extension Replica {
                 for waiting in reads { handle(waiting, &effects) }
                 continue
             }
+            prefetchSessions(of: reads)
             for waiting in reads { serve(waiting, until: validUntil, at: now, &effects) }
         }
+    }
+
+    private mutating func prefetchSessions(of reads: [WaitingRequest]) {
+        guard reads.count >= SessionMachine.prefetchCountMin else { return }
+        let handles = reads.compactMap { waiting in
+            if case .validate(let proof) = waiting.request { proof.handle } else { nil }
+        }
+        withMachine { $0.prefetch(sessions: handles) }
     }
 
     /// Allows the client to read the state machine, or answers a validation. If something must be

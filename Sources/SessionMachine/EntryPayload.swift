@@ -4,8 +4,8 @@
 //     version u8 = 2 | time varint (ms) | count varint | command ... command
 //
 // The leader encodes the payload once; the same bytes are then stored in the Raft log and sent to
-// the followers. The decoder reads one command at a time from those bytes, so that applying an
-// entry needs no array of commands.
+// the followers. The decoder reads one command at a time, so that a replica can stop at a cluster
+// level that it does not support, before it meets a command of that level.
 
 package import Bytes
 

@@ -163,4 +163,27 @@ struct LevelTests {
         expectEqualMachines(&group)
         #expect(Self.levels(group) == [.latest, .latest, .latest])
     }
+
+    @Test("a node reports the higher level, not the unknown command that follows in the entry")
+    func unknownCommandAfterNewerLevel() {
+        var (group, leader) = Self.group()
+        let old = group.followers(of: leader)[0]
+        group.crash(old)
+        group.restart(old, understanding: .first)
+        group.rest()
+        var commands = ByteWriter(capacity: 16)
+        Command.raiseLevel(.latest).encode(into: &commands)
+        commands.write(UInt8.max)
+        let payload = EntryPayload.encode(
+            time: .zero,
+            count: 2,
+            encodedCommands: commands.bytes[...]
+        )
+        let (term, last) = (group[leader].raft.term, group[leader].raft.log.last)
+        let entry = Entry(term: term, index: last.index.next, content: .command(payload[...]))
+        let request = AppendRequest(previous: last, entries: [entry], commit: entry.index)
+        let message = Message(from: leader, to: old, term: term, body: .appendRequest(request))
+        group.turn(old) { replica, _ in replica.receive(message, at: .zero) }
+        #expect(group.fenced[old] == .newerLevel(Group.id, .latest, supported: .first))
+    }
 }

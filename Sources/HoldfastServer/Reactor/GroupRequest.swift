@@ -64,16 +64,25 @@ struct RequestTable {
         return RequestToken(rawValue: UInt64(cells[index].generation) << 32 | UInt64(index))
     }
 
+    /// Returns what the request of `token` does; `nil` if it was answered already.
+    func action(of token: RequestToken) -> Action? {
+        index(of: token).flatMap { cells[$0].request?.action }
+    }
+
     /// Removes and returns the request of `token`; `nil` if it was answered already.
     mutating func take(_ token: RequestToken) -> GroupRequest? {
-        let index = Int(token.rawValue & 0xffff_ffff)
-        guard index < cells.count,
-            cells[index].generation == UInt32(token.rawValue >> 32),
-            let request = cells[index].request.take()
-        else { return nil }
+        guard let index = index(of: token), let request = cells[index].request.take() else {
+            return nil
+        }
         cells[index].generation &+= 1
         free.append(index)
         count -= 1
         return request
+    }
+
+    private func index(of token: RequestToken) -> Int? {
+        let index = Int(token.rawValue & 0xffff_ffff)
+        let generation = UInt32(token.rawValue >> 32)
+        return index < cells.count && cells[index].generation == generation ? index : nil
     }
 }

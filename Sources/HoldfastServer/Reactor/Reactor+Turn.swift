@@ -93,6 +93,7 @@ extension Reactor {
         if let batch = group.effects.persist {
             diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
         }
+        prefetchValues(of: group)
         for (token, answer) in group.effects.answers {
             answers.append(PendingAnswer(group: group, token: token, answer: answer))
         }
@@ -111,6 +112,17 @@ extension Reactor {
     }
 
     // MARK: Answers
+
+    /// Prefetches the values for the GETs that the group has just allowed.
+    private func prefetchValues(of group: LocalGroup) {
+        guard group.effects.answers.count >= SessionMachine.prefetchCountMin else { return }
+        let keys: [Key] = group.effects.answers.compactMap { token, answer in
+            guard case .readable = answer, case .read(.get(let key))? = requests.action(of: token)
+            else { return nil }
+            return key
+        }
+        group.replica.withMachine { $0.prefetch(values: keys) }
+    }
 
     /// Renders answers as replies. A read looks up its value only now. This is safe: all entries
     /// applied since the read was allowed are committed, so the value can only be newer.
