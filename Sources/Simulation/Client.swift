@@ -1,12 +1,12 @@
 // A client that behaves like the real one: it runs one operation at a time, follows redirects,
-// tries another node if one does not answer, and sends the same command again if the outcome is
+// tries a random node if one does not answer, and sends the same command again if the outcome is
 // unknown.
 
 /// The state of one client.
 struct Client {
     struct PendingOperation {
         var work: Work
-        /// The number of attempts that were lost or found no leader.
+        /// The number of failed attempts. Redirects do not count.
         var tries = 0
         /// The number of consecutive redirects.
         var redirectCount = 0

@@ -14,13 +14,15 @@ package enum Counter: Int, CaseIterable, Sendable {
     case elections, leaders, transfers, stepDowns
     case starts, crashes, powerLosses, pauses, stalls, cuts, clogs
     case syncs, lostBatches, tornWrites, slowSyncs, hungSyncs, ioErrors, diskFull
-    case flippedBits, misdirectedWrites
+    case flippedBits
+    /// Log rows that were overwritten by another row, and logs that lost their end.
+    case misdirectedWrites
     /// Logs that were replaced by an outdated copy.
     case oldImages
     case damageNoticed, salvages, repairsEnded
     case wipedDisks, oldIdsRefused
     case releasesChanged
-    /// Nodes whose release was too old for the cluster.
+    /// Upgrades of a node whose release was too old for the cluster level.
     case tooOld
     case levelsRaised
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled

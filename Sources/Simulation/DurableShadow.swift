@@ -7,7 +7,9 @@ import RaftCore
 struct DurableShadow {
     private var votes: [(term: Term, node: NodeID)] = []
     private(set) var term = Term.zero
+    /// The last index that was compacted away.
     private(set) var base = LogIndex.zero
+    /// The term of each entry after `base`.
     private var terms: [Term] = []
     /// The log as it was before each loss of entries. Cleared when the repair ends.
     private var losses: [(base: LogIndex, terms: [Term])] = []
@@ -65,6 +67,7 @@ struct DurableShadow {
         return "has ended its repair without the beginning of its leader's term"
     }
 
+    /// Records a batch that has become durable.
     mutating func stored(_ batch: PersistBatch) {
         if !batch.hardState.isRepairing { losses = [] }
         term = batch.hardState.term
@@ -97,7 +100,8 @@ struct DurableShadow {
         return vote.node == node
     }
 
-    /// Whether the entry at `index` is durable, with this `term` if given.
+    /// Whether the entry at `index` is durable, with this `term` if given. A compacted entry counts
+    /// as durable, whatever its term.
     func has(_ index: LogIndex, of term: Term?) -> Bool {
         if index <= base { return true }
         guard index <= last else { return false }

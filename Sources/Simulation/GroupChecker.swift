@@ -30,6 +30,7 @@ struct GroupChecker {
     private var elections: [(time: UInt64, term: Term)] = []
     /// The granted votes.
     private var votes: [Term: [(candidate: NodeID, voter: NodeID)]] = [:]
+    /// The state digest after each entry, by index, from the first replica that reported it.
     private var digests: [UInt64?] = []
 
     /// Creates the checker. `first` is the initial membership of the group.

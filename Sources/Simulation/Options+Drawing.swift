@@ -227,8 +227,8 @@ extension Options {
 }
 
 extension FaultOptions {
-    /// Makes process, network, leadership and membership faults `factor` times as frequent, and
-    /// shortens them by the same factor.
+    /// Makes crashes, pauses, cuts, clogs, leadership transfers and membership changes `factor`
+    /// times as frequent, and shortens them by the same factor.
     mutating func accelerate(by factor: UInt64) {
         let all: [WritableKeyPath<FaultOptions, Fault?>] = [
             \.crash, \.pause, \.cut, \.clog, \.transfer, \.membership,

@@ -99,6 +99,7 @@ package struct DiskOptions: Sendable {
     var slow: UInt64
     /// One in this many syncs fails; 0 disables failures.
     var errorOneIn: UInt64
+    /// The time to write a snapshot, in nanoseconds.
     var snapshot: ClosedRange<UInt64>
 }
 
@@ -149,7 +150,9 @@ package struct FaultOptions: Sendable {
     var swizzle: Fault?
     var slowDisk: Fault?
     var hungDisk: Fault?
+    /// Writes fail for lack of space, without a warning, and the process exits.
     var fullDisk: Fault?
+    /// The disk reports low space, or none; with none, writes block instead of failing.
     var lowDiskSpace: Fault?
     /// Stored data is corrupted.
     var damage: Fault?
@@ -158,8 +161,9 @@ package struct FaultOptions: Sendable {
     var membership: Fault?
     /// A leadership transfer.
     var transfer: Fault?
+    /// A wall clock jumps, or a monotonic clock changes its speed.
     var clock: Fault?
-    /// If set, all nodes start with the first release.
+    /// A step of a rolling upgrade. If set, the initial nodes start with the first release.
     var upgrade: Fault?
 }
 

@@ -173,7 +173,8 @@ struct SimDisk: Sendable {
     /// the mark.
     mutating func open() { head = DurableMark(last: lastIndex, chain: lastChain) }
 
-    /// Returns the data for a starting process; `nil` if anything is damaged.
+    /// Returns the data for a starting process; `nil` if the log or the hard state is damaged, or
+    /// no valid snapshot covers the log's base. With `isTrusted`, nothing is verified.
     func recover(isTrusted: Bool = false) -> Recovered? {
         if isTrusted { return recoverUnverified() }
         guard hardState.isValid, base.isValid, mark.isValid else { return nil }

@@ -139,7 +139,7 @@ final class Process {
 /// The state of a node.
 enum NodeStatus: Equatable {
     case up
-    /// Its process has crashed and can be restarted.
+    /// Its process has crashed or has not started yet, and can be started.
     case down
     /// Its disk is lost or damaged: it never returns under this id.
     case lost
@@ -148,11 +148,13 @@ enum NodeStatus: Equatable {
 /// The current faults of one node's disk.
 struct DiskFaultState {
     var slowUntil: UInt64 = 0
+    /// Until this time writes do not complete; `.max` if they never do.
     var hungUntil: UInt64 = 0
     /// Until this time writes fail for lack of space.
     var fullUntil: UInt64 = 0
     /// Until this time the disk reports `SpaceLevel.low`.
     var lowUntil: UInt64 = 0
+    /// Until this time the disk reports `SpaceLevel.exhausted`.
     var exhaustedUntil: UInt64 = 0
 
     func space(at time: UInt64) -> SpaceLevel {
@@ -167,7 +169,8 @@ struct DiskFaultState {
 final class SimNode {
     let id: NodeID
     var status = NodeStatus.down
-    /// Identifies the node's current process. Events for earlier epochs are dropped.
+    /// Identifies the node's current process: incremented at each start and each crash. Events for
+    /// earlier epochs are dropped.
     var epoch: UInt64 = 0
     var process: Process?
     var disk: SimDisk

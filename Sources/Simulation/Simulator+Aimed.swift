@@ -37,7 +37,7 @@ enum AimedStep {
     case idleClients
     /// Hits the process with a random fault.
     case randomFault(Int, epoch: UInt64)
-    /// Makes the node the leader.
+    /// Asks the current leader to transfer its leadership to the node.
     case makeLeader(Int)
     /// Cuts links.
     case cut([(from: Int, to: Int)], for: UInt64)
@@ -124,7 +124,7 @@ extension Simulator {
 
     // MARK: Leaders and joint phases
 
-    /// Called when a node becomes leader.
+    /// Sometimes schedules a fault for a node that has just become leader.
     func aimAtLeader(_ node: SimNode) {
         guard phase == .safety, aimed.random.chance(permille: options.aimed.leaderPermille) else {
             return
@@ -132,7 +132,8 @@ extension Simulator {
         scheduleRandomFault(node)
     }
 
-    /// Called when a leader starts or ends a joint phase.
+    /// Sometimes schedules a fault for a leader whose membership has just changed, and partitions
+    /// the network around it.
     func aimAtMembers(_ node: SimNode) {
         guard phase == .safety, aimed.random.chance(permille: options.aimed.memberPermille) else {
             return
@@ -145,8 +146,8 @@ extension Simulator {
         cut(CutShape.between(side, otherSide), for: length)
     }
 
-    /// Returns the leader and some other nodes, to be separated from the rest: the new members and
-    /// fewer than half of the old ones, or a random selection.
+    /// Returns the leader's side of a partition: the leader alone, with the new members and fewer
+    /// than half of the old ones, or with a random selection.
     private func drawSide(of leader: SimNode) -> [Int] {
         let members = leader.process?.replica.raft.membership.members ?? []
         var others = members.filter { $0.id != leader.id }

@@ -162,7 +162,8 @@ extension Simulator {
         recordUnknownOutcome(number, current)
     }
 
-    /// Sends the same command to another node, or gives up after enough tries.
+    /// Schedules a retry on a random node, or gives up after `triesMax` tries. The probe never
+    /// gives up.
     private func retryOnAnotherNode(_ number: Int, _ current: Client.PendingOperation) {
         clients[number].leaderHint = 0
         clients[number].current?.tries += 1

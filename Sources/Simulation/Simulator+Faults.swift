@@ -1,6 +1,6 @@
-// Injects random faults. Each kind has its own interval, and each fault ends automatically. A disk
-// is lost only if a majority of every current membership still has intact disks: beyond that, no
-// consensus algorithm gives any guarantee.
+// Injects random faults. Each kind has its own interval, and temporary faults end after a random
+// time. A disk is lost only if a majority of every current membership still has intact disks:
+// beyond that, no consensus algorithm gives any guarantee.
 
 import PeerWire
 import RaftCore
@@ -253,7 +253,7 @@ extension Simulator {
         deliver(.transfer(target), to: leader.number, leader.epoch)
     }
 
-    /// Called at the end of the safety phase.
+    /// Restores all cut and clogged links, at the end of the safety phase.
     func endFaults() {
         faults.cuts.removeAll()
         network.healAll()

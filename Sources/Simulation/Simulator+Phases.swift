@@ -5,7 +5,8 @@
 //     whole    all nodes are healed; all members must reach the same state
 //     settled  after an idle period all keys are read
 //
-// The last client, the probe, sends the requests of the core and settled phases.
+// The last client, the probe, sends the write and the read of the core phase, and the final reads.
+// The other clients start no operations after the core phase.
 
 import Checkers
 import RaftCore
@@ -129,8 +130,8 @@ extension Simulator {
         }
     }
 
-    /// Breaks a node permanently: it may be down, unreachable, or reachable in one direction. The
-    /// healed nodes must work nevertheless.
+    /// Breaks a node for the rest of the core phase: it may be down, unreachable, or reachable in
+    /// one direction. The healed nodes must work nevertheless.
     private func breakPermanently(_ node: SimNode) {
         switch phases.random.below(5) {
         // With a hung disk, the process still answers requests that need no write.
@@ -142,7 +143,8 @@ extension Simulator {
         }
     }
 
-    /// Stops a node permanently, even if it is already down and has a scheduled restart.
+    /// Stops a node until `healNode` restarts it. If the node is already down, cancels its
+    /// scheduled restart.
     func stopPermanently(_ node: SimNode) {
         if node.status == .down { node.epoch += 1 }
         crash(node, restartAfter: nil)

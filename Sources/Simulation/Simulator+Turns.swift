@@ -150,8 +150,8 @@ extension Simulator {
         case .lostContact(let peer): process.replica.lostContact(with: peer)
         case .transfer(let target): process.replica.transferLeadership(to: target)
         case .change(let change, let token):
-            // A paused node that reads the request late could leave the healed nodes without a
-            // majority.
+            // A paused node may read the request after the safety phase. Ignore it then: the change
+            // could leave the healed nodes without a majority.
             guard phase == .safety else { break }
             process.replica.changeMembership(change, token)
         case .raiseLevel(let level):
@@ -226,7 +226,7 @@ extension Simulator {
         if let leadership = effects.leadership { report(leadership, node) }
         if let membership = effects.membership { report(membership, node) }
         if effects.leadership?.role == .leader {
-            // The checkers cannot use the replies of a corrupted leader.
+            // Stop a corrupted node that becomes leader: its replies would fail the history check.
             if node.isCorrupt { return handleSelfStop(node, .diverged(Self.group, .zero)) }
             aimAtLeader(node)
         }

@@ -4,7 +4,7 @@
 // repeated.
 //
 //     safety   all faults that the options allow, while clients work
-//     core     a random majority of the voters is healed, the rest stays broken forever:
+//     core     a random majority of the voters is healed, and the rest is broken:
 //              the majority must elect a leader, commit and answer within a time limit
 //     whole    all nodes are healed: all members must reach the same state
 //     settled  after an idle period all keys are read; then the history is checked
@@ -67,7 +67,8 @@ final class Simulator {
     var phase = Phase.safety
     var failure: String?
     var counts = Counts()
-    /// A hash of the events, used to verify that a seed always produces the same run.
+    /// A hash of each turn's time, term, last index and state digest, used to verify that a seed
+    /// always produces the same run.
     var fingerprint: UInt64 = 0
     /// Receives the lines of the trace; `nil` for no trace.
     let trace: ((String) -> Void)?
@@ -231,7 +232,7 @@ package struct RunResult: Sendable {
     package var counts: Counts
     /// The simulated duration, in nanoseconds.
     package var simulated: UInt64
-    /// A hash of the events. The same options always produce the same hash.
+    /// A hash of the nodes' states over time. The same options always produce the same hash.
     package var fingerprint: UInt64
     /// The number of voters at the start.
     package var nodes: Int

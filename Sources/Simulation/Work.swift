@@ -9,6 +9,7 @@ import SessionMachine
 
 /// A client operation, as the checkers model it.
 enum Work: Hashable, Sendable {
+    /// An operation on the key with this number. A written value has `bytes` filler bytes.
     case key(Int, RegisterCall, bytes: Int)
     case session(subject: Int, SessionCall)
 
@@ -51,6 +52,7 @@ enum NodeReply {
     case noLeader
     case overloaded
     case outOfSpace
+    /// The node cannot tell whether the command took effect.
     case unknown
     /// The node is down, so the request did not reach it.
     case unreachable
@@ -135,6 +137,7 @@ extension Work {
 
     private static func command(_ key: Key, _ call: RegisterCall, _ bytes: Int) -> Command {
         switch call {
+        // `.get` does not occur here: `request` turns it into a read.
         case .get, .delete: .delete([key])
         case .take: .getAndDelete(key)
         case .getAndExpire(let expiry): .getAndExpire(key, change(expiry))
