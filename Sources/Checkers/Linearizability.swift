@@ -140,6 +140,7 @@ private struct Search<Model: SequentialModel> {
             if stepCount > stepsMax || hasTooManyStates { return .undecided }
             let event = events[index]
             if event.isReply {
+                // No later call can be linearized before this reply. Try the open operations.
                 if steps.count >= longestOrderLength {
                     longestOrderLength = steps.count
                     blockedOperation = event.operation
@@ -147,7 +148,8 @@ private struct Search<Model: SequentialModel> {
                 index = events[openHead].next
                 continue
             }
-            // Calls are ordered by time.
+            // Open operations are ordered by call time. If this one was called after the next
+            // reply, so were the remaining ones, and the search must backtrack.
             if index != openHead, history[event.operation].callTime <= nextReply() {
                 index = advance(event.operation, &state) ? events[0].next : event.next
                 continue

@@ -121,7 +121,7 @@ package struct SessionOracle {
         return sessions
     }
 
-    /// Adds an attempt to the evidence. Returns an error if a session was created twice.
+    /// Adds an attempt to the evidence. Returns a violation if a session was created twice.
     private func collect(
         _ attempt: SessionModel.Attempt,
         _ sessions: inout [Int: Evidence]
@@ -188,7 +188,7 @@ package struct SessionOracle {
         return clocks.mayHaveExpired(end.advanced(by: rules.expiredGrace), by: latest)
     }
 
-    /// Returns an error if the session was valid after its end, or expired too early.
+    /// Returns a violation if the session was valid after its end, or expired too early.
     private func check(
         _ attempt: SessionModel.Attempt,
         _ sessions: [Int: Evidence]

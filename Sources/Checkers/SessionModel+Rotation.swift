@@ -13,6 +13,7 @@ extension SessionModel {
     ) -> [(State, SessionReply)] {
         guard let index = state.index(of: id) else { return [(state, .unknown)] }
         if let successor = state.sessions[index].phase.successor {
+            // A retry gets the same successor. So does any other rotation in the grace period.
             var canReturnSuccessor = successor == next
             if case .rotated = state.sessions[index].phase { canReturnSuccessor = true }
             guard canReturnSuccessor, state.liveSession(of: successor, inGrace: true) != nil else {

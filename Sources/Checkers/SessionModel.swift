@@ -100,7 +100,8 @@ package struct SessionModel: SequentialModel {
         /// The idle timeout; 0 for none.
         var idle: UInt64
         var idleDeadline: Window?
-        /// The absolute deadline or, for a rotated id, the end of its grace period.
+        /// The absolute deadline. For a rotated id, the end of its grace period; for a revoked
+        /// session, the time of the revocation.
         var absoluteDeadline: Window
         /// When the id was rotated.
         var rotated: Window?
@@ -158,7 +159,8 @@ package struct SessionModel: SequentialModel {
         return results
     }
 
-    /// Whether the observed reply matches the model's. An unknown creation time (0) matches any.
+    /// Whether the observed reply matches the model's. The model replies with the creation time 0
+    /// if it does not know the time yet, and 0 matches any observed time.
     private func matches(_ observed: SessionReply, _ reply: SessionReply) -> Bool {
         guard case .created(let birth, let evicted) = observed,
             case .created(let modelCreatedAt, let modelEvicted) = reply
