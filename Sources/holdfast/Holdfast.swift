@@ -12,11 +12,11 @@ struct Holdfast: AsyncParsableCommand {
         commandName: "holdfast",
         abstract: "Administers a Holdfast cluster.",
         discussion: """
-            Exit codes: 0 done, 1 the result is negative or the cluster cannot be reached, 64 \
-            wrong arguments, 65 damaged data, 69 the cluster does not answer ('session', \
-            'policy'), 70 a bug, 73 a data directory is in use or another version wrote it, 74 a \
-            disk cannot be read or written, 75 still in progress, run the command again \
-            ('members'), 78 an error in the configuration, 130 interrupted.
+            Exit codes: 0 done, 1 refused or a negative result (for 'status', 'ready' and other \
+            checks, also if the configured nodes do not answer), 64 wrong arguments, 65 damaged \
+            data, 69 the cluster does not answer, 70 a bug, 73 a data directory is in use or \
+            another version wrote it, 74 a disk cannot be read or written, 75 still in progress, \
+            run the command again ('members'), 78 an error in the configuration, 130 interrupted.
 
             Commands for a running cluster take --config FILE or --node HOST:PORT. Without either, \
             they use the configuration file that the environment variable HOLDFAST_CONFIG names.
@@ -67,7 +67,7 @@ struct Ready: AsyncParsableCommand {
 
 struct Leader: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Prints the node that leads a key, subject, session id or handle."
+        abstract: "Prints the leader of the group that has a key, subject, session id or handle."
     )
 
     @OptionGroup var cluster: ClusterOptions

@@ -134,6 +134,7 @@ struct ChangeOptions: ParsableArguments {
     /// Maximum number of checks with `--no-wait`. More than one, so that a leader that was just
     /// elected is asked again.
     private static let checksWithoutWait = 5
+    /// How long the command waits without progress before it gives up.
     private static let idleMax = Duration.seconds(60)
 
     /// Polls and advances the change until it ends. `result` is the message for success.

@@ -11,7 +11,7 @@ func printOutput(_ lines: [String]) { for line in lines { Swift.print(TerminalTe
 
 func printOutput(_ line: String) { printOutput([line]) }
 
-/// Prints an error to standard error.
+/// Prints an error or a notice to standard error.
 func reportError(_ text: String) {
     let line = Array("holdfast: \(TerminalText.line(text))\n".utf8)
     // If standard error is closed, the error cannot be reported.

@@ -14,6 +14,7 @@ struct Report {
         case number(Int64)
         /// A time, printed relative to now, and in JSON as milliseconds since 1970.
         case time(Timestamp)
+        /// No value: "never" in text, `null` in JSON.
         case none
         case fields(SessionFields)
         case bytes([UInt8])

@@ -24,7 +24,8 @@ struct UpgradeOptions: ParsableArguments {
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
-    /// Asks all nodes. Ends the process if none answers.
+    /// Returns the status of all nodes, and the level to which `finalize` would raise the cluster.
+    /// Ends the process if no node answers.
     func fetchStatus(_ cluster: KnownCluster) async -> (status: UpgradeStatus, target: UInt64) {
         let status = await UpgradeStatus.fetch(from: cluster)
         guard let target = status.target else {

@@ -32,7 +32,8 @@ struct UserOptions: ParsableArguments {
     @Flag(help: "Print JSON instead of text.")
     var json = false
 
-    /// Runs `body`. Ends the process if the cluster cannot be reached.
+    /// Runs `body`. Throws exit code 1 if the cluster refuses the request, and ends the process if
+    /// it cannot be reached.
     func run<Answer>(_ body: (Users) async throws(Users.Failure) -> Answer) async throws -> Answer {
         do throws(Users.Failure) {
             return try await body(Users(of: await cluster.discover()))
