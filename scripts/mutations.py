@@ -1,7 +1,7 @@
-"""The mutations of Tests/Mutations: reads them, checks them, and plants them in a copy of the sources.
+"""The mutations of Tests/Mutations: reads them, checks them, and applies them to a copy of the sources.
 
-`scripts/mutate` has the simulator and the unit tests find those of the folder itself, `scripts/chaos --prove` those of its
-folder `Server`.
+`scripts/mutate` runs the simulator and the unit tests on the mutations directly in that folder. Those in its subfolder
+`Server` are only for `scripts/chaos --prove`.
 
 A mutation is a text file:
 
@@ -33,10 +33,10 @@ HEAD = re.compile(r"(.+)\nOrigin: (.+)\n((?:.+\n)+)\n")
 
 
 class Fault(Exception):
-    """A mutation cannot be read or planted; the message says why."""
+    """A mutation cannot be read or applied; the message says why."""
 
 
-# What reading and planting can throw.
+# The errors that reading or applying a mutation can raise.
 FAULTS = (Fault, swift_source.SourceError, OSError, UnicodeDecodeError)
 
 
@@ -47,7 +47,7 @@ class Edit:
         self.file, self.scope, self.wanted, self.instead = file, scope, wanted, instead
 
     def scopes(self, source):
-        """The tokens of the source, and the declarations in which the text is looked for."""
+        """Returns the tokens of the source, and the declarations in which to search for the text."""
         found, declared = swift_source.parsed(source)
         scopes = [declaration for declaration in declared if declaration.name == self.scope]
         if not scopes:
@@ -55,7 +55,7 @@ class Edit:
         return found, scopes
 
     def span(self, source):
-        """Where the text is in the source, as offsets."""
+        """Returns the start and end offsets of the text in the source."""
         found, scopes = self.scopes(source)
         lines = ", ".join(str(swift_source.line_number(source, found[scope.first].start)) for scope in scopes)
         wanted = swift_source.words(self.wanted)
@@ -75,14 +75,14 @@ class Edit:
         return found[first].start, found[first + len(wanted) - 1].end
 
     def change(self, source):
-        """The span to replace, and the text for it, laid out like what stands there."""
+        """Returns the start and end offsets to replace, and the new text, indented like the old."""
         start, end = self.span(source)
         line = source.rfind("\n", 0, start) + 1
         line_end = (source + "\n").index("\n", end)
         is_whole_lines = not source[line:start].strip() and not source[end:line_end].strip()
         if not self.instead and is_whole_lines:
             return line, line_end + 1, ""
-        # The first line of the new text stands where the old text's did, and the others keep their distance to it.
+        # Shift all new lines by the difference between the old text's indentation in the source and in the mutation.
         shift = indentation(source[line:]) - indentation(self.wanted)
         lines = [shifted(line, shift) for line in self.instead.split("\n")]
         if is_whole_lines:
@@ -116,7 +116,7 @@ class Mutation:
         self.module = pathlib.PurePosixPath(self.files[0]).parts[1]
 
     def mutated(self, name, source):
-        """The text of the file `name` with the mutation, made from the text without it."""
+        """Returns `source`, the text of the file `name`, with the mutation applied."""
         changes = sorted(edit.change(source) for edit in self.edits if edit.file == name)
         for (_, end, _), (start, _, _) in zip(changes, changes[1:]):
             if start < end:
@@ -129,11 +129,11 @@ class Mutation:
         return text
 
     def planted(self, tree):
-        """The changed files of `tree`, by name."""
+        """Returns the mutated text of each affected file of `tree`, by name. Writes nothing."""
         return {name: self.mutated(name, (tree / name).read_text()) for name in self.files}
 
     def surroundings(self, tree):
-        """What the declarations that it changes are made of, without comments and layout."""
+        """Returns the tokens of the declarations that the mutation changes, without comments and layout."""
         words = []
         for edit in self.edits:
             found, scopes = edit.scopes((tree / edit.file).read_text())
@@ -141,6 +141,7 @@ class Mutation:
         return words
 
     def plant(self, tree):
+        """Applies the mutation to the files of `tree`."""
         for name, text in self.planted(tree).items():
             (tree / name).write_text(text)
 
@@ -174,8 +175,8 @@ def read_edits(text):
 
 
 def copy_sources(target):
-    """Makes `target` equal to the sources; files that are equal already keep their time, so that a
-    build only sees what changed."""
+    """Copies the sources to `target`. Unchanged files keep their modification time, so that they are not
+    rebuilt."""
     wanted = set()
     for top in ("Sources", "Tests", "docs", "Package.swift"):
         source = ROOT / top
@@ -197,7 +198,8 @@ def copy_sources(target):
 
 
 def read_all(names=(), folder=FOLDER):
-    """The mutations of `folder` whose names contain one of `names`, or all, by number; and what is wrong with the others."""
+    """Reads the mutations of `folder` whose names contain one of `names` (all if it is empty). Returns them sorted by
+    number, and an error message for each one that cannot be read."""
     found, faults = [], []
     for path in sorted(folder.glob("*.txt"), key=lambda path: int(path.name.partition("-")[0])):
         if names and not any(name in path.stem for name in names):
@@ -210,7 +212,8 @@ def read_all(names=(), folder=FOLDER):
 
 
 def check(tree):
-    """What is wrong with the mutations, a line each: whether each can be planted in the sources of `tree`."""
+    """Checks that each mutation has a unique title and applies to the sources of `tree`. Returns the number of
+    mutations, and the error messages."""
     found, faults = (one + other for one, other in zip(read_all(), read_all(folder=SERVER_FOLDER)))
     titles = {}
     for mutation in found:

@@ -38,7 +38,7 @@ extension Ballot {
 
 
 def mutated(edits, source=SOURCE):
-    """`source` after a mutation with these edits."""
+    """Returns `source` after a mutation with these edits."""
     with tempfile.TemporaryDirectory() as folder:
         path = pathlib.Path(folder) / "1-test.txt"
         path.write_text("a title\nOrigin: a test\nA reason.\n\n" + textwrap.dedent(edits))
@@ -72,7 +72,7 @@ class SwiftSource(unittest.TestCase):
         )
 
 
-class Planting(unittest.TestCase):
+class Applying(unittest.TestCase):
     def test_only_the_text_changes(self):
         changed = mutated("""
             in Sources/A/B.swift: init

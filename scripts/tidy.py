@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Checks the source tree against the project's own rules, one line a breach.
+"""Checks the source tree against the project's own rules, and prints one line for each violation.
 
-In: the Swift files under Sources, Tests and docs/examples, and the code in the pages of documentation. Out: `file:line: what is wrong`, then a count.
-Exit code 1 when anything was found. `--self-test` plants one breach of each rule and fails unless
-every one is reported, so that a rule cannot stop working unseen.
+In: the Swift files under Sources, Tests and docs/examples, and the code, log texts and test names that the
+documentation quotes.
+Out: `file:line: what is wrong`, then a count.
+Exit code 1 when anything was found. `--self-test` runs the rules on examples that violate them, and fails
+unless each is reported, so that a rule cannot stop working unnoticed.
 """
 import pathlib
 import re
@@ -13,7 +15,7 @@ WIDTH = 100
 FILE_LINES_MAX = 600
 FUNCTION_LINES_MAX = 70
 
-# What each module may import, besides the standard library. A module that is not listed may not exist.
+# What each module may import, besides the standard library. Every module must be listed.
 IMPORTS = {
     "Bytes": {"CChecksum"},
     "RaftCore": set(),
@@ -96,13 +98,13 @@ PHRASES = {
     "whoever": "the node, client or caller that does it",
 }
 MODULE_BANNED = {
-    "holdfast": {r"(?<!Swift\.)\bprint\(": "printOutput(), which shows no terminal what it would obey"},
+    "holdfast": {r"(?<!Swift\.)\bprint\(": "printOutput(), which keeps control characters from the terminal"},
 }
 FUNCTION = re.compile(r"^(\s*)(?:@\w+(?:\([^)]*\))?\s+)*(?:[a-z]+(?:\([a-z]+\))?\s+)*(?:func\b|init[?(<])")
 
 
 def strip(line):
-    """The line without comment and string contents, near enough for word rules."""
+    """Returns the line without its comment and the contents of its strings. Approximate, but enough for word rules."""
     line = re.sub(r'"(?:\\.|[^"\\])*"', '""', line)
     return line.split("//", 1)[0]
 
@@ -158,7 +160,7 @@ def check_functions(lines):
             start = None
 
 
-# The code of these pages stands in this file too, where it is compiled.
+# Each Swift block of these pages must also be in PAGE_TESTS, so that it is compiled.
 PAGES = ("README.md", "Sources/*/*.docc/*.md")
 PAGE_TESTS = "Tests/HoldfastClientTests/PageTests.swift"
 
@@ -171,7 +173,7 @@ def check_page(text, tests):
             yield text.count("\n", 0, block.start()) + 1, f"this code is not in {PAGE_TESTS}"
 
 
-# The table at the top of this page has every warning and error of these modules: the whole text, or its beginning.
+# The first table of LOG_PAGE must quote every warning and error that the LOGGING modules log, or its beginning.
 LOG_PAGE = "docs/OPERATIONS.md"
 LOGGING = {"HoldfastServer", "Links", "holdfastd"}
 TEXT = r'"((?:\\.|[^"\\])*)"'
@@ -187,7 +189,7 @@ def check_log(page, sources):
     quotes = [quote for row in rows for quote in re.findall(r"`(.+?)`", row.split("|")[1])]
     found = set()
     for path, text in sources.items():
-        # Each string on one line.
+        # Join the lines of each multi-line string.
         text = re.sub(r'"""\n\s*(.*)\n\s*"""', r'"\1"', re.sub(r"\\\n\s*", "", text))
         found.update(quote for quote in quotes if quote in text)
         for call in LOG_CALL.finditer(text) if path.split("/")[1] in LOGGING else ():
@@ -233,7 +235,7 @@ def self_test():
     for path, text, wanted in PLANTED:
         found = [message for _, message in check(path, text)]
         if not any(wanted in message for message in found):
-            sys.exit(f"tidy: the rule «{wanted}» did not see its planted breach; found {found}")
+            sys.exit(f"tidy: the rule «{wanted}» did not report its example; found {found}")
     if not list(check_page("```swift\nlet a = 1\n```", "let a = 2")):
         sys.exit("tidy: code of a page that no test has was not seen")
     source = {"Sources/Links/A.swift": 'logger.warning(\n    """\n    a \\\n    b\n    """\n)'}
@@ -244,7 +246,7 @@ def self_test():
     clean = "// x\npackage struct A {\n    func a() {\n    }\n}\n"
     if list(check("Sources/RaftCore/A.swift", clean)):
         sys.exit("tidy: a clean file was reported")
-    print(f"tidy: {len(PLANTED) + 4} planted breaches, all reported")
+    print(f"tidy: {len(PLANTED) + 4} example breaches, all reported")
 
 
 def main():

@@ -1,4 +1,4 @@
-"""Reads the options of scripts/bench, which has the help, and calls what measures."""
+"""Reads the options of scripts/bench, which has the help, and runs the selected benchmark."""
 import argparse
 import json
 import pathlib
@@ -53,7 +53,7 @@ def parse():
 
 
 def configuration(options):
-    """That of cluster-configs/three-node.yaml, with what the options change."""
+    """Returns the text of cluster-configs/three-node.yaml, changed as --reads and --clear require."""
     text = (ROOT / "cluster-configs/three-node.yaml").read_text()
     changes = []
     if options.reads:

@@ -1,4 +1,4 @@
-"""The servers that are measured, and what they use of the machine."""
+"""Starts and stops the measured servers, and reads their resource use."""
 import atexit
 import contextlib
 import csv
@@ -43,7 +43,7 @@ class Process:
             raise Failed(f"port {port} is in use")
         with open(self.folder / "log", "wb") as log:
             self.process = subprocess.Popen(command, cwd=self.folder, stdout=log, stderr=log)
-        # Also if the next server of a group does not start.
+        # Stop this server even if a later server of its group fails to start.
         atexit.register(self.stop)
 
     def wait(self):
@@ -88,7 +88,7 @@ class Group:
 
 
 def replicated_redis(work, ports, *options):
-    """Replicas that the first server does not wait for."""
+    """Starts a redis-server on the first port, with asynchronous replicas on the others."""
     first, *others = ports
     master = redis(work, first, *options)
     return Group([master, *(redis(work, port, *options, "--replicaof", "127.0.0.1", first) for port in others)])
@@ -166,7 +166,7 @@ class Cluster:
             self.run("down")
 
     def tool(self, *words):
-        """What `holdfast` prints."""
+        """Runs `holdfast` and returns its output."""
         command = [str(self.binaries / "holdfast"), *map(str, words), "--config", str(self.configuration)]
         done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
         if done.returncode != 0:
@@ -180,13 +180,13 @@ class Cluster:
     def leaders(self):
         """The leader of each group, and its term."""
         command = [str(ROOT / "scripts/cluster"), "status", "--json"]
-        # It fails while a group has no leader.
+        # Ignore the exit code, which is 1 while a group has no leader.
         status = subprocess.run(command, env=self.environment, stdout=subprocess.PIPE, check=False)
         groups = json.loads(status.stdout)["groups"]
         return {group["group"]: (group["leader"], group.get("term")) for group in groups}
 
     def wait_until_leaders_stay(self):
-        """In the first seconds each group finds the node that is to lead it."""
+        """Returns the leaders once they are unchanged for 5 s. After startup, groups move to their preferred leaders."""
         before, earlier = self.leaders(), None
         while before != earlier:
             time.sleep(5)
@@ -231,7 +231,7 @@ def redis_benchmark(*options):
     command = ["redis-benchmark", "--csv", *map(str, options)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
     rows = list(csv.reader(done.stdout.splitlines()))
-    # The row before has the names of the columns, and an error of the server comes before that or instead.
+    # The last row has the results, after a header row. Errors of the server precede or replace these rows.
     if len(rows) < 2 or len(rows[-1]) != 8 or rows[-1][1] == "rps" or float(rows[-1][1]) <= 0:
         raise Failed(f"redis-benchmark measured nothing: {(done.stdout + done.stderr).strip()[-300:]}")
     _, rate, _, _, median, _, late, longest = rows[-1]
@@ -264,7 +264,7 @@ class Usage:
             self.calls = sum(map(int, re.findall(r"sysc[rw]: (\d+)", (folder / "io").read_text())))
 
     def since(self, before, requests):
-        """For each request."""
+        """Returns the use per request since `before`."""
         return {
             "microseconds": round((self.seconds - before.seconds) / requests * 1e6, 1),
             "switches": round((self.switches - before.switches) / requests, 2),

@@ -1,17 +1,16 @@
-"""What a snapshot of many sessions costs the group that serves meanwhile, and how long a start takes.
+"""Measures how a snapshot of many sessions delays the writes of its group, and how long startup takes.
 
-One node with one group holds them all. Measured on it:
+One node with one group holds all sessions. The figures:
 
   stall     the longest time in which no write of 16 clients was answered
   p99       of those writes
-  memory    resident, at its most
+  memory    peak resident memory
   start     from the start of the process to the first answered write
 
-once for as long as nothing is cut, and once while one snapshot is cut after the other. Each write
-sets a field of another session: what it changes must be copied for the snapshot. The clients write in turns of
-their own: what they measure has their own noise in it, which the first run shows.
-The disk has its own too: 'disk' is how long it takes to sync 16 KiB while nothing else runs.
-Then a redis-server gets as many hashes with what such a session has, for its memory.
+The writes run twice: without snapshots ('quiet'), and during consecutive snapshots ('cutting'). Each write sets a
+field of a different session, so the node must copy data that the snapshot still needs. The first run shows the
+noise that the clients add. 'disk' shows the disk's noise: the time to sync 16 KiB while nothing else runs.
+Finally, to compare memory use, a redis-server gets one hash with the same content for each session.
 """
 
 import itertools
@@ -31,9 +30,9 @@ from servers import resident, say
 CLIENTS = 16
 ATTRIBUTE = b"a" * 256
 PIPELINE = 500
-# How long clients write while nothing is cut, and how many snapshots are cut then.
+# The duration of the run without snapshots, and the number of snapshots in the second run.
 SECONDS, CUTS = 10, 3
-# Sessions that are written to, of all that there are: so many that each write finds another one.
+# One in this many sessions is written to: enough that consecutive writes change different sessions.
 SAMPLE_ONE_IN = 5
 
 
@@ -107,7 +106,8 @@ def connected(port):
 
 
 def redis_bytes_a_session(count, work):
-    """A hash each, named by the hash of the id's secret as who cares does it, with an expiry."""
+    """Returns redis-server's resident bytes per session. Each session is a hash with an expiry, and its key is as
+    long as a SHA-256 digest in hex, which a careful application stores instead of the id."""
     port = free_ports(1)[0]
     command = ["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", str(work)]
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
@@ -147,7 +147,7 @@ def free_ports(count):
 
 
 def read_reply(reader):
-    """Reads a reply: a list, bytes, or None for what is not looked at."""
+    """Reads a reply: a list, bytes, or None for a null, an integer or a status. Exits on an error reply."""
     line = reader.readline()
     if line[:1] == b"*":
         return [read_reply(reader) for _ in range(int(line[1:]))]
@@ -159,7 +159,7 @@ def read_reply(reader):
 
 
 def fill(node, count):
-    """Logs so many users in, each with one attribute. Returns the ids of some, from all over."""
+    """Creates `count` sessions with one field each. Returns an even sample of their ids, shuffled."""
     ids = []
     client = node.connect()
     reader = client.makefile("rb")
@@ -189,7 +189,7 @@ def percentile(values, share):
 
 
 def summary(latencies, stall, name):
-    """The longest stall, the median and the 99th percentile in milliseconds, and how many there were."""
+    """The longest stall, the median and the 99th percentile in milliseconds, and the count under `name`."""
     latencies = sorted(latencies)
     return {
         "stall_ms": round(stall * 1e3, 1),
@@ -200,7 +200,7 @@ def summary(latencies, stall, name):
 
 
 def write(node, ids, seconds, until=None):
-    """Writes with all clients, each waiting for its answer, for so many seconds, or until 'until' is
+    """Writes with all clients, each waiting for its answer, for `seconds`, or until `until` is
     set. Returns the 'summary' of their latencies."""
     select = selectors.DefaultSelector()
     asked = {}
@@ -247,7 +247,7 @@ def disk(work, seconds):
 
 
 def cut(node, count, done, seconds):
-    """Has so many snapshots cut, one after the other."""
+    """Takes `count` snapshots in a row, appends their durations to `seconds`, and then sets `done`."""
     client = node.connect()
     for _ in range(count):
         began = time.monotonic()

@@ -1,6 +1,6 @@
 """SET and GET of Holdfast beside redis-server, and if wanted beside RedisRaft and etcd.
 
-Rounds alternate between the servers, so that all see the same machine.
+Each round measures every server in turn, so that changes in the machine's load affect all alike.
 """
 import contextlib
 import os
@@ -15,8 +15,8 @@ from servers import (
 )
 
 SYNCED = ("--appendonly", "yes", "--appendfsync", "always")
-# The shortest measurement. With --cluster, redis-benchmark looks only every 250 ms whether it has finished, so a cluster
-# would seem slower than it is.
+# The shortest measurement. With --cluster, redis-benchmark checks only every 250 ms whether it has finished, so in a
+# shorter one a cluster would seem slower than it is.
 SECONDS = 5
 # Clients, and requests that each sends at once.
 USUAL = [(50, 1)]
@@ -24,7 +24,7 @@ ALL = [(1, 1), (50, 1), (200, 1), (1, 16), (50, 16)]
 
 
 def request_count(usual, clients, pipeline):
-    """Enough to see how many are needed for a measurement."""
+    """Returns the number of requests to try first. `load` raises it until a measurement lasts SECONDS."""
     return usual * (1 if clients > 1 else 0.1) * (1 if pipeline == 1 else 4)
 
 
@@ -50,7 +50,7 @@ def load(target, test, clients, pipeline, requests):
         try:
             found = redis_benchmark(*options, "-n", requests)
         except Failed:
-            # It gives up if a leader moves.
+            # redis-benchmark exits if a leader moves, so retry.
             failures += 1
             if failures == 10:
                 raise
@@ -67,7 +67,7 @@ def load(target, test, clients, pipeline, requests):
 
 
 def targets(options, stack):
-    """By test. Everything that was started is stopped with `stack`."""
+    """Starts all servers and returns the targets of each test. Closing `stack` stops the servers."""
     started = {}
 
     def start(name, make):

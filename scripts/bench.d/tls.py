@@ -1,10 +1,10 @@
-"""What TLS costs, and whether a cluster bears it when all clients come back at once.
+"""Measures the cost of TLS, and how a cluster copes when all clients reconnect at once.
 
 Rounds alternate between the cluster of the configuration without its 'transport' section and the same
 cluster with TLS between nodes and to the clients: SET and GET of 50 clients by the cluster ports. A redis-server in
 memory is measured in the same rounds, since redis-benchmark encrypts too, on the same machine. At the end a node of
 the encrypted cluster is killed, and 2,000 clients connect to the others at the same moment: the time until each has an
-answer, and how many groups of the nodes that live have another leader afterwards.
+answer, and how many groups that the surviving nodes led have a new leader or term afterwards.
 """
 import re
 import statistics
@@ -29,7 +29,7 @@ def tls_redis(work):
 
 
 def measured(cluster, requests):
-    """SET and GET of a cluster that runs only meanwhile."""
+    """Starts the cluster, measures SET and GET, and stops it."""
     with running(cluster):
         cluster.start().wait_until_leaders_stay()
         options = ["--cluster", "-p", cluster.port]

@@ -1,4 +1,4 @@
-"""SESSION VALIDATE beside GET, both asked of one group's leader by 50 clients."""
+"""SESSION VALIDATE compared with GET, both sent to one group's leader by 50 clients."""
 import statistics
 
 from resp import Connection, Refused
