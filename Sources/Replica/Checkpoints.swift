@@ -46,7 +46,7 @@ struct Checkpoints: Sendable {
     var hasUnreported: Bool { !unreported.isEmpty }
 
     /// Records the state machine's digest after the entry at `next` was applied.
-    mutating func reached(_ digest: StateDigest) {
+    mutating func record(_ digest: StateDigest) {
         let fingerprint = Fingerprint(index: next, value: digest.rawValue)
         if history.count == Limits.checkpointsRemembered { history.removeFirst() }
         history.append(fingerprint)
@@ -68,7 +68,7 @@ struct Checkpoints: Sendable {
 
     /// Whether a majority of the voters agree on a digest that differs from this replica's. `false`
     /// if this replica has skipped or forgotten the checkpoint.
-    func isRefuted(by attestation: Attestation, among membership: Membership) -> Bool {
+    func differsFromMajority(in attestation: Attestation, among membership: Membership) -> Bool {
         guard let local = history.last(where: { $0.index.rawValue == attestation.index }) else {
             return false
         }

@@ -22,7 +22,7 @@ struct FingerprintTally: Sendable {
 
         var attestation: Attestation { Attestation(index: index.rawValue, votes: reports) }
 
-        func hasTimedOut(in tick: Int) -> Bool {
+        func hasTimedOut(atTick tick: Int) -> Bool {
             tick - firstReportTick >= Limits.attestTimeoutTicks
         }
 
@@ -51,7 +51,7 @@ struct FingerprintTally: Sendable {
 
     /// Adds the digest of a voter. The caller has checked that its index is a checkpoint, and is
     /// not past the end of the log.
-    mutating func add(_ node: NodeID, _ fingerprint: Fingerprint, in tick: Int) {
+    mutating func add(_ node: NodeID, _ fingerprint: Fingerprint, atTick tick: Int) {
         guard fingerprint.index > lastAttested else { return }
         let offset = pending.firstIndex { $0.index >= fingerprint.index } ?? pending.endIndex
         if offset == pending.endIndex || pending[offset].index != fingerprint.index {
@@ -68,7 +68,7 @@ struct FingerprintTally: Sendable {
     ///
     /// If more than `Limits.checkpointsGathered` checkpoints are pending, the oldest cannot wait
     /// for their timeout: they are decided now or dropped.
-    mutating func takeDecided(among membership: Membership, in tick: Int) -> Attestation? {
+    mutating func takeDecided(among membership: Membership, atTick tick: Int) -> Attestation? {
         let excess = pending.count - Limits.checkpointsGathered
         for offset in pending.indices.reversed() {
             let checkpoint = pending[offset]
@@ -77,7 +77,9 @@ struct FingerprintTally: Sendable {
                     || checkpoint.reports.contains { $0.node == member.id.rawValue }
             }
             let isOverLimit = offset < excess
-            guard hasAllReports || checkpoint.hasTimedOut(in: tick) || isOverLimit else { continue }
+            guard hasAllReports || checkpoint.hasTimedOut(atTick: tick) || isOverLimit else {
+                continue
+            }
             let attestation = checkpoint.attestation
             guard attestation.majority(of: membership) != nil else { continue }
             lastAttested = checkpoint.index
@@ -90,10 +92,10 @@ struct FingerprintTally: Sendable {
 
     /// Returns the newest dispute: a checkpoint that timed out with conflicting digests and no
     /// majority. Each dispute is returned only once.
-    mutating func takeDispute(among membership: Membership, in tick: Int) -> LogIndex? {
+    mutating func takeDispute(among membership: Membership, atTick tick: Int) -> LogIndex? {
         for offset in pending.indices.reversed() {
             let checkpoint = pending[offset]
-            guard !checkpoint.isDisputeTaken, checkpoint.hasTimedOut(in: tick),
+            guard !checkpoint.isDisputeTaken, checkpoint.hasTimedOut(atTick: tick),
                 checkpoint.reports.contains(where: { $0.digest != checkpoint.reports[0].digest }),
                 checkpoint.attestation.majority(of: membership) == nil
             else { continue }

@@ -220,10 +220,10 @@ struct ProposalQueue: Sendable {
 
     // MARK: Results
 
-    /// Returns the requests that wait for the newly committed entry at `position`.
+    /// Removes and returns the requests that wait for the newly committed entry at `position`.
     /// Passes the requests whose own entry at that index was replaced to `lost`.
-    mutating func committed(
-        _ position: LogPosition,
+    mutating func takeWaiters(
+        at position: LogPosition,
         lost: (RequestToken) -> Void
     ) -> Waiters {
         guard let first = pending.first, first.position.index <= position.index else {
@@ -233,7 +233,7 @@ struct ProposalQueue: Sendable {
         pendingWrites -= first.waiters.writes.count
         if first.position == position { return first.waiters }
         first.waiters.tokens.forEach(lost)
-        return committed(position, lost: lost)
+        return takeWaiters(at: position, lost: lost)
     }
 
     /// Resolves the proposals that an installed snapshot at `position` covers. A snapshot has no

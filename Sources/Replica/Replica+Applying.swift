@@ -1,7 +1,11 @@
 // Applies committed entries to the state machine: in order, each once, and a limited number per
-// turn (one batch of inputs, see `Replica`). Also compares digests after certain entries (see
-// `Checkpoints`).
+// turn (one batch of inputs, see `Replica`).
+//
+// Also detects divergence. Every N entries (a checkpoint), each replica records a hash of its state
+// (the digest) and reports it to the leader. The leader logs the reported digests as one command
+// (an attestation), and each replica compares its own digest with them. See `Checkpoints`.
 
+import Bytes
 import RaftCore
 import SessionMachine
 
@@ -12,103 +16,139 @@ extension Replica {
             applyBudget -= 1
             let entry = raft.log[applied.next]
             applied = applied.next
-            apply(entry, &effects)
-            snapshots.applied(bytes: entry.payloadBytes)
-            guard applied == checkpoints.next else { continue }
-            guard machine.scrub() else { return stop(.memoryChanged(group)) }
-            checkpoints.reached(machine.digest)
+            applyEntry(entry, &effects)
+            snapshots.recordApplied(bytes: entry.payloadBytes)
+            if applied == checkpoints.next { recordCheckpoint() }
         }
     }
 
-    /// Applies one entry and answers the requests that wait for it.
-    private mutating func apply(_ entry: Entry, _ effects: inout ReplicaEffects) {
-        let waiters = proposals.committed(entry.position) { effects.answer($0, .noLeader) }
+    /// Applies one entry and answers the requests that wait for it. Only the node that proposed an
+    /// entry has such requests.
+    private mutating func applyEntry(_ entry: Entry, _ effects: inout ReplicaEffects) {
+        // A request whose own entry was replaced by another leader's has definitely failed.
+        let waiters = proposals.takeWaiters(
+            at: entry.position,
+            lost: { effects.answer($0, .noLeader) }
+        )
         guard case .command(let payload) = entry.content else { return }
-        guard apply(payload, at: entry.position.index, waiters.writes, &effects) else {
+        do {
+            var decoder = try EntryPayload(decoding: payload)
+            // Each command costs one unit of the budget; the caller has charged for the first.
+            applyBudget -= max(0, decoder.count - 1)
+            machine.beginEntry(
+                at: decoder.time,
+                commandCount: decoder.count,
+                index: entry.position.index.rawValue
+            )
+            switch try decodeCommands(from: &decoder) {
+            case .commands(let commands):
+                applyCommands(commands, answering: waiters.writes, &effects)
+            case .unsupportedLevel(let level):
+                stop(.newerLevel(group, level, supported: highestLevel))
+            }
+        } catch {
+            // Every replica finds the same bytes invalid at the same index. If all of them stop,
+            // they cannot diverge.
             return stop(.undecodableEntry(group, entry.position))
         }
-        // The changes that these validations required are now applied, so they are answered from
-        // the state machine. No lease is needed: an entry proposed after they arrived has
-        // committed.
+        resumeValidations(of: waiters, &effects)
+    }
+
+    private enum DecodedEntry {
+        case commands([Command])
+        /// The entry raises the cluster level above the highest that this node supports.
+        case unsupportedLevel(ClusterLevel)
+    }
+
+    /// Decodes the commands of an entry. Throws if its bytes are invalid.
+    private func decodeCommands(from decoder: inout EntryPayload) throws -> DecodedEntry {
+        var commands: [Command] = []
+        commands.reserveCapacity(decoder.count)
+        while let command = try decoder.next() {
+            // Check the level before decoding further: later commands may belong to the new level,
+            // and would look like invalid bytes to this release. A raise may be wrapped in a
+            // command that names its requester.
+            if case .raiseLevel(let level) = command.withoutRequester, level > highestLevel {
+                return .unsupportedLevel(level)
+            }
+            commands.append(command)
+        }
+        return .commands(commands)
+    }
+
+    /// Applies the commands of an entry, and answers each client write with its outcome.
+    private mutating func applyCommands(
+        _ commands: [Command],
+        answering writeTokens: [RequestToken],
+        _ effects: inout ReplicaEffects
+    ) {
+        // Load the records into the CPU cache together, so that their cache misses overlap.
+        if commands.count >= SessionMachine.prefetchCountMin { machine.prefetch(for: commands) }
+        for (commandIndex, command) in commands.enumerated() {
+            let outcome = machine.apply(command)
+            // Client writes come first in an entry, one token each. The leader's own commands
+            // follow and have no token.
+            if commandIndex < writeTokens.count {
+                effects.answer(writeTokens[commandIndex], .applied(outcome))
+            }
+            if case .attest(let attestation) = command { stopIfDiverged(from: attestation) }
+        }
+    }
+
+    /// Continues the session validations that waited for the entry that was just applied.
+    private mutating func resumeValidations(of waiters: Waiters, _ effects: inout ReplicaEffects) {
+        // These waited for the entry to log a use or a misuse of the session. Answer them from the
+        // updated state; `afterLogging` keeps the use from being logged twice.
         for (proof, token) in waiters.validations {
             let validation = machine.validate(
                 proof,
                 now: machine.time,
                 purpose: proof.purpose.afterLogging
             )
+            // `nil`: the answer needs no leader lease. The entry was proposed after the request
+            // arrived, so its commit confirms that this node was still the leader.
             effects.answer(token, .validated(validation, validUntil: nil))
         }
+        // These waited only for the entry's timestamp. Run them again from the start: they may need
+        // another entry.
         for (proof, token) in waiters.revalidations {
             handle(.validate(proof), token, since: ticks, &effects)
         }
     }
 
-    /// Applies the commands of an entry. Returns `false` if its bytes are invalid.
-    private mutating func apply(
-        _ payload: ArraySlice<UInt8>,
-        at index: LogIndex,
-        _ tokens: [RequestToken],
-        _ effects: inout ReplicaEffects
-    ) -> Bool {
-        do {
-            var entry = try EntryPayload(decoding: payload)
-            // Each command costs one unit of the budget; the caller has charged for the first.
-            applyBudget -= max(0, entry.count - 1)
-            machine.beginEntry(
-                at: entry.time,
-                commandCount: entry.count,
-                index: index.rawValue
-            )
-            var commands: [Command] = []
-            commands.reserveCapacity(entry.count)
-            while let command = try entry.next() {
-                // The commands after this one may be unknown to this release.
-                if case .raiseLevel(let level) = command.withoutRequester, level > highestLevel {
-                    stop(.newerLevel(group, level, supported: highestLevel))
-                    return true
-                }
-                commands.append(command)
-            }
-            if commands.count >= SessionMachine.prefetchCountMin { machine.prefetch(for: commands) }
-            for (commandIndex, command) in commands.enumerated() {
-                let outcome = machine.apply(command)
-                // The leader's own commands come last in an entry, and no request waits for them.
-                if commandIndex < tokens.count {
-                    effects.answer(tokens[commandIndex], .applied(outcome))
-                }
-                if case .attest(let attestation) = command { compare(with: attestation) }
-            }
-            return true
-        } catch {
-            // Every replica finds the same bytes invalid at the same index. If all of them stop,
-            // they cannot diverge.
-            return false
-        }
-    }
-
     // MARK: Comparing replicas
 
-    /// Stops the replica if its state digest differs from that of a majority of the voters.
-    private mutating func compare(with attestation: Attestation) {
-        if checkpoints.isRefuted(by: attestation, among: raft.membership(at: applied)) {
+    /// Records the state's digest at a checkpoint, or stops the replica if memory is corrupted.
+    private mutating func recordCheckpoint() {
+        // The digest is updated only on writes, so it misses corruption of records at rest. `scrub`
+        // checks the next block of records for that.
+        guard machine.scrub() else { return stop(.memoryChanged(group)) }
+        checkpoints.record(machine.digest)
+    }
+
+    /// Stops the replica if its digest differs from that of a majority of the voters.
+    private mutating func stopIfDiverged(from attestation: Attestation) {
+        if checkpoints.differsFromMajority(in: attestation, among: raft.membership(at: applied)) {
             stop(.diverged(group, LogIndex(attestation.index)))
         }
     }
 
-    /// Adds the digest that a replica reports to its leader. The value is untrusted.
-    mutating func collect(_ node: NodeID, _ fingerprint: Fingerprint) {
+    /// On the leader, records a voter's report: a checkpoint's index and its digest there. The
+    /// report is untrusted, and is ignored if its index is no checkpoint or is past the log's end.
+    mutating func recordReportedDigest(_ report: Fingerprint, from node: NodeID) {
         guard raft.isLeader, raft.membership.isVoter(node) else { return }
-        guard checkpoints.isCheckpoint(fingerprint.index),
-            fingerprint.index <= raft.log.last.index
-        else { return }
-        tally.add(node, fingerprint, in: ticks)
-        proposeFingerprintsIfDecided()
+        guard checkpoints.isCheckpoint(report.index), report.index <= raft.log.last.index else {
+            return
+        }
+        tally.add(node, report, atTick: ticks)
+        proposeAttestationIfDecided()
     }
 
-    /// Proposes the collected digests as an attestation once enough voters have reported.
-    mutating func proposeFingerprintsIfDecided() {
+    /// Queues an attestation once a majority agrees on a digest and the leader no longer waits for
+    /// the other voters.
+    mutating func proposeAttestationIfDecided() {
         guard raft.isLeader else { return }
-        if let attestation = tally.takeDecided(among: raft.membership, in: ticks) {
+        if let attestation = tally.takeDecided(among: raft.membership, atTick: ticks) {
             proposals.enqueue(attestation)
         }
     }

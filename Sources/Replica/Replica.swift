@@ -179,8 +179,8 @@ package struct Replica: Sendable {
         for token in proposals.expire(before: pendingCutoff) { effects.answer(token, .unknown) }
         for token in barriers.expire(before: pendingCutoff) { effects.answer(token, .noLeader) }
         if !tally.isEmpty {
-            proposeFingerprintsIfDecided()
-            if let index = tally.takeDispute(among: raft.membership, in: ticks) {
+            proposeAttestationIfDecided()
+            if let index = tally.takeDispute(among: raft.membership, atTick: ticks) {
                 effects.dispute = index
             }
         }
@@ -310,7 +310,9 @@ package struct Replica: Sendable {
             for waiting in barriers.failed(token) { handle(waiting, &effects) }
         }
         serveReads(at: now, &effects)
-        for (node, fingerprint) in raftEffects.fingerprints { collect(node, fingerprint) }
+        for (node, fingerprint) in raftEffects.fingerprints {
+            recordReportedDigest(fingerprint, from: node)
+        }
         if let leadership = raftEffects.leadership { leadershipChanged(leadership, &effects) }
         raftEffects.removeAll()
     }

@@ -16,7 +16,7 @@ package enum StopReason: Hashable, Sendable {
     case newerLevel(GroupID, ClusterLevel, supported: ClusterLevel)
     /// After this entry, the state differed from that of a majority of the group.
     case diverged(GroupID, LogIndex)
-    /// Data in memory has changed since it was written.
+    /// Memory is corrupted: a record has changed although no command wrote to it.
     case memoryChanged(GroupID)
 }
 

@@ -41,7 +41,7 @@ struct SnapshotPolicy: Sendable {
     }
 
     /// Counts the payload of an applied entry.
-    mutating func applied(bytes count: Int) { bytes += count }
+    mutating func recordApplied(bytes count: Int) { bytes += count }
 
     /// Whether to create a snapshot in `tick`. `stored` is the entry of the newest durable
     /// snapshot, `stateBytes` the size of a new one.

@@ -158,7 +158,7 @@ struct FingerprintTests {
             Attestation.Vote(node: $0.rawValue, digest: StateDigest(rawValue: 7))
         }
         let attestation = Attestation(index: applied - 1, votes: votes)
-        #expect(!group[away].checkpoints.isRefuted(by: attestation, among: .of(3)))
+        #expect(!group[away].checkpoints.differsFromMajority(in: attestation, among: .of(3)))
         group.write(.attest(attestation), at: leader)
         expectEqualMachines(&group)
     }
@@ -316,9 +316,9 @@ struct FingerprintTallyTests {
     func aNodesLatestVoteCounts() {
         var tally = FingerprintTally()
         for (node, value) in [(3, 1), (1, 1), (3, 2), (2, 1)] as [(UInt64, UInt64)] {
-            tally.add(NodeID(node), Fingerprint(index: LogIndex(8), value: value), in: 0)
+            tally.add(NodeID(node), Fingerprint(index: LogIndex(8), value: value), atTick: 0)
         }
-        let decided = tally.takeDecided(among: .of(3), in: 0)
+        let decided = tally.takeDecided(among: .of(3), atTick: 0)
         #expect(decided == Self.votes(1, 1, 2))
         #expect(tally.isEmpty)
     }
@@ -327,10 +327,10 @@ struct FingerprintTallyTests {
     func earlierEntriesAreDroppedWithTheOneThatIsDecided() {
         var tally = FingerprintTally()
         func report(_ node: UInt64, _ index: UInt64) {
-            tally.add(NodeID(node), Fingerprint(index: LogIndex(index), value: 1), in: 0)
+            tally.add(NodeID(node), Fingerprint(index: LogIndex(index), value: 1), atTick: 0)
         }
         func decided(in tick: Int) -> UInt64? {
-            tally.takeDecided(among: .of(3), in: tick)?.index
+            tally.takeDecided(among: .of(3), atTick: tick)?.index
         }
         report(1, 8)
         report(2, 8)
@@ -362,8 +362,8 @@ struct FingerprintTallyTests {
                 // In every third round they do not agree.
                 let value = round.isMultiple(of: 3) ? node : 1
                 let fingerprint = Fingerprint(index: LogIndex(round * 8), value: value)
-                tally.add(NodeID(node), fingerprint, in: 0)
-                if let attestation = tally.takeDecided(among: .of(3), in: 0) {
+                tally.add(NodeID(node), fingerprint, atTick: 0)
+                if let attestation = tally.takeDecided(among: .of(3), atTick: 0) {
                     decided.append(attestation.index / 8)
                 }
             }
@@ -378,14 +378,14 @@ struct FingerprintTallyTests {
         var checkpoints = Checkpoints(interval: 2, from: LogIndex(5))
         #expect(checkpoints.next == LogIndex(6))
         let count = Limits.checkpointsRemembered + 10
-        for value in 0..<count { checkpoints.reached(StateDigest(rawValue: UInt64(value))) }
+        for value in 0..<count { checkpoints.record(StateDigest(rawValue: UInt64(value))) }
         let unreported = checkpoints.takeUnreported()
         #expect(unreported.count == Limits.checkpointsRemembered)
         #expect(!checkpoints.hasUnreported)
         func isRefuted(_ index: UInt64, by value: UInt64) -> Bool {
             let vote = Attestation.Vote(node: 1, digest: StateDigest(rawValue: value))
             let attestation = Attestation(index: index, votes: [vote])
-            return checkpoints.isRefuted(by: attestation, among: .of(1))
+            return checkpoints.differsFromMajority(in: attestation, among: .of(1))
         }
         let newest = checkpoints.next.rawValue - 2
         #expect(!isRefuted(newest, by: UInt64(count - 1)))

@@ -125,7 +125,7 @@ struct SnapshotTests {
         #expect(policy.isDue(at: LogIndex(44), stored: .zero, stateBytes: 0, in: 0))
         tuning.snapshotBytes = 100
         policy = SnapshotPolicy(tuning: tuning, from: .zero)
-        policy.applied(bytes: 100)
+        policy.recordApplied(bytes: 100)
         #expect(policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: 0, in: 0))
         // A log of 164 bytes, overhead included, does not justify a snapshot of more than eight
         // times the size.
@@ -142,9 +142,9 @@ struct SnapshotTests {
                 policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: stateBytes, in: $0)
             }
         }
-        policy.applied(bytes: enough - 1)
+        policy.recordApplied(bytes: enough - 1)
         #expect(dueTicks(stateBytes: 0).isEmpty)
-        policy.applied(bytes: 1)
+        policy.recordApplied(bytes: 1)
         #expect(dueTicks(stateBytes: 8 * enough) == [minute, 2 * minute])
         #expect(dueTicks(stateBytes: 9 * enough).isEmpty)
     }
