@@ -57,7 +57,7 @@ enum Limits {
     static let peerBytesKept = 64 * 1024
     /// Maximum forwarded requests in flight per connection: enough to keep a peer busy, but few
     /// enough that another client's request is answered promptly.
-    static let forwardedMax = 64
+    static let forwardsInFlightMax = 64
     /// Maximum bytes of requests queued for forwarding. Beyond this, new requests are returned to
     /// the caller unsent.
     static let forwardedBytesMax = 16 * 1024 * 1024

@@ -37,15 +37,17 @@ struct ForwardQueueTests {
             }
         }
         var sent = 0
-        while queue.next() != nil { sent += 1 }
-        #expect(sent == Limits.forwardedMax)
+        while queue.takeNextToSend() != nil { sent += 1 }
+        #expect(sent == Limits.forwardsInFlightMax)
         // Each client has had a turn.
-        for _ in 0..<200 { check(queue.answered() != nil && queue.next() != nil, true) }
+        for _ in 0..<200 {
+            check(queue.takeReplyTarget() != nil && queue.takeNextToSend() != nil, true)
+        }
 
         queue.append(Self.request(1_000, 0), for: Self.target(1_000, 0), at: 0)
-        check(queue.next(), nil)
-        check(queue.answered() != nil, true)
-        check(queue.next(), Self.request(1_000, 0))
+        check(queue.takeNextToSend(), nil)
+        check(queue.takeReplyTarget() != nil, true)
+        check(queue.takeNextToSend(), Self.request(1_000, 0))
     }
 
     @Test("requests that were sent are distinguished from those that were not")
@@ -54,13 +56,13 @@ struct ForwardQueueTests {
         for sequence in 0..<3 {
             queue.append(Self.request(1, sequence), for: Self.target(1, sequence), at: 0)
         }
-        check(queue.next(), Self.request(1, 0))
+        check(queue.takeNextToSend(), Self.request(1, 0))
         let targets = queue.removeAll()
         #expect(targets.sent == [Self.target(1, 0)])
         #expect(targets.unsent == [Self.target(1, 1), Self.target(1, 2)])
         #expect(queue.isEmpty && !queue.hasWaiting && queue.waitingBytes == 0)
-        check(queue.next(), nil)
-        check(queue.answered(), nil)
+        check(queue.takeNextToSend(), nil)
+        check(queue.takeReplyTarget(), nil)
     }
 
     @Test("requests that have waited too long are returned, and the others continue")
@@ -72,17 +74,20 @@ struct ForwardQueueTests {
                 queue.append(Self.request(client, sequence), for: target, at: Int(client))
             }
         }
-        check(queue.next(), Self.request(1, 0))
+        check(queue.takeNextToSend(), Self.request(1, 0))
         check(queue.expire(before: 1), [])
         #expect(
             Set(queue.expire(before: 3)) == [
                 Self.target(1, 1), Self.target(2, 0), Self.target(2, 1),
             ]
         )
-        check(queue.next(), Self.request(3, 0))
-        check(queue.next(), Self.request(3, 1))
-        check(queue.next(), nil)
-        check([queue.answered(), queue.answered()], [Self.target(1, 0), Self.target(3, 0)])
+        check(queue.takeNextToSend(), Self.request(3, 0))
+        check(queue.takeNextToSend(), Self.request(3, 1))
+        check(queue.takeNextToSend(), nil)
+        check(
+            [queue.takeReplyTarget(), queue.takeReplyTarget()],
+            [Self.target(1, 0), Self.target(3, 0)]
+        )
     }
 
     @Test("replies go to the right client, and its requests keep their order", arguments: 1...20)
@@ -106,11 +111,11 @@ struct ForwardQueueTests {
                     at: 0
                 )
             case 2, 3:
-                guard let request = queue.next() else { continue }
+                guard let request = queue.takeNextToSend() else { continue }
                 bytes -= request.readableBytes
                 sent.append(request)
             default:
-                guard let target = queue.answered() else {
+                guard let target = queue.takeReplyTarget() else {
                     #expect(sent.isEmpty)
                     continue
                 }
@@ -121,7 +126,7 @@ struct ForwardQueueTests {
             }
             #expect(queue.waitingBytes == bytes)
         }
-        while queue.next() != nil || queue.answered() != nil {}
+        while queue.takeNextToSend() != nil || queue.takeReplyTarget() != nil {}
         #expect(queue.isEmpty && queue.waitingBytes == 0)
     }
 }

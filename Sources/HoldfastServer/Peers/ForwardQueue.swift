@@ -1,99 +1,118 @@
-// Decides in which order requests are sent on a connection to another node, whose replies come back
-// in the same order. It does no I/O; `Forwarder` owns the connection.
+// Orders the client requests that this node forwards to a peer. The peer replies in the order in
+// which it receives them. The queue does no I/O; `Forwarder` owns the peer connection.
 //
-// Clients share the connection, and one client may queue hundreds of requests. So the number of
-// requests in flight is limited, and clients are served round-robin. Each client's requests keep
-// their order.
+// All clients share the peer connection, and one client may queue hundreds of requests. So the
+// number of requests in flight is limited, and clients take turns, one request each. A client with
+// nothing in flight normally goes first (see `Rotation`). Each client's requests keep their order.
 
 import NIOCore
 
+/// The requests for one peer: waiting to be sent, or in flight (sent, with no reply yet).
+///
+/// Call `append` for each request, `takeNextToSend` while the socket is writable, and
+/// `takeReplyTarget` for each reply.
 struct ForwardQueue {
-    private struct Entry {
-        var request: ByteBuffer
-        var target: ReplyTarget
-        /// The tick at which it was added.
-        var tick: Int
+    /// The id of a client's connection to this node, `ReplyTarget.connection`.
+    private typealias ClientID = UInt64
+
+    private struct QueuedRequest {
+        var bytes: ByteBuffer
+        var replyTo: ReplyTarget
+        var queuedAtTick: Int
     }
 
     private struct Client {
-        var waiting = CircularBuffer<Entry>(initialCapacity: 1)
-        /// The number of its requests in flight.
-        var sent = 0
+        var waiting = CircularBuffer<QueuedRequest>(initialCapacity: 1)
+        var inFlightCount = 0
+
+        var hasRequestsInFlight: Bool { inFlightCount > 0 }
+        var isIdle: Bool { waiting.isEmpty && !hasRequestsInFlight }
     }
 
-    /// The clients with queued or in-flight requests, by connection id.
-    private var clients: [UInt64: Client] = [:]
-    /// The connections with waiting requests.
-    private var rotation = Rotation<UInt64>()
-    /// Requests that were sent and have no reply yet, the oldest first.
-    private var sent = CircularBuffer<ReplyTarget>()
-    /// Bytes of the requests that wait to be sent.
+    /// The clients with requests that are waiting or in flight.
+    private var clients: [ClientID: Client] = [:]
+    /// The clients with waiting requests, each once, in the order in which they are served.
+    private var turnOrder = Rotation<ClientID>()
+    /// The reply targets of the requests in flight, the oldest first.
+    private var inFlight = CircularBuffer<ReplyTarget>()
+    /// The total size of the waiting requests.
     private(set) var waitingBytes = 0
 
     var isEmpty: Bool { clients.isEmpty }
-    var hasWaiting: Bool { !rotation.isEmpty }
+    var hasWaiting: Bool { !turnOrder.isEmpty }
 
+    /// Queues a request behind the others of its client. Its reply must be delivered to `target`.
     mutating func append(_ request: ByteBuffer, for target: ReplyTarget, at tick: Int) {
+        let clientID = target.connection
         waitingBytes += request.readableBytes
-        var client = clients.removeValue(forKey: target.connection) ?? Client()
-        if client.waiting.isEmpty { rotation.add(target.connection, isBusy: client.sent > 0) }
-        client.waiting.append(Entry(request: request, target: target, tick: tick))
-        clients[target.connection] = client
+        // Take the client out of the dictionary, so that appending does not copy its buffer.
+        var client = clients.removeValue(forKey: clientID) ?? Client()
+        if client.waiting.isEmpty { turnOrder.add(clientID, isBusy: client.hasRequestsInFlight) }
+        client.waiting.append(QueuedRequest(bytes: request, replyTo: target, queuedAtTick: tick))
+        clients[clientID] = client
     }
 
-    /// Returns the next request to send, whose reply is then expected.
-    mutating func next() -> ByteBuffer? {
-        guard sent.count < Limits.forwardedMax, let connection = rotation.next(),
-            let next = clients[connection]?.waiting.popFirst()
+    /// Removes the next waiting request and counts it as in flight. Returns `nil` if none is
+    /// waiting, or if `Limits.forwardsInFlightMax` are in flight.
+    mutating func takeNextToSend() -> ByteBuffer? {
+        guard inFlight.count < Limits.forwardsInFlightMax, let clientID = turnOrder.next(),
+            let request = clients[clientID]?.waiting.popFirst()
         else { return nil }
-        clients[connection]?.sent += 1
-        if clients[connection]?.waiting.isEmpty == false { rotation.add(connection, isBusy: true) }
-        waitingBytes -= next.request.readableBytes
-        sent.append(next.target)
-        return next.request
+        clients[clientID]?.inFlightCount += 1
+        if let client = clients[clientID], !client.waiting.isEmpty {
+            turnOrder.add(clientID, isBusy: true)
+        }
+        waitingBytes -= request.bytes.readableBytes
+        inFlight.append(request.replyTo)
+        return request.bytes
     }
 
-    /// Returns the target of the next reply.
-    mutating func answered() -> ReplyTarget? {
-        guard let target = sent.popFirst() else { return nil }
-        clients[target.connection]?.sent -= 1
-        if let client = clients[target.connection], client.sent == 0, client.waiting.isEmpty {
-            clients[target.connection] = nil
-        }
+    /// Removes the oldest request in flight, whose reply has arrived, and returns where that reply
+    /// goes. Returns `nil` if no request is in flight.
+    mutating func takeReplyTarget() -> ReplyTarget? {
+        guard let target = inFlight.popFirst() else { return nil }
+        let clientID = target.connection
+        clients[clientID]?.inFlightCount -= 1
+        if let client = clients[clientID], client.isIdle { clients[clientID] = nil }
         return target
     }
 
-    /// Removes the requests that were added before `tick` and are not sent yet. Returns their
-    /// targets.
+    /// Removes the waiting requests that were queued before `tick`, and returns their reply
+    /// targets. Requests in flight stay, because replies are matched to them by order alone.
     mutating func expire(before tick: Int) -> [ReplyTarget] {
         guard hasWaiting else { return [] }
         var expired: [ReplyTarget] = []
-        for (connection, var client) in clients {
-            guard let first = client.waiting.first, first.tick < tick else { continue }
-            while let entry = client.waiting.first, entry.tick < tick {
+        for (clientID, var client) in clients {
+            guard let oldest = client.waiting.first, oldest.queuedAtTick < tick else { continue }
+            while let request = client.waiting.first, request.queuedAtTick < tick {
                 client.waiting.removeFirst()
-                waitingBytes -= entry.request.readableBytes
-                expired.append(entry.target)
+                waitingBytes -= request.bytes.readableBytes
+                expired.append(request.replyTo)
             }
-            let isIdle = client.waiting.isEmpty && client.sent == 0
-            clients[connection] = isIdle ? nil : client
+            clients[clientID] = client.isIdle ? nil : client
         }
-        guard !expired.isEmpty else { return [] }
-        rotation = Rotation()
-        for (connection, client) in clients where !client.waiting.isEmpty {
-            rotation.add(connection, isBusy: client.sent > 0)
-        }
+        if !expired.isEmpty { rebuildTurnOrder() }
         return expired
     }
 
-    /// Empties the queue. Returns the targets of the requests that were sent, and of those that
-    /// were not.
+    /// Drops the clients with nothing left to send from the turn order. `Rotation` cannot remove a
+    /// given element, so the order is rebuilt, and the other clients lose their positions.
+    private mutating func rebuildTurnOrder() {
+        turnOrder = Rotation()
+        for (clientID, client) in clients where !client.waiting.isEmpty {
+            turnOrder.add(clientID, isBusy: client.hasRequestsInFlight)
+        }
+    }
+
+    /// Empties the queue and returns the reply targets. The peer may have executed the `sent`
+    /// requests; it has never seen the `unsent` ones.
     mutating func removeAll() -> (sent: [ReplyTarget], unsent: [ReplyTarget]) {
         var unsent: [ReplyTarget] = []
-        while let connection = rotation.next() {
-            unsent += clients[connection]?.waiting.map(\.target) ?? []
+        while let clientID = turnOrder.next() {
+            unsent += clients[clientID]?.waiting.map(\.replyTo) ?? []
         }
-        defer { self = ForwardQueue() }
-        return (Array(sent), unsent)
+        let sent = Array(inFlight)
+        self = ForwardQueue()
+        return (sent, unsent)
     }
 }

@@ -67,8 +67,10 @@ final class Forwarder {
 
     func flush() {
         guard case .open(let channel) = state, queue.hasWaiting else { return }
-        while channel.isWritable, var bytes = queue.next() {
-            while bytes.readableBytes < Limits.forwardedWriteBytes, let next = queue.next() {
+        while channel.isWritable, var bytes = queue.takeNextToSend() {
+            while bytes.readableBytes < Limits.forwardedWriteBytes,
+                let next = queue.takeNextToSend()
+            {
                 bytes.writeImmutableBuffer(next)
             }
             channel.write(bytes, promise: nil)
@@ -184,7 +186,7 @@ final class Forwarder {
             while let value = try parser.next() {
                 if case .handshaking(let channel, let step) = state {
                     continueHandshake(value, step, channel)
-                } else if let target = queue.answered() {
+                } else if let target = queue.takeReplyTarget() {
                     complete([target], .reply(value))
                 }
             }
