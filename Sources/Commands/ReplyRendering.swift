@@ -1,29 +1,35 @@
 // Encodes the results of commands as RESP. The writer uses the client's protocol version for maps
 // and nulls.
+//
+// `map(n)` and `array(n)` write only a header: exactly n pairs or elements must follow.
 
 package import HoldfastWire
 package import SessionMachine
 
 extension ReplyWriter {
-    // MARK: Writes
+    // MARK: Write commands
 
-    /// Writes the reply to a write that was applied.
-    package mutating func outcome(_ outcome: Outcome, as reply: WriteReply) {
+    /// Writes the reply to an applied write command. Commands share outcomes, so `format` selects
+    /// the shape of the reply for this command.
+    package mutating func writeOutcome(_ outcome: Outcome, as format: WriteReply) {
         switch outcome {
         case .ok:
-            if case .stored = reply { integer(1) } else { status("OK") }
+            // `.stored` is the format of SETNX, which replies 1 or 0 instead of OK or null.
+            if case .stored = format { integer(1) } else { status("OK") }
         case .notStored:
-            if case .stored = reply { integer(0) } else { null() }
+            if case .stored = format { integer(0) } else { null() }
         case .integer(let count): integer(Int64(count))
-        case .value(let value): bulkOrNull(value)
-        case .created(let info, evicted: _): created(info, as: reply)
-        case .renewed(let info): session(info, id: nil)
-        case .rotated(let rotated): self.rotated(rotated, as: reply)
+        case .value(let value): writeBulkOrNull(value)
+        case .created(let info, evicted: _): writeCreatedSession(info, as: format)
+        case .renewed(let info): writeSessionInfo(info, id: nil)
+        case .rotated(let rotated): writeRotatedSession(rotated, as: format)
         case .version(let version): integer(Int64(clamping: version))
         case .locked(let fence, until: _): integer(Int64(clamping: fence))
-        case .lockHeld: integer(0)
+        case .lockHeld:
+            // 0 instead of a fencing number: another caller holds the lock or is ahead in line.
+            integer(0)
         case .conflict(let version):
-            if case .policy = reply {
+            if case .policy = format {
                 error("CONFLICT the policy already has revision \(version); use a higher one")
             } else {
                 error("CONFLICT the session has version \(version); read it and try again")
@@ -33,107 +39,112 @@ extension ReplyWriter {
         case .revoked(let count): integer(Int64(count))
         case .handleTaken: error("CONFLICT another session has this id; create a new one")
         case .limitReached: error("LIMIT the subject has reached its session limit")
-        case .ended(let end): ended(end, as: reply)
-        case .unknown: unknown(as: reply)
-        case .refused(let refusal): self.refusal(refusal)
+        case .ended(let end): writeSessionEnded(end, as: format)
+        case .unknown: writeSessionNotFound(as: format)
+        case .refused(let refusal): writeRefusal(refusal)
         }
     }
 
-    private mutating func created(_ info: SessionInfo, as reply: WriteReply) {
-        guard case .created(let id) = reply else { return session(info, id: nil) }
-        session(info, id: id)
+    private mutating func writeCreatedSession(_ info: SessionInfo, as format: WriteReply) {
+        guard case .created(let id) = format else { return writeSessionInfo(info, id: nil) }
+        writeSessionInfo(info, id: id)
     }
 
-    private mutating func rotated(_ rotated: Rotated, as reply: WriteReply) {
-        guard case .rotated(let rotation) = reply, let id = rotation.id(of: rotated) else {
-            return error("ERR the session's new id cannot be read; log in again")
+    private mutating func writeRotatedSession(_ rotated: Rotated, as format: WriteReply) {
+        guard case .rotated(let rotation) = format, let id = rotation.id(of: rotated) else {
+            return error("ERR the server cannot recover the rotated session's id; log in again")
         }
-        session(rotated.info, id: id)
+        writeSessionInfo(rotated.info, id: id)
     }
 
-    private mutating func session(_ info: SessionInfo, id: SessionID?) {
-        map(id == nil ? 6 : 7)
+    private mutating func writeSessionInfo(_ info: SessionInfo, id: SessionID?) {
+        map(3 + Self.timestampPairs + (id == nil ? 0 : 1))
         if let id { pair("id", id.text) }
         pair("handle", info.handle)
         pair("subject", info.subject)
         pair("version", Int64(clamping: info.version))
-        timestamps(created: info.createdAt, idle: info.idleExpiresAt, expires: info.expiresAt)
+        writeTimestamps(
+            createdAt: info.createdAt,
+            idleExpiresAt: info.idleExpiresAt,
+            expiresAt: info.expiresAt
+        )
     }
 
-    private mutating func timestamps(
-        created: MachineTime,
-        idle: MachineTime?,
-        expires: MachineTime
+    /// The number of pairs that `writeTimestamps` adds to a map.
+    private static var timestampPairs: Int { 3 }
+
+    private mutating func writeTimestamps(
+        createdAt: MachineTime,
+        idleExpiresAt: MachineTime?,
+        expiresAt: MachineTime
     ) {
-        pair("created-at", created)
-        pair("idle-expires-at", idle)
-        pair("expires-at", expires)
+        pair("created-at", createdAt)
+        pair("idle-expires-at", idleExpiresAt)
+        pair("expires-at", expiresAt)
     }
 
     mutating func pair(_ key: StaticString, _ time: MachineTime?) {
         pair(key, time.map { Int64(clamping: $0.millisecondsSince1970) })
     }
 
-    /// Writes the reply to a write whose session has expired or was revoked.
-    private mutating func ended(_ end: SessionEnd, as reply: WriteReply) {
+    /// Writes the reply to a command whose session has ended. A rotated id counts as `revoked`.
+    private mutating func writeSessionEnded(_ end: SessionEnd, as format: WriteReply) {
         let state = end == .expired ? "expired" : "revoked"
-        switch reply {
+        switch format {
         case .created:
             error("CONFLICT the session with this id is \(state); create a new id")
         case .field, .challenge: null()
-        default: statusMap(state)
+        case .renewed, .rotated, .revoked, .status, .stored, .integer, .value, .policy:
+            writeStatusOnly(state)
         }
     }
 
-    /// Writes the reply to a write whose session does not exist.
-    private mutating func unknown(as reply: WriteReply) {
-        switch reply {
-        case .renewed, .rotated: statusMap("unknown")
+    /// Writes the reply to a command whose session does not exist.
+    private mutating func writeSessionNotFound(as format: WriteReply) {
+        switch format {
+        case .renewed, .rotated: writeStatusOnly("unknown")
         case .field, .challenge: null()
-        default: integer(0)
+        case .revoked, .created, .status, .stored, .integer, .value, .policy: integer(0)
         }
     }
 
-    private mutating func refusal(_ refusal: Refusal) {
+    private mutating func writeRefusal(_ refusal: Refusal) {
         switch refusal {
         case .tooLarge:
-            error("ERR the key, value or session would exceed its size limit; store less")
+            error("ERR the key, value or session would be too large or have too many fields")
         case .rotatedTooOften:
             error("ERR the session was rotated too often; log in again")
         case .requestReused:
-            error("ERR another request had this REQ number; use a new number")
+            error("ERR this REQ number was used for another kind of request; use a new number")
         case .noLifetime: error("ERR TTL must be above 0")
         case .unknownPolicy: error("ERR no such policy; see HOLDFAST POLICY LIST")
         case .tooManyUsers:
             error("LIMIT there are already \(Limits.users) users; remove one first")
         case .tooManyPolicies:
-            error("LIMIT there are already \(Limits.policies) policies; change one of them")
+            error("LIMIT there are already \(Limits.policies) policies; reuse an existing name")
         case .sweeping:
             error("TRYAGAIN the previous policy change is still being applied; retry")
         case .unbound(let missing):
-            error(
-                "ERR the policy binds the session to a value that is missing or invalid: "
-                    + missing.names
-            )
+            error("ERR the session's policy requires a valid value for: " + missing.names)
         case .bound:
-            error("ERR the policy refuses the session from this origin; log in again")
+            error("ERR the policy does not let the session move to this client; log in again")
         case .noKey:
-            error("ERR the session has no device key; set KEY in SESSION CREATE")
+            error("ERR the session has no device key; create the session with the KEY option")
         case .full:
             error("OOM the shard group has reached its record limit; end sessions or delete keys")
         }
     }
 
-    // MARK: Reads
+    // MARK: Read commands
 
     /// Writes the reply to a read of the current state.
-    package mutating func read(
+    package mutating func writeReadResult(
         _ read: ReadAction,
         from machine: borrowing SessionMachine,
         now: MachineTime
     ) {
         switch read {
-        case .get(let key): bulkOrNull(machine.get(key))
+        case .get(let key): writeBulkOrNull(machine.get(key))
         case .getMany(let keys):
             let values = keys.map { machine.get($0) }
             let bytes = values.reduce(0) { $0 + ($1?.count ?? 0) }
@@ -141,7 +152,7 @@ extension ReplyWriter {
                 return error("ERR \(RequestBounds.tooLargeReply)")
             }
             array(values.count)
-            for value in values { bulkOrNull(value) }
+            for value in values { writeBulkOrNull(value) }
         case .exists(let keys):
             var count: Int64 = 0
             for key in keys where machine.exists(key) { count += 1 }
@@ -155,23 +166,25 @@ extension ReplyWriter {
             case .seconds: integer(expiry.secondsLeft(at: now))
             case .milliseconds: integer(expiry.millisecondsLeft(at: now))
             }
-        case .list(let subject): list(machine.list(subject[...]))
+        case .list(let subject): writeSessionList(machine.list(subject[...]))
         case .count: integer(Int64(machine.valueCount))
-        case .scan(let scan): page(machine.scan(from: scan.position, count: scan.count), scan)
+        case .scan(let scan):
+            writeScanPage(machine.scan(from: scan.position, count: scan.count), scan)
         case .policies: policies(machine.policyList)
         case .users: users(machine.userList)
         case .events(let request): events(request, of: machine)
         }
     }
 
-    private mutating func bulkOrNull(_ value: ArraySlice<UInt8>?) {
+    private mutating func writeBulkOrNull(_ value: ArraySlice<UInt8>?) {
         if let value { bulk(value) } else { null() }
     }
 
     /// Writes one SCAN page of a group: the next position, and the keys.
-    private mutating func page(_ page: ScanPage, _ scan: ScanAction) {
+    private mutating func writeScanPage(_ page: ScanPage, _ scan: ScanAction) {
+        // All values are strings, so any other TYPE matches nothing.
         let keys = page.keys.filter { key in
-            scan.isTypeMatched && scan.pattern?.matches(key.bytes) ?? true
+            scan.isTypeMatched && (scan.pattern?.matches(key.bytes) ?? true)
         }
         array(2)
         bulk(String(page.next))
@@ -179,16 +192,16 @@ extension ReplyWriter {
         for key in keys { bulk(key.bytes) }
     }
 
-    private mutating func list(_ sessions: [SessionView]) {
+    private mutating func writeSessionList(_ sessions: [SessionView]) {
         array(sessions.count)
         for session in sessions {
-            map(13)
+            map(10 + Self.timestampPairs)
             pair("handle", session.handle)
             pair("version", Int64(clamping: session.version))
-            timestamps(
-                created: session.createdAt,
-                idle: session.idleExpiresAt,
-                expires: session.expiresAt
+            writeTimestamps(
+                createdAt: session.createdAt,
+                idleExpiresAt: session.idleExpiresAt,
+                expiresAt: session.expiresAt
             )
             pair("issued-at", session.issuedAt)
             pair("logged-in-at", session.loggedInAt)
@@ -196,6 +209,7 @@ extension ReplyWriter {
             pair("ip", session.ip)
             pair("agent", session.agent)
             pair("device", session.device)
+            // Authenticator assurance level.
             pair("aal", Int64(session.assurance))
             pair("policy", session.policy)
         }
@@ -203,34 +217,34 @@ extension ReplyWriter {
 
     // MARK: Validate
 
-    /// Writes the reply to a validation, after any resulting log entry is committed. `now` is the
-    /// leader's clock.
-    package mutating func validation(
+    /// Writes the reply to a session validation. If the validation needed a log entry, the caller
+    /// has already applied it. `now` is the leader's clock.
+    package mutating func writeValidation(
         _ validation: Validation,
         for action: ValidateAction,
         now: MachineTime
     ) {
         switch action.reply {
-        case .status: status(of: validation, action.fields, now)
+        case .status: writeValidationStatus(validation, action.fields, now)
         case .fields:
             guard case .valid(let session) = validation.status,
                 let fields = selectedFields(session, action.fields)
             else { return null() }
-            self.fields(fields)
+            writeFields(fields)
         }
     }
 
-    private mutating func status(
-        of validation: Validation,
+    private mutating func writeValidationStatus(
+        _ validation: Validation,
         _ selection: FieldSelection,
         _ now: MachineTime
     ) {
         switch validation.status {
-        case .valid(let session): valid(session, selection, validation, now)
+        case .valid(let session): writeValidSession(session, selection, validation, now)
         case .mismatch(let session, let mismatch, let action):
-            self.mismatch(session, mismatch, action)
-        case .expired: statusMap("expired")
-        case .unknown: statusMap("unknown")
+            writeMismatch(session, mismatch, action)
+        case .expired: writeStatusOnly("expired")
+        case .unknown: writeStatusOnly("unknown")
         case .revoked(let tombstone):
             map(4)
             pair("status", "revoked")
@@ -244,20 +258,20 @@ extension ReplyWriter {
         }
     }
 
-    private mutating func statusMap(_ status: String) {
+    private mutating func writeStatusOnly(_ status: String) {
         map(1)
         pair("status", status)
     }
 
-    /// Writes a mismatch. The reply names the session only if its holder may continue after another
-    /// login.
-    private mutating func mismatch(
+    /// Writes the reply for a client that does not match the session's binding. Includes subject
+    /// and handle only for step-up, which lets the client log in again and keep the session.
+    private mutating func writeMismatch(
         _ session: SessionView,
         _ mismatch: Mismatch,
         _ action: Binding.Action
     ) {
         let mayStepUp = action == .stepUp
-        map(mayStepUp ? 5 : 3)
+        map(3 + (mayStepUp ? 2 : 0))
         pair("status", "mismatch")
         pair("mismatch", mismatch.names)
         pair("action", action.wireName)
@@ -266,41 +280,45 @@ extension ReplyWriter {
         pair("handle", session.handle)
     }
 
-    /// Writes a valid session as a map of ten fixed entries and up to three optional ones.
-    private mutating func valid(
+    /// Writes a valid session as a map, with the selected fields if any were requested.
+    private mutating func writeValidSession(
         _ session: SessionView,
         _ selection: FieldSelection,
         _ validation: Validation,
         _ now: MachineTime
     ) {
         let fields = selectedFields(session, selection)
-        let rotatedIDLogin = validation.rotatedIDLogin
-        // A rotated id in its grace period must not gain the rights of a later login.
-        let login = rotatedIDLogin.map { session.login.limited(to: $0) } ?? session.login
+        // If the client presented an old id that is still in its grace period, report the lower
+        // assurance level and the earlier login time: the old id gains nothing from a later login.
+        let loginOfOldID = validation.rotatedIDLogin
+        let login = loginOfOldID.map { session.login.limited(to: $0) } ?? session.login
         let isRotationDue = validation.rotatesAt.map { $0 <= now } ?? false
-        let mustRotate = rotatedIDLogin != nil || isRotationDue
-        let warning = validation.warning
-        map(10 + (fields == nil ? 0 : 1) + (mustRotate ? 1 : 0) + (warning == nil ? 0 : 1))
+        // Ask the client to call SESSION ROTATE if it holds an old id, or if rotation is due.
+        let mustRotate = loginOfOldID != nil || isRotationDue
+        let toleratedMismatch = validation.warning
+        let optionalPairs =
+            (mustRotate ? 1 : 0) + (toleratedMismatch == nil ? 0 : 1) + (fields == nil ? 0 : 1)
+        map(7 + Self.timestampPairs + optionalPairs)
         pair("status", "valid")
         pair("subject", session.subject)
         pair("handle", session.handle)
         pair("version", Int64(clamping: session.version))
-        timestamps(
-            created: session.createdAt,
-            idle: session.idleExpiresAt,
-            expires: session.expiresAt
+        writeTimestamps(
+            createdAt: session.createdAt,
+            idleExpiresAt: session.idleExpiresAt,
+            expiresAt: session.expiresAt
         )
         pair("issued-at", session.issuedAt)
         pair("logged-in-at", login.at)
         pair("aal", Int64(login.assurance))
         if mustRotate { pair("rotate", 1) }
-        if let warning { pair("mismatch", warning.names) }
+        if let toleratedMismatch { pair("mismatch", toleratedMismatch.names) }
         guard let fields else { return }
         bulk("fields")
-        self.fields(fields)
+        writeFields(fields)
     }
 
-    private mutating func fields(_ fields: [SessionField]) {
+    private mutating func writeFields(_ fields: [SessionField]) {
         map(fields.count)
         for field in fields {
             bulk(field.name)

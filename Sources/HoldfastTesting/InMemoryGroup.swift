@@ -78,8 +78,8 @@ struct InMemoryGroup {
         beginEntry()
         switch action {
         case .backup: writer.error("ERR an in-memory store has no backup")
-        case .write(let command, let reply): writer.outcome(machine.apply(command), as: reply)
-        case .read(let read): writer.read(read, from: machine, now: now)
+        case .write(let command, let reply): writer.writeOutcome(machine.apply(command), as: reply)
+        case .read(let read): writer.writeReadResult(read, from: machine, now: now)
         case .validate(let validate):
             // As on a leader: apply the entry that the validation requires, such as a restart of
             // the idle timeout, then validate again for the reply.
@@ -88,7 +88,7 @@ struct InMemoryGroup {
             case .logTouch: _ = machine.apply(.touch([validate.handle]))
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))
             }
-            writer.validation(
+            writer.writeValidation(
                 runValidation(validate, validate.purpose.afterLogging),
                 for: validate,
                 now: now

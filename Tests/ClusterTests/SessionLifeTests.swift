@@ -234,7 +234,8 @@ struct SessionLifeTests {
             )
             raw.send(command: ["SESSION", "UNSET", token.rawValue, "REQ", "7", "a"])
             #expect(
-                raw.line() == "-ERR another request had this REQ number; use a new number"
+                raw.line()
+                    == "-ERR this REQ number was used for another kind of request; use a new number"
             )
             raw.send(command: ["SESSION", "TAKE", token.rawValue, "a"])
             #expect(raw.bulk() == "1")

@@ -41,18 +41,18 @@ extension Reactor {
             guard case .write(_, let reply) = request.action else { return }
             // The session id is unknown and may be a guess. It is counted without an address.
             if case .unknown = outcome { node.guesses.record([], at: now) }
-            render(request.target) { $0.outcome(outcome, as: reply) }
+            render(request.target) { $0.writeOutcome(outcome, as: reply) }
         case .readable(let validUntil):
             if case .backup = request.action { return beginBackup(request.target, group) }
             let completion = render(request.target, validUntil: validUntil) { writer in
                 guard case .read(let read) = request.action else { return }
-                group.replica.withMachine { writer.read(read, from: $0, now: now) }
+                group.replica.withMachine { writer.writeReadResult(read, from: $0, now: now) }
             }
             if case .late = completion { group.lateReads.append(request) }
         case .validated(let validation, let validUntil):
             guard case .validate(let validate) = request.action else { return }
             let completion = render(request.target, validUntil: validUntil) {
-                $0.validation(validation, for: validate, now: now)
+                $0.writeValidation(validation, for: validate, now: now)
             }
             if case .late = completion { return group.lateReads.append(request) }
             if case .unknown = validation.status, validate.purpose == .use {
