@@ -12,7 +12,8 @@
 //
 // `Limits` caps the bytes per tick and the number of concurrent transfers; further transfers are
 // queued. A transfer that stalls or restarts moves to the back of the queue; otherwise a few
-// followers that cannot store a snapshot would block all others forever.
+// followers that cannot store a snapshot would block all others forever. A transfer that switches
+// to a newer snapshot before any chunk is acknowledged keeps its position.
 
 /// A snapshot that is being sent to one follower.
 package struct SnapshotTransfer: Hashable, Sendable {
@@ -26,7 +27,8 @@ package struct SnapshotTransfer: Hashable, Sendable {
         /// pending, to pause a transfer whose snapshot may be unusable: it stalls and is retried.
         case fetching
         /// Waits for the response to the chunk that ends at offset `end`. After the response to the
-        /// last chunk, the phase stays `sent` until the follower has installed the snapshot.
+        /// last chunk, the phase stays `sent` until the follower has installed the snapshot or the
+        /// transfer stalls.
         case sent(end: UInt64, isLast: Bool)
     }
 
@@ -150,8 +152,9 @@ extension RaftNode {
             // A duplicate of the response that requested the chunk in flight.
             return
         case .sent(_, let isLast) where response.nextOffset == 0:
-            // The follower restarted, or found the complete snapshot damaged. If the leader's copy
-            // is damaged too, resending it would fail forever. So request a new snapshot, and pause
+            // The follower restarted, or found the complete snapshot damaged: start over. If the
+            // leader had sent all of its newest snapshot, its own copy may be damaged too, and
+            // resending it would fail forever. In that case also request a new snapshot, and pause
             // the transfer in `fetching` until `retryStalledTransfers` resumes it.
             let mayBeDamaged = isLast && transfer.mark == snapshot
             transfer = nextTransfer()
