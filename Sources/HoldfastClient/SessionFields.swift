@@ -38,7 +38,9 @@ public struct SessionFields: Hashable, Sendable {
     /// All fields as a dictionary.
     ///
     /// If Swift treats several names as equal, the shortest in UTF-8 is kept unchanged, such as the
-    /// precomposed `é`. The others are escaped as in `redis-cli`, such as `e\xcc\x81`.
+    /// precomposed `é`. In the others, each byte outside printable ASCII becomes `\xNN` and a
+    /// backslash is doubled, as in `e\xcc\x81`. Bytes that are not valid UTF-8 become U+FFFD before
+    /// names are compared.
     public var dictionary: [String: [UInt8]] {
         var fields: [String: [UInt8]] = [:]
         var collisions: [(name: [UInt8], value: [UInt8])] = []
