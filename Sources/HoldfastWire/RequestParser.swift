@@ -2,13 +2,15 @@
 // is incremental and remembers its position, so no byte is scanned twice however the stream is
 // split.
 //
-//     idle -> (length -> payload) ... -> a request, or an error for one over a limit
+//     idle -> (length -> payload) ... -> a request, or an error for one that was skipped
 //     any framing error -> failed
 //
-// A request over a limit is skipped as it arrives, and the connection continues.
+// A request over `argumentBytesMax` or `requestBytesMax` is skipped as it arrives, and the
+// connection continues. An array over `argumentsMax`, a line over `inlineBytesMax` or a length over
+// `skippedBytesMax` is a protocol error.
 //
-// It must never reserve memory because of a length alone, nor buffer more than one request of the
-// maximum size and the bytes fed after it.
+// A declared length never makes the parser reserve more than `reservedElementsMax` argument slots.
+// It buffers at most one request of the maximum size and the bytes fed after it.
 
 package import NIOCore
 
@@ -75,7 +77,8 @@ package struct RequestParser: Sendable {
         if case .failed = state { input = ReceiveBuffer() }
     }
 
-    /// Returns the next request; `nil` if more bytes are needed.
+    /// Returns the next request or error; `nil` if more bytes are needed, and always after a
+    /// `protocolError` or `webRequest`.
     package mutating func next() -> ParsedRequest? {
         while true {
             switch advance() {
