@@ -1,4 +1,6 @@
-// Decodes and range-checks numbers from a peer, so that no other code has to handle overflows.
+// Decodes ids, terms, log indexes, snapshot offsets and read rounds from a peer. The last four are
+// limited to 2^62, so adding a count or a length to them cannot overflow. Other numbers, such as
+// term deltas and times, are not checked here.
 
 import Bytes
 import RaftCore
