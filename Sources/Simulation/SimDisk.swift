@@ -9,9 +9,6 @@ import RaftCore
 
 /// The disk of one node.
 struct SimDisk: Sendable {
-    /// What happens to the batch that is being written when the process crashes.
-    enum CrashOutcome: Sendable { case lost, torn, stored }
-
     /// The last durable index and its chain hash (see `StoredRow`). Reveals a lost end of the log.
     struct DurableMark: Hashable, Sendable {
         var last: LogIndex

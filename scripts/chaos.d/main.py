@@ -159,7 +159,7 @@ class Run:
         return subprocess.run(command, capture_output=True, text=True, timeout=600)
 
     def falsify(self):
-        """Plants one wrong reply of each kind; each must be found."""
+        """Inserts one wrong reply of each kind; each must be found."""
         lines = [json.loads(line) for line in (self.folder / "history.jsonl").read_text().splitlines()]
         path = self.folder / "falsified.jsonl"
         missed = []

@@ -1,10 +1,10 @@
 """scripts/chaos --prove [NAME ...]
 
-Proves that scripts/chaos finds bugs: plants a mutation in the server, builds it, and runs a scenario that must fail.
+Proves that scripts/chaos finds bugs: applies a mutation to the server, builds it, and runs a scenario that must fail.
 First the scenarios must pass without a mutation. NAME selects the mutations with this in their file name.
 
 Works in .build-prove, where `runs` has the history and logs of each run. The first build takes about ten minutes.
-Exit codes: 0 every mutation was caught, 1 one was not, 2 a mutation cannot be planted or built, or a scenario fails
+Exit codes: 0 every mutation was caught, 1 one was not, 2 a mutation cannot be applied or built, or a scenario fails
 without a mutation, 64 wrong arguments, 130 interrupted.
 """
 import dataclasses
