@@ -17,14 +17,14 @@ struct Waiters: Sendable {
     /// One token per client write, in order. Client writes come first in the entry.
     var writes: [RequestToken] = []
     /// Validations that can be answered once the entry is applied.
-    var validations: [(proof: SessionProof, token: RequestToken)] = []
+    var awaitingWrite: [(proof: SessionProof, token: RequestToken)] = []
     /// Validations to repeat once the entry is applied, because its timestamp determines what else
     /// must be logged.
-    var revalidations: [(proof: SessionProof, token: RequestToken)] = []
+    var awaitingTime: [(proof: SessionProof, token: RequestToken)] = []
 
     static let none = Waiters()
 
-    var tokens: [RequestToken] { writes + (validations + revalidations).map(\.token) }
+    var tokens: [RequestToken] { writes + (awaitingWrite + awaitingTime).map(\.token) }
 }
 
 /// A leader's queued and proposed writes, including undecided proposals from earlier terms.
@@ -162,12 +162,12 @@ struct ProposalQueue: Sendable {
             switch next.followUp {
             case .answer: preconditionFailure("only validations that need the log are queued")
             case .logTime:
-                waiters.revalidations.append((next.proof, next.token))
+                waiters.awaitingTime.append((next.proof, next.token))
                 continue
             case .logTouch: handles.append(next.proof.handle)
             case .logMisuse(let misuse): misuses.append(misuse)
             }
-            waiters.validations.append((next.proof, next.token))
+            waiters.awaitingWrite.append((next.proof, next.token))
         }
         followUps.removeFirst(taken.count)
         if !misuses.isEmpty { Command.misuse(misuses).encode(into: &commands) }
@@ -221,10 +221,10 @@ struct ProposalQueue: Sendable {
     // MARK: Results
 
     /// Removes and returns the requests that wait for the newly committed entry at `position`.
-    /// Passes the requests whose own entry at that index was replaced to `lost`.
+    /// Passes the requests whose own entry at that index was replaced to `onOverwritten`.
     mutating func takeWaiters(
         at position: LogPosition,
-        lost: (RequestToken) -> Void
+        onOverwritten: (RequestToken) -> Void
     ) -> Waiters {
         guard let first = pending.first, first.position.index <= position.index else {
             return .none
@@ -232,8 +232,8 @@ struct ProposalQueue: Sendable {
         pending.removeFirst()
         pendingWrites -= first.waiters.writes.count
         if first.position == position { return first.waiters }
-        first.waiters.tokens.forEach(lost)
-        return takeWaiters(at: position, lost: lost)
+        first.waiters.tokens.forEach(onOverwritten)
+        return takeWaiters(at: position, onOverwritten: onOverwritten)
     }
 
     /// Resolves the proposals that an installed snapshot at `position` covers. A snapshot has no

@@ -1,9 +1,6 @@
-// Applies committed entries to the state machine: in order, each once, and a limited number per
-// turn (one batch of inputs, see `Replica`).
-//
-// Also detects divergence. Every N entries (a checkpoint), each replica records a hash of its state
-// (the digest) and reports it to the leader. The leader logs the reported digests as one command
-// (an attestation), and each replica compares its own digest with them. See `Checkpoints`.
+// Applies committed entries to the state machine, in order and each once, and answers the requests
+// that wait for them. A turn (one batch of inputs, see `Replica`) has a budget of commands, so that
+// a backlog does not delay heartbeats. An entry is never split between turns.
 
 import Bytes
 import RaftCore
@@ -25,15 +22,16 @@ extension Replica {
     /// Applies one entry and answers the requests that wait for it. Only the node that proposed an
     /// entry has such requests.
     private mutating func applyEntry(_ entry: Entry, _ effects: inout ReplicaEffects) {
-        // A request whose own entry was replaced by another leader's has definitely failed.
+        // If this node proposed a different entry at this index, that entry can never commit. Its
+        // requests get `.noLeader`, which means that they were not executed.
         let waiters = proposals.takeWaiters(
             at: entry.position,
-            lost: { effects.answer($0, .noLeader) }
+            onOverwritten: { effects.answer($0, .noLeader) }
         )
         guard case .command(let payload) = entry.content else { return }
         do {
             var decoder = try EntryPayload(decoding: payload)
-            // Each command costs one unit of the budget; the caller has charged for the first.
+            // Each command costs one unit of the budget; `applyCommitted` has subtracted the first.
             applyBudget -= max(0, decoder.count - 1)
             machine.beginEntry(
                 at: decoder.time,
@@ -47,8 +45,8 @@ extension Replica {
                 stop(.newerLevel(group, level, supported: highestLevel))
             }
         } catch {
-            // Every replica finds the same bytes invalid at the same index. If all of them stop,
-            // they cannot diverge.
+            // Stop instead of skipping the entry: a replica that continued without it could diverge
+            // from one that can decode it.
             return stop(.undecodableEntry(group, entry.position))
         }
         resumeValidations(of: waiters, &effects)
@@ -56,7 +54,8 @@ extension Replica {
 
     private enum DecodedEntry {
         case commands([Command])
-        /// The entry raises the cluster level above the highest that this node supports.
+        /// The entry raises the cluster level, the feature version that all nodes use, above what
+        /// this release supports.
         case unsupportedLevel(ClusterLevel)
     }
 
@@ -66,8 +65,8 @@ extension Replica {
         commands.reserveCapacity(decoder.count)
         while let command = try decoder.next() {
             // Check the level before decoding further: later commands may belong to the new level,
-            // and would look like invalid bytes to this release. A raise may be wrapped in a
-            // command that names its requester.
+            // and would look like invalid bytes to this release.
+            // `withoutRequester` removes the wrapper that records which user sent the command.
             if case .raiseLevel(let level) = command.withoutRequester, level > highestLevel {
                 return .unsupportedLevel(level)
             }
@@ -82,7 +81,7 @@ extension Replica {
         answering writeTokens: [RequestToken],
         _ effects: inout ReplicaEffects
     ) {
-        // Load the records into the CPU cache together, so that their cache misses overlap.
+        // Prefetch the keys and sessions that the commands use, so that the cache misses overlap.
         if commands.count >= SessionMachine.prefetchCountMin { machine.prefetch(for: commands) }
         for (commandIndex, command) in commands.enumerated() {
             let outcome = machine.apply(command)
@@ -95,61 +94,25 @@ extension Replica {
         }
     }
 
-    /// Continues the session validations that waited for the entry that was just applied.
+    /// Continues the session validations that waited for the entry that was just applied. A
+    /// validation is a read, but it may first need an entry, for example to extend an idle timeout.
     private mutating func resumeValidations(of waiters: Waiters, _ effects: inout ReplicaEffects) {
-        // These waited for the entry to log a use or a misuse of the session. Answer them from the
-        // updated state; `afterLogging` keeps the use from being logged twice.
-        for (proof, token) in waiters.validations {
+        // The entry has recorded that the session was used, or that it was presented by the wrong
+        // client or after its end. Validate on the new state, without counting a second use.
+        for (credentials, request) in waiters.awaitingWrite {
             let validation = machine.validate(
-                proof,
+                credentials,
                 now: machine.time,
-                purpose: proof.purpose.afterLogging
+                purpose: credentials.purpose.afterLogging
             )
-            // `nil`: the answer needs no leader lease. The entry was proposed after the request
-            // arrived, so its commit confirms that this node was still the leader.
-            effects.answer(token, .validated(validation, validUntil: nil))
+            // No leader lease limits this answer: the entry was proposed after the request arrived,
+            // so its commit shows that this node was still the leader.
+            effects.answer(request, .validated(validation, validUntil: nil))
         }
-        // These waited only for the entry's timestamp. Run them again from the start: they may need
-        // another entry.
-        for (proof, token) in waiters.revalidations {
-            handle(.validate(proof), token, since: ticks, &effects)
-        }
-    }
-
-    // MARK: Comparing replicas
-
-    /// Records the state's digest at a checkpoint, or stops the replica if memory is corrupted.
-    private mutating func recordCheckpoint() {
-        // The digest is updated only on writes, so it misses corruption of records at rest. `scrub`
-        // checks the next block of records for that.
-        guard machine.scrub() else { return stop(.memoryChanged(group)) }
-        checkpoints.record(machine.digest)
-    }
-
-    /// Stops the replica if its digest differs from that of a majority of the voters.
-    private mutating func stopIfDiverged(from attestation: Attestation) {
-        if checkpoints.differsFromMajority(in: attestation, among: raft.membership(at: applied)) {
-            stop(.diverged(group, LogIndex(attestation.index)))
-        }
-    }
-
-    /// On the leader, records a voter's report: a checkpoint's index and its digest there. The
-    /// report is untrusted, and is ignored if its index is no checkpoint or is past the log's end.
-    mutating func recordReportedDigest(_ report: Fingerprint, from node: NodeID) {
-        guard raft.isLeader, raft.membership.isVoter(node) else { return }
-        guard checkpoints.isCheckpoint(report.index), report.index <= raft.log.last.index else {
-            return
-        }
-        tally.add(node, report, atTick: ticks)
-        proposeAttestationIfDecided()
-    }
-
-    /// Queues an attestation once a majority agrees on a digest and the leader no longer waits for
-    /// the other voters.
-    mutating func proposeAttestationIfDecided() {
-        guard raft.isLeader else { return }
-        if let attestation = tally.takeDecided(among: raft.membership, atTick: ticks) {
-            proposals.enqueue(attestation)
+        // A deadline had passed on the leader's clock, but not in the state machine, whose time
+        // advances only with entries. Now it has advanced, so these validations start over.
+        for (credentials, request) in waiters.awaitingTime {
+            handle(.validate(credentials), request, since: ticks, &effects)
         }
     }
 }

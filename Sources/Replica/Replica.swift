@@ -13,8 +13,8 @@
 //     validation also queues a write, called a touch.
 //
 // This file: state, inputs and the turn. `+Admission`: which requests are accepted. `+Applying`:
-// committed entries, and the comparison of replicas. `+Reads`: confirmed barriers. `+Snapshots`:
-// local and received snapshots. `+Level`: the cluster level.
+// committed entries. `+Divergence`: the comparison of replicas. `+Reads`: confirmed barriers.
+// `+Snapshots`: local and received snapshots. `+Level`: the cluster level.
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
 // confirmed and everything up to it is applied, read a clock, do I/O, or produce output once
