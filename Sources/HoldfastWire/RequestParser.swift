@@ -19,7 +19,7 @@ package enum ParsedRequest: Sendable {
     case request(RequestFrame)
     /// A request over a limit was skipped. Reply with this error message.
     case tooLarge(String)
-    /// The framing is invalid. Send this Redis-compatible error and close the connection.
+    /// The framing is invalid. Send this error and close the connection.
     case protocolError(String)
     /// An HTTP request. Close the connection without a reply: any web page may have written its
     /// body, which must not be executed as commands.

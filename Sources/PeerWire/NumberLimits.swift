@@ -1,6 +1,6 @@
-// Decodes ids, terms, log indexes, snapshot offsets and read rounds from a peer. The last four are
-// limited to 2^62, so adding a count or a length to them cannot overflow. Other numbers, such as
-// term deltas and times, are not checked here.
+// Decodes cluster ids, group ids and Raft's counters from a peer. Terms, log indexes, snapshot
+// offsets and read rounds above 2^62 are rejected, so that adding a count or a length to them
+// cannot overflow. Other numbers, such as node ids, term deltas and times, are not checked here.
 
 import Bytes
 import RaftCore

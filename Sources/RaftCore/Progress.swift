@@ -64,7 +64,7 @@ package struct Progress: Hashable, Sendable {
     /// `nil` if the transfer has sent no chunk yet, and so can still switch to a newer snapshot.
     var expectedMatch: LogIndex? {
         guard case .snapshot(let transfer) = state else { return match }
-        return transfer.lastSent == nil ? nil : transfer.mark.position.index
+        return transfer.latestSent == nil ? nil : transfer.mark.position.index
     }
 
     /// Whether an append can be sent now.

@@ -187,7 +187,7 @@ package struct RaftNode: Sendable {
         case .snapshotStored(let mark):
             snapshotStored(mark)
         case .fetched(let fetch, let chunk):
-            fetched(fetch, chunk, &effects)
+            handleFetchResult(fetch, chunk, &effects)
         case .snapshotReceived(let mark):
             snapshotReceived(mark, &effects)
         case .chunkStored(let position, let end):

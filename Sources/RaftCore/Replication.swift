@@ -48,7 +48,7 @@ extension RaftNode {
         let previous = follower.next.previous
         guard let previousTerm = log.term(at: previous) else {
             // The entries that the follower needs are compacted.
-            startSnapshot(to: index)
+            startTransfer(toFollowerAt: index)
             return
         }
         let limits = configuration.limits
@@ -95,7 +95,7 @@ extension RaftNode {
                 follower.match == follower.matchAtHeartbeat
             else { continue }
             guard let term = log.term(at: follower.next.previous) else {
-                startSnapshot(to: index)
+                startTransfer(toFollowerAt: index)
                 continue
             }
             let previous = LogPosition(term: term, index: follower.next.previous)

@@ -5,43 +5,48 @@
 // caller of `RaftNode`, which does all I/O) and sends it. The follower responds with the next
 // offset that it needs, so lost chunks are resent and a transfer resumes where it stopped.
 //
-// The leader may create a newer snapshot during a transfer. A transfer that has made progress
-// continues with the older one, unless the driver has deleted it or the log entries that follow it
-// are compacted: then the transfer restarts with the newest snapshot. To avoid such restarts, the
-// driver postpones its next snapshot for a limited time (see `strandsFollower`).
-//
 // `Limits` caps the bytes per tick and the number of concurrent transfers; further transfers are
-// queued. A transfer that stalls or restarts moves to the back of the queue; otherwise a few
-// followers that cannot store a snapshot would block all others forever. A transfer that switches
-// to a newer snapshot before any chunk is acknowledged keeps its position.
+// queued. A transfer that stalls or restarts moves to the back of the queue, so that followers that
+// cannot store a snapshot do not block the others forever.
+//
+// The leader may create a newer snapshot during a transfer:
+//
+//   - If no chunk is acknowledged yet, the transfer switches to the new snapshot, and keeps its
+//     place in the queue.
+//   - Otherwise it continues with the old snapshot. It restarts only if the driver has deleted that
+//     snapshot, or if the entries after it are compacted. To make this rare, the driver postpones
+//     its next snapshot for a limited time (`strandsFollower` in `SnapshotInstall.swift`).
+//
+// In this file, a `slot` is a follower's position in `leaderState.progress`.
 
 /// A snapshot that is being sent to one follower.
 package struct SnapshotTransfer: Hashable, Sendable {
-    /// The cycle of one chunk: waiting -> fetching -> sent -> waiting. A transfer that makes no
-    /// progress in `fetching` or `sent` has stalled, and `retryStalledTransfers` returns it to
-    /// `waiting`.
+    /// Each chunk passes through waiting -> fetching -> sent -> waiting. A transfer that makes no
+    /// progress in any other phase than `waiting` has stalled, and `retryStalledTransfers` returns
+    /// it to `waiting`.
     package enum Phase: Hashable, Sendable {
         /// Waits in the queue, or for the byte budget of the next tick.
         case waiting
-        /// Waits for the driver to read the chunk at `acknowledged`. Also used, with no read
-        /// pending, to pause a transfer whose snapshot may be unusable: it stalls and is retried.
+        /// Waits for the driver to read the next chunk.
         case fetching
-        /// Waits for the response to the chunk that ends at offset `end`. After the response to the
-        /// last chunk, the phase stays `sent` until the follower has installed the snapshot or the
-        /// transfer stalls.
+        /// Waits for the response to the chunk that ends at offset `end`. After the final chunk
+        /// (`isLast`), also waits for the follower to install the snapshot.
         case sent(end: UInt64, isLast: Bool)
+        /// The snapshot may be damaged. Waits for a new one, or until the transfer has stalled.
+        case paused
     }
 
+    /// Identifies the snapshot: its last log position and its membership.
     package var mark: SnapshotMark
-    /// The follower has everything before this offset.
-    package var acknowledged: UInt64 = 0
+    /// The follower has all bytes before this offset.
+    package var acknowledgedOffset: UInt64 = 0
     package var phase = Phase.waiting
-    /// Heartbeats spent in `fetching` or `sent` since the last acknowledged chunk or retry.
-    package var heartbeatsIdle = 0
+    /// Heartbeats since the last acknowledged chunk or retry, excluding those in `waiting`.
+    package var heartbeatsWithoutProgress = 0
     /// The transfer's queue number, unique within a term. Lower numbers go first.
     var queueNumber: UInt64
-    /// The chunk that was sent last. Its response may arrive after the transfer was requeued.
-    package internal(set) var lastSent: Chunk?
+    /// The most recently sent chunk. Its response may arrive after the transfer was requeued.
+    package internal(set) var latestSent: Chunk?
 
     package struct Chunk: Hashable, Sendable {
         var end: UInt64
@@ -51,12 +56,12 @@ package struct SnapshotTransfer: Hashable, Sendable {
 
 extension RaftNode {
     /// Starts a snapshot transfer, because the entries that the follower needs are compacted.
-    mutating func startSnapshot(to index: Int) {
-        leaderState.progress[index].state = .snapshot(nextTransfer())
+    mutating func startTransfer(toFollowerAt slot: Int) {
+        leaderState.progress[slot].state = .snapshot(makeTransfer())
     }
 
     /// Returns a new transfer of the newest snapshot, from offset 0, at the back of the queue.
-    private mutating func nextTransfer() -> SnapshotTransfer {
+    private mutating func makeTransfer() -> SnapshotTransfer {
         SnapshotTransfer(mark: snapshot, queueNumber: leaderState.nextQueueNumber())
     }
 
@@ -66,29 +71,31 @@ extension RaftNode {
         guard role == .leader else { return }
         var previousQueueNumber: UInt64 = 0
         for _ in 0..<configuration.limits.snapshotStreamsMax {
-            guard let next = leaderState.transfer(after: previousQueueNumber) else { return }
+            guard let next = leaderState.snapshotTransfer(after: previousQueueNumber) else {
+                return
+            }
             previousQueueNumber = next.transfer.queueNumber
             guard case .waiting = next.transfer.phase, snapshotBudget > 0 else { continue }
-            fetchChunk(for: next.index, next.transfer, &effects)
+            fetchChunk(for: next.slot, next.transfer, &effects)
         }
     }
 
     private mutating func fetchChunk(
-        for index: Int,
+        for slot: Int,
         _ transfer: SnapshotTransfer,
         _ effects: inout Effects
     ) {
         var transfer = transfer
         transfer.phase = .fetching
-        leaderState.progress[index].state = .snapshot(transfer)
+        leaderState.progress[slot].state = .snapshot(transfer)
         let bytesMax = configuration.limits.snapshotChunkBytesMax
-        // Charge the budget now, so that several requests in one tick cannot overspend it.
+        // Charge a full chunk before the read returns, so that later fetches in this tick see it.
         snapshotBudget -= bytesMax
         effects.fetch.append(
             SnapshotFetch(
-                follower: leaderState.progress[index].id,
+                follower: leaderState.progress[slot].id,
                 mark: transfer.mark,
-                offset: transfer.acknowledged,
+                offset: transfer.acknowledgedOffset,
                 bytesMax: bytesMax
             )
         )
@@ -96,24 +103,24 @@ extension RaftNode {
 
     /// Handles the result of a fetch: sends the chunk, unless the transfer no longer needs it. If
     /// the driver could not read the snapshot, arranges to send a newer one.
-    mutating func fetched(
+    mutating func handleFetchResult(
         _ fetch: SnapshotFetch,
         _ chunk: FetchedChunk,
         _ effects: inout Effects
     ) {
-        guard role == .leader, let index = leaderState.progressIndex(of: fetch.follower),
-            case .snapshot(var transfer) = leaderState.progress[index].state,
-            transfer.mark == fetch.mark, transfer.acknowledged == fetch.offset
+        guard role == .leader, let slot = leaderState.progressIndex(of: fetch.follower),
+            case .snapshot(var transfer) = leaderState.progress[slot].state,
+            transfer.mark == fetch.mark, transfer.acknowledgedOffset == fetch.offset
         else { return }
-        // In `sent`, this result is a duplicate. In `waiting` it is still useful: the read was only
-        // so slow that the transfer was requeued.
+        // In `sent`, this result is a duplicate. In `waiting`, the transfer was requeued during a
+        // slow read; the chunk is still the right one, so send it.
         if case .sent = transfer.phase { return }
         switch chunk {
         case .bytes(let bytes, let isLast):
             let (end, overflow) = fetch.offset.addingReportingOverflow(UInt64(bytes.count))
-            precondition(!overflow, "the end of a snapshot fits in its offset")
+            precondition(!overflow, "the chunk's end offset overflows")
             transfer.phase = .sent(end: end, isLast: isLast)
-            transfer.lastSent = SnapshotTransfer.Chunk(end: end, isLast: isLast)
+            transfer.latestSent = SnapshotTransfer.Chunk(end: end, isLast: isLast)
             let message = SnapshotChunk(
                 mark: fetch.mark,
                 offset: fetch.offset,
@@ -122,13 +129,13 @@ extension RaftNode {
             )
             effects.send.append(envelope(to: fetch.follower, .snapshotChunk(message)))
         case .gone where fetch.mark == snapshot:
-            // Even the newest snapshot is unreadable, so request a new one. The transfer stalls
-            // until `retryStalledTransfers` repeats the fetch.
+            // Even the newest snapshot is unreadable, so request a new one. The phase stays as it
+            // is: a transfer in `fetching` is requeued once it has stalled.
             effects.isSnapshotWanted = true
         case .gone:
-            transfer = nextTransfer()
+            transfer = makeTransfer()
         }
-        leaderState.progress[index].state = .snapshot(transfer)
+        leaderState.progress[slot].state = .snapshot(transfer)
     }
 
     /// Advances, rewinds or restarts a transfer, according to the offset that the follower
@@ -138,70 +145,72 @@ extension RaftNode {
         from follower: NodeID,
         _ effects: inout Effects
     ) {
-        guard let index = markActive(follower) else { return }
-        guard case .snapshot(var transfer) = leaderState.progress[index].state,
+        guard let slot = markActive(follower) else { return }
+        guard case .snapshot(var transfer) = leaderState.progress[slot].state,
             transfer.mark.position == response.position
         else { return }
         switch transfer.phase {
         case .sent(let end, let isLast) where response.nextOffset == end:
-            transfer.heartbeatsIdle = 0
-            transfer.acknowledged = end
-            // After the last chunk, wait for the follower to acknowledge the whole snapshot.
+            // The usual case: the follower has stored the chunk.
+            transfer.heartbeatsWithoutProgress = 0
+            transfer.acknowledgedOffset = end
+            // After the final chunk, stay in `sent`: the follower sends an append response once it
+            // has installed the snapshot.
             if !isLast { transfer.phase = .waiting }
-        case .sent where response.nextOffset == transfer.acknowledged:
+        case .sent where response.nextOffset == transfer.acknowledgedOffset:
             // A duplicate of the response that requested the chunk in flight.
             return
         case .sent(_, let isLast) where response.nextOffset == 0:
-            // The follower restarted, or found the complete snapshot damaged: start over. If the
-            // leader had sent all of its newest snapshot, its own copy may be damaged too, and
-            // resending it would fail forever. In that case also request a new snapshot, and pause
-            // the transfer in `fetching` until `retryStalledTransfers` resumes it.
+            // The follower restarted, or found the complete snapshot damaged: start over.
+            // If it had received all of the newest snapshot, the leader's own copy may be the
+            // damaged one, and resending that would fail forever.
             let mayBeDamaged = isLast && transfer.mark == snapshot
-            transfer = nextTransfer()
+            transfer = makeTransfer()
             if mayBeDamaged {
                 effects.isSnapshotWanted = true
-                transfer.phase = .fetching
+                transfer.phase = .paused
             }
         case .sent:
-            // The offsets disagree, perhaps because a duplicate of an old response rewound the
-            // transfer. Adopt the follower's offset, which it reports after each chunk.
-            transfer.acknowledged = response.nextOffset
+            // The follower wants some other offset: continue from there. If this response is an old
+            // duplicate, the response to the next chunk corrects the offset.
+            transfer.acknowledgedOffset = response.nextOffset
             transfer.phase = .waiting
-        case .waiting, .fetching:
-            // The follower stored the chunk so slowly that the transfer was requeued.
-            guard let chunk = transfer.lastSent, chunk.end == response.nextOffset,
-                chunk.end > transfer.acknowledged
+        case .waiting, .fetching, .paused:
+            // No chunk is in flight. Accept only a late response to the most recent chunk, which
+            // arrives if the transfer was requeued while the follower stored that chunk.
+            guard let chunk = transfer.latestSent, chunk.end == response.nextOffset,
+                chunk.end > transfer.acknowledgedOffset
             else { return }
-            transfer.heartbeatsIdle = 0
-            transfer.acknowledged = chunk.end
+            transfer.heartbeatsWithoutProgress = 0
+            transfer.acknowledgedOffset = chunk.end
             transfer.phase = chunk.isLast ? .sent(end: chunk.end, isLast: true) : .waiting
         }
-        leaderState.progress[index].state = .snapshot(transfer)
+        leaderState.progress[slot].state = .snapshot(transfer)
     }
 
     /// Switches each transfer to the newest snapshot if no chunk is acknowledged yet, or if the
     /// entries that follow its current snapshot have been compacted.
     mutating func switchTransfersToNewestSnapshot() {
-        for index in leaderState.progress.indices {
-            guard case .snapshot(let transfer) = leaderState.progress[index].state,
+        for slot in leaderState.progress.indices {
+            guard case .snapshot(let transfer) = leaderState.progress[slot].state,
                 transfer.mark != snapshot
             else { continue }
-            guard transfer.acknowledged == 0 else {
-                if transfer.mark.position.index < log.base.index { startSnapshot(to: index) }
-                continue
+            if transfer.acknowledgedOffset == 0 {
+                // Keep the queue number, so that the transfer does not lose its turn. Keep the
+                // heartbeat count too, or frequent snapshots would hide a stall.
+                var renewed = SnapshotTransfer(mark: snapshot, queueNumber: transfer.queueNumber)
+                renewed.heartbeatsWithoutProgress = transfer.heartbeatsWithoutProgress
+                leaderState.progress[slot].state = .snapshot(renewed)
+            } else if transfer.mark.position.index < log.base.index {
+                startTransfer(toFollowerAt: slot)
             }
-            // Keep the queue number, so that the transfer does not lose its turn. Keep the idle
-            // count too, or frequent snapshots would keep a stalled transfer from being requeued.
-            var renewed = SnapshotTransfer(mark: snapshot, queueNumber: transfer.queueNumber)
-            renewed.heartbeatsIdle = transfer.heartbeatsIdle
-            leaderState.progress[index].state = .snapshot(renewed)
         }
     }
 }
 
 extension LeaderState {
     /// A transfer has stalled after more than this many heartbeats without progress.
-    private static let idleHeartbeatsMax = 2
+    private static let heartbeatsWithoutProgressMax = 2
 
     mutating func nextQueueNumber() -> UInt64 {
         lastQueueNumber += 1
@@ -211,30 +220,30 @@ extension LeaderState {
     /// Returns the next transfer in the queue after `queueNumber`. Skips followers that have not
     /// responded since the last quorum check, because they would block the queue until their
     /// transfers stall.
-    func transfer(after queueNumber: UInt64) -> (index: Int, transfer: SnapshotTransfer)? {
-        var next: (index: Int, transfer: SnapshotTransfer)?
-        for index in progress.indices {
-            guard case .snapshot(let transfer) = progress[index].state, progress[index].isActive,
+    func snapshotTransfer(after queueNumber: UInt64) -> (slot: Int, transfer: SnapshotTransfer)? {
+        var next: (slot: Int, transfer: SnapshotTransfer)?
+        for slot in progress.indices {
+            guard case .snapshot(let transfer) = progress[slot].state, progress[slot].isActive,
                 transfer.queueNumber > queueNumber,
                 transfer.queueNumber < next?.transfer.queueNumber ?? .max
             else { continue }
-            next = (index, transfer)
+            next = (slot, transfer)
         }
         return next
     }
 
     /// Moves stalled transfers to the back of the queue for a retry. Called at each heartbeat.
     mutating func retryStalledTransfers() {
-        for index in progress.indices {
-            guard case .snapshot(var transfer) = progress[index].state, transfer.phase != .waiting
+        for slot in progress.indices {
+            guard case .snapshot(var transfer) = progress[slot].state, transfer.phase != .waiting
             else { continue }
-            transfer.heartbeatsIdle += 1
-            if transfer.heartbeatsIdle > Self.idleHeartbeatsMax {
-                transfer.heartbeatsIdle = 0
+            transfer.heartbeatsWithoutProgress += 1
+            if transfer.heartbeatsWithoutProgress > Self.heartbeatsWithoutProgressMax {
+                transfer.heartbeatsWithoutProgress = 0
                 transfer.phase = .waiting
                 transfer.queueNumber = nextQueueNumber()
             }
-            progress[index].state = .snapshot(transfer)
+            progress[slot].state = .snapshot(transfer)
         }
     }
 }

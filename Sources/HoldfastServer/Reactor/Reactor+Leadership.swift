@@ -182,6 +182,8 @@ extension MemberProgress {
         id = progress.id
         match = progress.match
         isCaughtUp = raft.isCaughtUp(progress.id)
-        if case .snapshot(let transfer) = progress.state { snapshotBytes = transfer.acknowledged }
+        if case .snapshot(let transfer) = progress.state {
+            snapshotBytes = transfer.acknowledgedOffset
+        }
     }
 }

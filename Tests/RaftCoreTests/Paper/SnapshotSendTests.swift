@@ -272,18 +272,18 @@ struct SnapshotSendTests {
             guard case .snapshot(let transfer)? = follower?.state else { return nil }
             return transfer
         }
-        for _ in 0..<30 where transfer()?.phase != .waiting || transfer()?.lastSent == nil {
+        for _ in 0..<30 where transfer()?.phase != .waiting || transfer()?.latestSent == nil {
             cluster.run(ticks: 1)
         }
         #expect(transfer()?.phase == .waiting)
-        #expect(transfer()?.acknowledged == 0)
+        #expect(transfer()?.acknowledgedOffset == 0)
         let kept = SnapshotResponse(position: cluster[1].snapshot.position, nextOffset: 400)
         let term = cluster[1].term.rawValue
         cluster.step(
             NodeID(1),
             .received(message(from: 5, to: 1, term: term, .snapshotResponse(kept)))
         )
-        #expect(transfer()?.acknowledged == 400)
+        #expect(transfer()?.acknowledgedOffset == 400)
     }
 
     @Test("a waiting transfer keeps its turn if there is a newer snapshot")
