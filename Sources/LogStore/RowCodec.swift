@@ -1,9 +1,10 @@
-// Encodes and decodes one row of the journal: the data that one `LogStore.store` made durable, for
-// all groups. Large batches take several rows.
+// Encodes and decodes the rows of the journal, the SQLite table that holds the Raft logs of all
+// groups. A row holds changes to the hard state and the log of one or more groups. A large write is
+// split over several rows.
 //
 //     1 byte    format version
 //     1 byte    flags: bit 0, the body is an LZ4 block
-//     16 bytes  chain value of the previous row
+//     16 bytes  hash of the previous row (its "chain value", see `ChainHash`)
 //     4 bytes   length of the body before compression
 //     ...       body
 //     4 bytes   CRC-32C of everything before
@@ -12,14 +13,14 @@
 //
 //     u16       group
 //     varints   term, vote (0: none), commit
-//     1 byte    change of the stored log: 0 none, 1 trimmed, 2 reset; plus 128 if the node is
-//               repairing
-//     varints   for 1 and 2: term and index of the position after which the log now starts
+//     1 byte    bits 0 to 6: how the log's start moves (`Rebase`): 0 not at all, 1 trimmed, 2 reset
+//               bit 7: the log may lack acknowledged entries (`HardState.isRepairing`)
+//     varints   if trimmed or reset: term and index of the position after which the log now starts
 //     varints   index of the first entry (0: none), number of entries
-//     ...       entries: term, kind, payload
+//     ...       each entry: term (varint), `EntryTag` (1 byte), length and payload unless a no-op
 //
-// A row that will be sealed (encrypted, see `RowSeal`) is not compressed: its length would reveal
-// what the entries of two sessions have in common.
+// A row that will be sealed (encrypted, see `RowSeal`) is not compressed: repeated bytes shrink
+// a row, so its length would reveal whether one session's data matches another's.
 //
 // `decode` verifies the checksum before it reads any field. `Recovery` then compares the chain
 // value with the previous row's hash, before it applies the parts.
@@ -27,23 +28,22 @@
 import Bytes
 import RaftCore
 
-/// One group's part of a row. The fields are applied in declaration order.
+/// One group's changes in a row. Recovery sets `hardState`, applies `rebase`, then adds `entries`.
 struct RowPart: Hashable {
     var group: GroupID
     var hardState: HardState
     var rebase: Rebase?
-    /// The entries replace the log from the first one's index on.
+    /// The entries to append. Stored entries at or after the first one's index are removed first.
     var entries: [Entry]
 }
 
-/// A change of the start of a group's log. It is decided when the row is written, because a reader
-/// may no longer have the rows before it.
+/// Moves the start of a group's log. The row records whether the log was trimmed or reset: recovery
+/// could not work that out, because the earlier rows may have been deleted.
 enum Rebase: Hashable {
-    /// The log contains the entry at this position: it is removed together with all entries before
-    /// it.
+    /// Removes the entries up to and including this position, which is in the log.
     case trimmed(LogPosition)
-    /// The whole log is removed and restarts after this position, whatever it contained before.
-    /// Relocated logs start with this.
+    /// Removes all entries; the log restarts after this position. The cleaner also uses this when
+    /// it rewrites a group's log at the end of the journal (`LogStore+Cleaning`).
     case reset(LogPosition)
 
     var base: LogPosition {
@@ -61,7 +61,7 @@ enum RowCodec {
     private static let bodyLengthRange = 18..<22
     /// The size of the header and the checksum.
     private static let overheadBytes = 26
-    /// The minimum size for compression: below it, LZ4 would save less than a page.
+    /// Smaller bodies are not compressed: that could not save a whole page of the database.
     private static let compressionBytesMin = 4_096
 
     enum Compression {
@@ -152,7 +152,8 @@ enum RowCodec {
 
     // MARK: Reading
 
-    /// Returns the size that a stored row has, or would have, without compression.
+    /// Returns the size of a stored row with its body uncompressed, from the length in its header
+    /// (little-endian). Returns the stored size if the row is encrypted or too short.
     static func expandedBytes(_ blob: [UInt8]) -> Int {
         guard blob.count >= bodyLengthRange.upperBound, blob[0] == version else {
             return blob.count
@@ -161,7 +162,7 @@ enum RowCodec {
         return max(blob.count, min(length, Limits.rowBytesMax) + overheadBytes)
     }
 
-    /// Decodes a row. Returns its parts and the chain value that it continues.
+    /// Decodes a row. Returns its parts and the hash of the previous row.
     static func decode(_ row: [UInt8]) throws(DecodeError) -> (chain: ChainValue, parts: [RowPart])
     {
         guard row.count >= overheadBytes else { throw .truncated }
@@ -181,45 +182,46 @@ enum RowCodec {
                 limit: Limits.rowBytesMax
             )[...]
         }
-        guard payload.count == bodyBytes else { throw .invalid("length of a row's body") }
-        return (chain, try parts(of: payload))
+        guard payload.count == bodyBytes else { throw .invalid("the body has the wrong length") }
+        return (chain, try readParts(of: payload))
     }
 
-    private static func parts(of body: ArraySlice<UInt8>) throws(DecodeError) -> [RowPart] {
+    private static func readParts(of body: ArraySlice<UInt8>) throws(DecodeError) -> [RowPart] {
         var reader = ByteReader(body)
         var parts: [RowPart] = []
         for _ in 0..<(try reader.readCount(limit: Limits.groupsMax)) {
-            parts.append(try part(&reader))
+            parts.append(try readPart(&reader))
         }
         try reader.expectEnd()
         return parts
     }
 
-    private static func part(_ reader: inout ByteReader) throws(DecodeError) -> RowPart {
+    private static func readPart(_ reader: inout ByteReader) throws(DecodeError) -> RowPart {
         let group = GroupID(try reader.readUInt16())
         var hardState = HardState()
         hardState.term = Term(try reader.readVarint())
         let vote = try reader.readVarint()
         hardState.vote = vote == 0 ? nil : NodeID(vote)
         hardState.commit = LogIndex(try reader.readVarint())
-        let byte = try reader.readUInt8()
-        hardState.isRepairing = byte & repairingFlag != 0
-        let rebase = try rebase(byte & ~repairingFlag, &reader)
-        let first = try index(&reader)
+        let tagAndFlag = try reader.readUInt8()
+        hardState.isRepairing = tagAndFlag & repairingFlag != 0
+        let rebase = try readRebase(tagAndFlag & ~repairingFlag, &reader)
+        let first = try readIndex(&reader)
         let count = try reader.readCount(limit: Limits.rowEntriesMax)
-        guard count == 0 || first >= 1 else { throw .invalid("index of a row's first entry") }
+        guard count == 0 || first >= 1 else { throw .invalid("the first entry has index 0") }
         var entries: [Entry] = []
         for offset in 0..<UInt64(count) {
             let term = Term(try reader.readVarint())
-            let content = try content(&reader)
+            let content = try readContent(&reader)
             entries.append(Entry(term: term, index: LogIndex(first + offset), content: content))
         }
         return RowPart(group: group, hardState: hardState, rebase: rebase, entries: entries)
     }
 
-    private static func content(_ reader: inout ByteReader) throws(DecodeError) -> Entry.Content {
+    private static func readContent(_ reader: inout ByteReader) throws(DecodeError) -> Entry.Content
+    {
         guard let tag = EntryTag(rawValue: try reader.readUInt8()) else {
-            throw .invalid("kind of an entry")
+            throw .invalid("an entry is of an unknown kind")
         }
         switch tag {
         case .noop: return .noop
@@ -228,29 +230,29 @@ enum RowCodec {
         case .membership:
             let bytes = try reader.readLengthPrefixed(limit: Limits.membershipBytesMax)
             guard let membership = Membership(encoded: bytes) else {
-                throw .invalid("membership of an entry")
+                throw .invalid("a membership entry cannot be decoded")
             }
             return .membership(membership)
         }
     }
 
-    private static func rebase(
+    private static func readRebase(
         _ byte: UInt8,
         _ reader: inout ByteReader
     ) throws(DecodeError) -> Rebase? {
         guard let tag = RebaseTag(rawValue: byte) else {
-            throw .invalid("start of a log")
+            throw .invalid("the change of the log's start is of an unknown kind")
         }
         guard tag != .none else { return nil }
         let term = Term(try reader.readVarint())
-        let base = LogPosition(term: term, index: LogIndex(try index(&reader)))
+        let base = LogPosition(term: term, index: LogIndex(try readIndex(&reader)))
         return tag == .reset ? .reset(base) : .trimmed(base)
     }
 
     /// Reads an index, and rejects values large enough to overflow in later additions.
-    private static func index(_ reader: inout ByteReader) throws(DecodeError) -> UInt64 {
+    private static func readIndex(_ reader: inout ByteReader) throws(DecodeError) -> UInt64 {
         let index = try reader.readVarint()
-        guard index <= UInt64(Int64.max) else { throw .invalid("index of an entry") }
+        guard index <= UInt64(Int64.max) else { throw .invalid("a log index is too large") }
         return index
     }
 }
