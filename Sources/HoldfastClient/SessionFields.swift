@@ -5,8 +5,8 @@
 /// The fields of a session: values by name.
 ///
 /// Two names whose bytes differ are two fields, even if Swift's `String` treats them as equal, as
-/// it does the two Unicode forms of `é`. ``dictionary`` has the same fields for code that needs a
-/// dictionary.
+/// it does the two Unicode forms of `é`. ``dictionary`` converts the fields to a dictionary, and
+/// escapes names that would collide there.
 public struct SessionFields: Hashable, Sendable {
     /// Values by the bytes of the names.
     private(set) var values: [[UInt8]: [UInt8]] = [:]

@@ -1,13 +1,13 @@
 // Parses a client's requests: arrays of bulk strings, and inline commands as people type them. It
-// is incremental and remembers its position, so no byte is scanned twice however the stream is
+// is incremental and remembers its position, so parsing takes linear time however the stream is
 // split.
 //
 //     idle -> (length -> payload) ... -> a request, or an error for one that was skipped
 //     any framing error -> failed
 //
-// A request over `argumentBytesMax` or `requestBytesMax` is skipped as it arrives, and the
-// connection continues. An array over `argumentsMax`, a line over `inlineBytesMax` or a length over
-// `skippedBytesMax` is a protocol error.
+// A request over `requestBytesMax`, or with an argument over `argumentBytesMax`, is skipped as it
+// arrives, and the connection continues. An array over `argumentsMax`, a line over `inlineBytesMax`
+// or a length over `skippedBytesMax` is a protocol error.
 //
 // A declared length never makes the parser reserve more than `reservedElementsMax` argument slots.
 // It buffers at most one request of the maximum size and the bytes fed after it.

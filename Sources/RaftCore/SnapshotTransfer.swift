@@ -13,17 +13,18 @@
 //
 //   - If no chunk is acknowledged yet, the transfer switches to the new snapshot, and keeps its
 //     place in the queue.
-//   - Otherwise it continues with the old snapshot. It restarts only if the driver has deleted that
-//     snapshot, or if the entries after it are compacted. To make this rare, the driver postpones
-//     its next snapshot for a limited time (`strandsFollower` in `SnapshotInstall.swift`).
+//   - Otherwise it continues with the old snapshot. It restarts with the new one if the driver
+//     has deleted the old one, if the entries after the old one are compacted, or if the follower
+//     asks to start over. To make compaction during a transfer rare, the driver postpones its next
+//     snapshot for a limited time (`strandsFollower` in `SnapshotInstall.swift`).
 //
 // In this file, a `slot` is a follower's position in `leaderState.progress`.
 
 /// A snapshot that is being sent to one follower.
 package struct SnapshotTransfer: Hashable, Sendable {
-    /// Each chunk passes through waiting -> fetching -> sent -> waiting. A transfer that makes no
-    /// progress in any other phase than `waiting` has stalled, and `retryStalledTransfers` returns
-    /// it to `waiting`.
+    /// Each chunk passes through waiting -> fetching -> sent -> waiting. A transfer has stalled if
+    /// it spends too many heartbeats outside `waiting` without progress; `retryStalledTransfers`
+    /// then returns it to `waiting`.
     package enum Phase: Hashable, Sendable {
         /// Waits in the queue, or for the byte budget of the next tick.
         case waiting

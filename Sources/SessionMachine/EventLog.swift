@@ -1,77 +1,81 @@
-// Keeps the latest events of a group, oldest first, in chunks of a few kilobytes. Above the size
-// limit the oldest chunk is dropped. A reader that needs dropped events gets an error: events are
-// never skipped silently.
+// Keeps the latest `SessionEvent`s of one shard group, oldest first, in chunks of a few kilobytes.
+// Above the size limit the oldest chunk is dropped. If a reader asks for dropped events,
+// `events(after:)` returns `nil`, so that the caller can report the gap.
 //
 // Chunks stay encoded, because a group may hold forty thousand events and few are read more than
-// once. Copies of the state machine share all chunks except the last.
+// once. Only the last chunk is modified, so an append during a snapshot copies at most that chunk.
 
 import Bytes
 
 /// A size-limited, replicated log of `SessionEvent`s.
 struct EventLog: Sendable {
     struct Chunk: Equatable, Sendable {
-        var first: EventID
-        var last: EventID
-        /// The encoded events. Their log indexes are delta-encoded, starting from 0.
+        var firstID: EventID
+        var lastID: EventID
+        /// The encoded events. Each stores its Raft log index as the difference from the previous
+        /// event's; the first stores the full index, so each chunk can be decoded alone.
         var bytes: [UInt8]
-        /// The contribution of these events to the state digest.
+        /// The sum of the hashes of these events.
         var digest: UInt64 = 0
     }
 
     private(set) var chunks: [Chunk] = []
     private(set) var byteCount = 0
+    /// The sum of the chunks' digests; part of the `StateDigest` that replicas compare.
     private(set) var digest: UInt64 = 0
     /// The id of the most recent event; `zero` if there has been none.
-    private(set) var last = EventID.zero
-    /// The newest event that was dropped.
-    private(set) var dropped = EventID.zero
-    /// The id of the next event.
-    private var next = EventID(index: 0, ordinal: 1)
+    private(set) var lastID = EventID.zero
+    /// The id of the newest dropped event; `zero` if none was dropped.
+    private(set) var lastDroppedID = EventID.zero
+    /// The id of the next event. `zero` means "before the first event", so no event gets it.
+    private var nextID = EventID(index: 0, ordinal: 1)
 
-    /// Starts numbering events for the entry at `index`. If `index` has not advanced, which happens
-    /// only for callers that bypass the log, numbering continues from the last event.
+    /// Starts numbering events for the Raft entry at `index`. If `index` is not above that of the
+    /// last event, numbering continues after that event, so ids always increase.
     mutating func begin(entry index: UInt64) {
-        next = index > last.index ? EventID(index: index, ordinal: 0) : last.next
+        nextID = index > lastID.index ? EventID(index: index, ordinal: 0) : lastID.next
     }
 
     /// Assigns the next id to `event` and stores it, dropping old chunks if the log is full.
     mutating func append(_ event: SessionEvent) {
         var event = event
-        event.id = next
+        event.id = nextID
         var writer = ByteWriter(capacity: 96)
         if let chunk = chunks.last, chunk.bytes.count < Limits.eventChunkBytes {
-            event.encode(into: &writer, after: chunk.last.index)
+            event.encode(into: &writer, after: chunk.lastID.index)
         } else {
             event.encode(into: &writer, after: 0)
-            chunks.append(Chunk(first: next, last: next, bytes: []))
+            chunks.append(Chunk(firstID: nextID, lastID: nextID, bytes: []))
         }
+        // An event is hashed like a record that never expires.
         let contribution = DigestFunction.contribution(writer.bytes, deadline: nil)
-        let index = chunks.count - 1
-        chunks[index].bytes.append(contentsOf: writer.bytes)
-        chunks[index].last = next
-        chunks[index].digest &+= contribution
+        let newest = chunks.count - 1
+        chunks[newest].bytes.append(contentsOf: writer.bytes)
+        chunks[newest].lastID = nextID
+        chunks[newest].digest &+= contribution
         digest &+= contribution
         byteCount += writer.count
-        last = next
-        next = last.next
-        while byteCount > Limits.eventLogBytes { dropFirst() }
+        lastID = nextID
+        nextID = lastID.next
+        while byteCount > Limits.eventLogBytes { dropOldestChunk() }
     }
 
-    private mutating func dropFirst() {
+    private mutating func dropOldestChunk() {
         let chunk = chunks.removeFirst()
         byteCount -= chunk.bytes.count
         digest &-= chunk.digest
-        dropped = chunk.last
+        lastDroppedID = chunk.lastID
     }
 
     /// Returns up to `limit` events after `id`, or from the oldest retained event if `id` is `nil`.
-    /// Includes cluster events only if `includesAdminEvents` is set. Returns `nil` if requested
-    /// events were dropped, or if `id` is ahead of this log.
+    /// Omits events that are not about a session, such as changes of users, unless
+    /// `includesAdminEvents` is set. Returns `nil` if some events after `id` were dropped, or if
+    /// `id` is greater than the id of the last event.
     func events(after id: EventID?, limit: Int, includesAdminEvents: Bool) -> [SessionEvent]? {
-        let id = id ?? dropped
-        guard dropped <= id, id <= last else { return nil }
+        let id = id ?? lastDroppedID
+        guard lastDroppedID <= id, id <= lastID else { return nil }
         var events: [SessionEvent] = []
-        let start = chunks.firstIndex { $0.last > id } ?? chunks.endIndex
+        let start = chunks.firstIndex { $0.lastID > id } ?? chunks.endIndex
         for chunk in chunks[start...] {
             for event in chunk.events where event.id > id {
                 guard includesAdminEvents || event.kind.isSessionEvent else { continue }
@@ -97,7 +101,8 @@ extension EventLog.Chunk {
         return events
     }
 
-    /// Decodes and checks untrusted bytes.
+    /// Rebuilds a chunk from a snapshot. Throws unless the bytes are one or more valid events with
+    /// increasing ids.
     fileprivate init(checking bytes: ArraySlice<UInt8>) throws(DecodeError) {
         var reader = ByteReader(bytes)
         var first: EventID?
@@ -106,36 +111,39 @@ extension EventLog.Chunk {
         while !reader.isAtEnd {
             let start = bytes.endIndex - reader.remaining
             let event = try SessionEvent(from: &reader, after: last.index)
-            guard last < event.id || first == nil else { throw .invalid("events out of order") }
+            guard first == nil || last < event.id else { throw .invalid("events out of order") }
             first = first ?? event.id
             let eventBytes = Array(bytes[start..<bytes.endIndex - reader.remaining])
             digest &+= DigestFunction.contribution(eventBytes, deadline: nil)
             last = event.id
         }
         guard let first else { throw .invalid("a chunk without events") }
-        self.init(first: first, last: last, bytes: Array(bytes), digest: digest)
+        self.init(firstID: first, lastID: last, bytes: Array(bytes), digest: digest)
     }
 }
 
 // MARK: Snapshots
 
 extension EventLog {
-    /// Creates a log; its chunks are restored afterwards.
-    init(last: EventID, dropped: EventID) throws(DecodeError) {
-        // No valid snapshot reaches half the range. The check prevents a later overflow.
-        guard last.index <= UInt64.max / 2, last.ordinal <= UInt32.max / 2, dropped <= last else {
+    /// Starts restoring a log from a snapshot. Call `restore` for each chunk, oldest first, then
+    /// check `isFullyRestored`.
+    init(lastID: EventID, lastDroppedID: EventID) throws(DecodeError) {
+        // Real ids are far below these bounds. Larger ones could overflow when incremented.
+        guard lastID.index <= UInt64.max / 2, lastID.ordinal <= UInt32.max / 2,
+            lastDroppedID <= lastID
+        else {
             throw .invalid("event id out of range")
         }
-        self.last = last
-        self.dropped = dropped
-        next = last.next
+        self.lastID = lastID
+        self.lastDroppedID = lastDroppedID
+        nextID = lastID.next
     }
 
     /// Adds the next chunk of a snapshot.
     mutating func restore(_ bytes: ArraySlice<UInt8>) throws(DecodeError) {
         let chunk = try Chunk(checking: bytes)
-        let previousID = chunks.last?.last ?? dropped
-        guard previousID < chunk.first, chunk.last <= last else {
+        let previousID = chunks.last?.lastID ?? lastDroppedID
+        guard previousID < chunk.firstID, chunk.lastID <= lastID else {
             throw .invalid("events out of order")
         }
         chunks.append(chunk)
@@ -145,5 +153,5 @@ extension EventLog {
     }
 
     /// Whether all chunks have been restored.
-    var isFullyRestored: Bool { (chunks.last?.last ?? dropped) == last }
+    var isFullyRestored: Bool { (chunks.last?.lastID ?? lastDroppedID) == lastID }
 }

@@ -159,7 +159,7 @@ extension SessionMachine {
     }
 
     /// The id of the most recent event.
-    package var lastEvent: EventID { events.last }
+    package var lastEvent: EventID { events.lastID }
 
     /// Returns the value of `key`, sharing the record's storage; `nil` if there is none.
     package func get(_ key: Key) -> ArraySlice<UInt8>? {

@@ -117,7 +117,7 @@ package struct SessionMachine: Sendable {
         word = DigestFunction.mix(word, policies.digest)
         word = DigestFunction.mix(word, sweep.map { UInt64($0) + 1 } ?? 0)
         word = DigestFunction.mix(word, events.digest)
-        word = DigestFunction.mix(word, events.last.index)
+        word = DigestFunction.mix(word, events.lastID.index)
         if level > .first {
             word = DigestFunction.mix(word, UInt64(level.rawValue))
             word = DigestFunction.mix(word, users.digest)

@@ -145,7 +145,7 @@ package struct SnapshotDecoder: Sendable {
         let sweep = try body.readCount(limit: slots + 1)
         machine.sweep = sweep == 0 ? nil : RecordID(sweep - 1)
         let last = try body.readEventID()
-        machine.events = try EventLog(last: last, dropped: try body.readEventID())
+        machine.events = try EventLog(lastID: last, lastDroppedID: try body.readEventID())
         machine.policies = try PolicyTable(from: &body)
         if level > .first { machine.users = try UserTable(from: &body) }
         try body.expectEnd()

@@ -59,8 +59,8 @@ package struct SnapshotEncoder: Sendable {
         body.writeVarint(machine.records.wheel.current.millisecondsSince1970)
         body.writeCount(machine.records.wheel.pendingLevel)
         body.writeVarint(machine.sweep.map { UInt64($0) + 1 } ?? 0)
-        body.write(machine.events.last)
-        body.write(machine.events.dropped)
+        body.write(machine.events.lastID)
+        body.write(machine.events.lastDroppedID)
         machine.policies.encode(into: &body)
         if machine.level > .first { machine.users.encode(into: &body) }
         stage = .records

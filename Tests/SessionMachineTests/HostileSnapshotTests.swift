@@ -160,7 +160,7 @@ struct HostileSnapshotTests {
                 var reader = ByteReader(section.body)
                 while !reader.isAtEnd {
                     let chunk = try reader.readLengthPrefixed(limit: reader.remaining)
-                    var log = try EventLog(last: last, dropped: .zero)
+                    var log = try EventLog(lastID: last, lastDroppedID: .zero)
                     try log.restore(chunk)
                     events &+= log.digest
                 }
