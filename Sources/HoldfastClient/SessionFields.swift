@@ -1,14 +1,12 @@
-// Holds a session's fields, comparing names byte by byte as the cluster does. Swift's `String`
-// treats the precomposed and decomposed forms of `é` as equal, so a dictionary keyed by `String`
-// would lose one of two such fields.
+// Holds a session's fields, keyed by the bytes of their names, as on the server.
 
-/// The fields of a session: values by name.
+/// The named values that an application stores in a session.
 ///
-/// Two names whose bytes differ are two fields, even if Swift's `String` treats them as equal, as
-/// it does the two Unicode forms of `é`. ``dictionary`` converts the fields to a dictionary, and
-/// escapes names that would collide there.
+/// Names are compared byte by byte. For example, `é` can be written as one code point (U+00E9) or
+/// as `e` plus an accent (U+0301). `String` treats the two as equal; here they name different
+/// fields. Use ``dictionary`` if you need a dictionary with `String` keys.
 public struct SessionFields: Hashable, Sendable {
-    /// Values by the bytes of the names.
+    /// Maps the bytes of each field's name to its value.
     private(set) var values: [[UInt8]: [UInt8]] = [:]
 
     /// Creates an empty set of fields.
@@ -16,17 +14,17 @@ public struct SessionFields: Hashable, Sendable {
 
     /// Creates fields from a dictionary.
     ///
-    /// - Parameter fields: Values by name.
+    /// - Parameter fields: The value for each field name.
     public init(_ fields: [String: [UInt8]]) {
         for (name, value) in fields { self[name] = value }
     }
 
-    /// Creates fields from the bytes of their names.
+    /// Creates fields from a dictionary whose keys are the names as bytes.
     init(values: [[UInt8]: [UInt8]]) { self.values = values }
 
     /// The value of the field with exactly this name; `nil` if there is none.
     ///
-    /// - Parameter name: The name, in the Unicode form that was stored.
+    /// - Parameter name: The field's name. Its UTF-8 bytes must match the stored name exactly.
     public subscript(name: String) -> [UInt8]? {
         get { values[Array(name.utf8)] }
         set { values[Array(name.utf8)] = newValue }
@@ -37,14 +35,16 @@ public struct SessionFields: Hashable, Sendable {
 
     /// All fields as a dictionary.
     ///
-    /// If Swift treats several names as equal, the shortest in UTF-8 is kept unchanged, such as the
-    /// precomposed `é`. In the others, each byte outside printable ASCII becomes `\xNN` and a
-    /// backslash is doubled, as in `e\xcc\x81`. Bytes that are not valid UTF-8 become U+FFFD before
-    /// names are compared.
+    /// Each key is the field's name, decoded as UTF-8. Invalid bytes become U+FFFD.
+    ///
+    /// Rarely, several names give keys that `String` treats as equal. Then the name with the fewest
+    /// bytes gets that key (on a tie, the first in byte order). The other names are escaped until
+    /// they are unique: a byte outside printable ASCII becomes `\xNN`, and a backslash is doubled.
+    /// For example, if both spellings of `é` exist, the keys are `é` and `e\xcc\x81`.
     public var dictionary: [String: [UInt8]] {
         var fields: [String: [UInt8]] = [:]
         var collisions: [(name: [UInt8], value: [UInt8])] = []
-        for (name, value) in sorted {
+        for (name, value) in shortestNameFirst {
             let text = String(decoding: name, as: UTF8.self)
             if fields[text] == nil {
                 fields[text] = value
@@ -61,8 +61,8 @@ public struct SessionFields: Hashable, Sendable {
         return fields
     }
 
-    /// The fields, shortest names first, then by their bytes.
-    private var sorted: [(name: [UInt8], value: [UInt8])] {
+    /// The fields, sorted by the length of their names. Names of equal length are in byte order.
+    private var shortestNameFirst: [(name: [UInt8], value: [UInt8])] {
         values.map { (name: $0.key, value: $0.value) }.sorted { left, right in
             left.name.count == right.name.count
                 ? left.name.lexicographicallyPrecedes(right.name)
@@ -85,8 +85,8 @@ public struct SessionFields: Hashable, Sendable {
 }
 
 extension SessionFields: Sequence {
-    /// Iterates over the fields in the byte order of their names. Bytes that are not UTF-8 are
-    /// replaced in `name`.
+    /// Iterates over the fields in the byte order of their names. In `name`, invalid UTF-8 is
+    /// replaced by U+FFFD.
     public func makeIterator() -> IndexingIterator<[(name: String, value: [UInt8])]> {
         values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
             .map { (name: String(decoding: $0.key, as: UTF8.self), value: $0.value) }
