@@ -2,15 +2,24 @@
 // is incremental and remembers its position, so parsing takes linear time however the stream is
 // split.
 //
-//     idle -> (length -> payload) ... -> a request, or an error for one that was skipped
-//     any framing error -> failed
+// An array is read in wire order, with one state for each part:
 //
-// A request over `requestBytesMax`, or with an argument over `argumentBytesMax`, is skipped as it
-// arrives, and the connection continues. An array over `argumentsMax`, a line over `inlineBytesMax`
-// or a length over `skippedBytesMax` is a protocol error.
+//     *2\r\n   $3\r\n   GET\r\n   $1\r\n   k\r\n
+//     idle     length   payload   length   payload   -> back to idle
 //
-// A declared length never makes the parser reserve more than `reservedElementsMax` argument slots.
-// It buffers at most one request of the maximum size and the bytes fed after it.
+// An inline command is one line, and is read entirely in `idle`. A protocol error or an HTTP
+// request leads to `failed`, which is final.
+//
+// If an array exceeds `requestBytesMax`, or one of its arguments `argumentBytesMax`, the parser
+// skips the request: it drops the bytes as they arrive and then returns `tooLarge`. The connection
+// stays open. In contrast, these are protocol errors, which close the connection:
+// - an array with more than `argumentsMax` elements,
+// - a line longer than `inlineBytesMax`,
+// - an argument too large even to skip (`skippedBytesMax`).
+//
+// Whatever argument count a client declares, memory is reserved in advance for at most
+// `reservedElementsMax` arguments. Once `next()` has returned `nil`, the buffer holds at most one
+// incomplete request.
 
 package import NIOCore
 
@@ -21,8 +30,8 @@ package enum ParsedRequest: Sendable {
     case tooLarge(String)
     /// The framing is invalid. Send this error and close the connection.
     case protocolError(String)
-    /// An HTTP request. Close the connection without a reply: any web page may have written its
-    /// body, which must not be executed as commands.
+    /// An HTTP request. A web page can make a browser POST commands to this port, so close the
+    /// connection without a reply and without executing the body.
     case webRequest
 }
 
@@ -31,34 +40,32 @@ package struct RequestParser: Sendable {
     private enum State: Sendable {
         /// Between requests. The header of a non-empty array leads to `length`.
         case idle
-        /// Before the length of the next of `argumentsLeft` arguments.
+        /// Before an argument's `$<length>` line. `argumentsLeft` includes this argument.
         case length(argumentsLeft: Int)
-        /// In an argument, with `bytesLeft` bytes to read, including its line end. Next: `length`,
-        /// or `idle` after the last argument.
+        /// In an argument, with `bytesLeft` bytes to read, including its CRLF. Next: `length`, or
+        /// `idle` after the last argument.
         case payload(bytesLeft: Int, argumentsLeft: Int)
         /// Final state: `next()` always returns `nil`.
         case failed
     }
 
-    /// Whether the current request is returned or skipped.
-    private enum Disposition: Sendable {
-        case accepted
-        /// The request is over a limit. This error is returned once all of it has been skipped.
-        case refused(String)
-    }
+    /// The size of the CRLF that ends each line of an array, and each argument.
+    private static var crlfBytes: Int { 2 }
 
     private let limits: RequestLimits
     private var input = ReceiveBuffer()
     private var state = State.idle
-    private var disposition = Disposition.accepted
-    /// Number of buffered bytes that are parsed: the current request so far.
-    private var parsed = 0
-    /// How far the input was searched for the end of the line at `parsed`; never less than
-    /// `parsed`.
-    private var searched = 0
-    /// The arguments of the current request so far, unless it is skipped.
-    private var ranges: [RequestFrame.ArgumentRange] = []
-    /// Number of scanned bytes; a test compares it with the bytes fed.
+    /// Set while an oversized request is being skipped: the error to return at its end.
+    private var skipError: String?
+    /// The offset in `input` of the first byte that is not parsed yet. The bytes before it belong
+    /// to the current request.
+    private var parseOffset = 0
+    /// The offset at which the search for the current line's end resumes, so that a line that
+    /// arrives in pieces is not scanned again from its start. Never less than `parseOffset`.
+    private var searchOffset = 0
+    /// The positions of the current request's arguments in `input`. Empty while skipping.
+    private var argumentRanges: [RequestFrame.ArgumentRange] = []
+    /// Bytes examined while searching for line ends. Lets a test check that parsing is linear.
     private(set) var scannedBytes = 0
 
     /// Creates a parser for a new connection.
@@ -67,11 +74,11 @@ package struct RequestParser: Sendable {
     /// Received bytes that `next()` has not returned yet.
     package var bufferedBytes: Int { input.count }
 
-    /// Number of bytes copied because they remained after parsing; a test compares it with the
-    /// bytes fed.
+    /// Leftover bytes that `ReceiveBuffer.compact` has copied. Lets a test check that copying is
+    /// linear.
     var movedBytes: Int { input.movedBytes }
 
-    /// Appends all of `bytes`.
+    /// Moves `bytes` into the parser and leaves it empty. In the `failed` state they are dropped.
     package mutating func feed(_ bytes: inout ByteBuffer) {
         input.append(&bytes)
         if case .failed = state { input = ReceiveBuffer() }
@@ -91,6 +98,7 @@ package struct RequestParser: Sendable {
         }
     }
 
+    /// The result of reading one part of a request.
     private enum Step {
         case progressed
         case incomplete
@@ -108,12 +116,13 @@ package struct RequestParser: Sendable {
 
     // MARK: The parts of a request
 
+    /// Reads the `*<count>` line of an array, or a whole inline command.
     private mutating func readHeader() -> Step {
         guard input.count > 0 else { return .incomplete }
         guard input.byte(at: 0) == UInt8(ascii: "*") else { return readInline() }
         switch readNumber() {
         case .incomplete: return .incomplete
-        case .tooLong: return fail("too big mbulk count string")
+        case .lineTooLong: return fail("too big mbulk count string")
         case .invalid: return fail("invalid multibulk length")
         case .number(let count):
             guard count <= limits.argumentsMax else { return fail("invalid multibulk length") }
@@ -122,88 +131,90 @@ package struct RequestParser: Sendable {
                 dropParsed()
                 return .progressed
             }
-            ranges.reserveCapacity(min(Int(count), WireLimits.reservedElementsMax))
+            argumentRanges.reserveCapacity(min(Int(count), WireLimits.reservedElementsMax))
             state = .length(argumentsLeft: Int(count))
             return .progressed
         }
     }
 
+    /// Reads the `$<length>` line that precedes an argument.
     private mutating func readLength(_ argumentsLeft: Int) -> Step {
-        guard input.count > parsed else { return .incomplete }
-        let type = input.byte(at: parsed)
+        guard input.count > parseOffset else { return .incomplete }
+        let type = input.byte(at: parseOffset)
         guard type == UInt8(ascii: "$") else {
             return fail("expected '$', got '\(Self.printable(type))'")
         }
         switch readNumber() {
         case .incomplete: return .incomplete
-        case .tooLong: return fail("too big bulk count string")
+        case .lineTooLong: return fail("too big bulk count string")
         case .invalid: return fail("invalid bulk length")
         case .number(let length):
             guard length >= 0, length <= WireLimits.skippedBytesMax else {
                 return fail("invalid bulk length")
             }
-            recordArgument(Int(length))
-            state = .payload(bytesLeft: Int(length) + 2, argumentsLeft: argumentsLeft)
+            if skipError == nil {
+                recordArgumentOrStartSkipping(Int(length))
+            } else {
+                dropParsed()
+            }
+            state = .payload(bytesLeft: Int(length) + Self.crlfBytes, argumentsLeft: argumentsLeft)
             return .progressed
         }
     }
 
-    /// Records the argument of `count` bytes that begins at `parsed`, or refuses the request.
-    private mutating func recordArgument(_ count: Int) {
-        guard case .accepted = disposition else { return dropParsed() }
-        guard count <= limits.argumentBytesMax else {
-            return refuse("string", limits.argumentBytesMax)
+    /// Records the position of the argument of `count` bytes that begins at `parseOffset`. If the
+    /// argument or the request would exceed its limit, starts skipping the request instead.
+    private mutating func recordArgumentOrStartSkipping(_ count: Int) {
+        if count > limits.argumentBytesMax {
+            startSkipping(oversized: "string", limit: limits.argumentBytesMax)
+        } else if parseOffset + count + Self.crlfBytes > limits.requestBytesMax {
+            startSkipping(oversized: "request", limit: limits.requestBytesMax)
+        } else {
+            argumentRanges.append(RequestFrame.ArgumentRange(start: parseOffset, count: count))
         }
-        guard parsed + count + 2 <= limits.requestBytesMax else {
-            return refuse("request", limits.requestBytesMax)
-        }
-        ranges.append(RequestFrame.ArgumentRange(start: parsed, count: count))
     }
 
+    /// Reads an argument's bytes and its CRLF. After the last argument, finishes the request.
     private mutating func readPayload(_ bytesLeft: Int, _ argumentsLeft: Int) -> Step {
-        guard let bytesLeft = discardIfRefused(bytesLeft, argumentsLeft) else { return .incomplete }
-        guard input.count - parsed >= bytesLeft else { return .incomplete }
-        let end = parsed + bytesLeft
-        guard input.isLineEnd(at: end - 2) else {
+        var bytesLeft = bytesLeft
+        if skipError != nil, bytesLeft > Self.crlfBytes {
+            // Drop the argument as it arrives, but keep its CRLF, which is checked below.
+            dropParsed()
+            let droppedBytes = min(bytesLeft - Self.crlfBytes, input.count)
+            input.drop(droppedBytes)
+            bytesLeft -= droppedBytes
+            state = .payload(bytesLeft: bytesLeft, argumentsLeft: argumentsLeft)
+        }
+        guard input.count - parseOffset >= bytesLeft else { return .incomplete }
+        let end = parseOffset + bytesLeft
+        guard input.isLineEnd(at: end - Self.crlfBytes) else {
             return fail("expected a line end after a bulk string")
         }
-        parsed = end
-        searched = end
-        guard argumentsLeft == 1 else {
+        parseOffset = end
+        searchOffset = end
+        if argumentsLeft > 1 {
             state = .length(argumentsLeft: argumentsLeft - 1)
             return .progressed
         }
         state = .idle
-        switch disposition {
-        case .accepted: return .finished(.request(takeFrame()))
-        case .refused(let text):
-            disposition = .accepted
+        if let error = skipError {
+            skipError = nil
             dropParsed()
-            return .finished(.tooLarge(text))
+            return .finished(.tooLarge(error))
         }
+        return .finished(.request(takeFrame()))
     }
 
-    /// Drops the received part of an argument if the request is skipped. Returns how many bytes of
-    /// the argument, with its line end, the caller must still parse: `bytesLeft` if the request is
-    /// accepted, otherwise only the line end. Returns `nil` if more bytes must be dropped first.
-    private mutating func discardIfRefused(_ bytesLeft: Int, _ argumentsLeft: Int) -> Int? {
-        guard case .refused = disposition, bytesLeft > 2 else { return bytesLeft }
-        dropParsed()
-        let count = min(bytesLeft - 2, input.count)
-        input.drop(count)
-        state = .payload(bytesLeft: bytesLeft - count, argumentsLeft: argumentsLeft)
-        return bytesLeft - count == 2 ? 2 : nil
-    }
-
+    /// Reads a command that is one line of text, such as `GET k`. Ignores an empty line.
     private mutating func readInline() -> Step {
         let line: [UInt8]
         switch find(UInt8(ascii: "\n")) {
         case .incomplete: return .incomplete
-        case .tooLong: return fail("too big inline request")
+        case .lineTooLong: return fail("too big inline request")
         case .found(let end):
             let hasCarriageReturn = end > 0 && input.byte(at: end - 1) == UInt8(ascii: "\r")
             line = input.copy(0..<(hasCarriageReturn ? end - 1 : end))
-            parsed = end + 1
+            parseOffset = end + 1
         }
         dropParsed()
         guard let arguments = InlineArguments.split(line) else {
@@ -226,17 +237,18 @@ package struct RequestParser: Sendable {
 
     // MARK: Completing a request
 
+    /// Removes the completely parsed request from `input` and returns it.
     private mutating func takeFrame() -> RequestFrame {
-        let frame = RequestFrame(bytes: input.slice(parsed), ranges: ranges)
-        parsed = 0
-        searched = 0
-        ranges = []
+        let frame = RequestFrame(bytes: input.slice(parseOffset), ranges: argumentRanges)
+        parseOffset = 0
+        searchOffset = 0
+        argumentRanges = []
         return frame
     }
 
-    private mutating func refuse(_ kind: String, _ limit: Int) {
-        disposition = .refused(Self.sizeError(kind, limit))
-        ranges = []
+    private mutating func startSkipping(oversized kind: String, limit: Int) {
+        skipError = Self.sizeError(kind, limit)
+        argumentRanges = []
         dropParsed()
     }
 
@@ -244,10 +256,11 @@ package struct RequestParser: Sendable {
         "ERR \(kind) exceeds maximum allowed size (\(limit) bytes)"
     }
 
+    /// Enters the `failed` state, drops all input, and returns a protocol error.
     private mutating func fail(_ text: String) -> Step {
         state = .failed
         input = ReceiveBuffer()
-        ranges = []
+        argumentRanges = []
         return .finished(.protocolError("ERR Protocol error: " + text))
     }
 
@@ -259,49 +272,51 @@ package struct RequestParser: Sendable {
 
     private enum Number {
         case incomplete
-        case tooLong
+        case lineTooLong
         case invalid
-        /// The number; `parsed` is after its line.
+        /// A valid number. `parseOffset` has moved past its CRLF.
         case number(Int64)
     }
 
-    /// Parses the number on the line at `parsed`, after its type.
+    /// Parses the `*<number>` or `$<number>` line that starts at `parseOffset`.
     private mutating func readNumber() -> Number {
         let end: Int
         switch find(UInt8(ascii: "\r")) {
         case .incomplete: return .incomplete
-        case .tooLong: return .tooLong
+        case .lineTooLong: return .lineTooLong
         case .found(let found): end = found
         }
-        // The next search does not repeat this one: `searched` is at the carriage return.
+        // Wait for the LF. `searchOffset` stays at the CR, so the next call finds the CR at once.
         guard input.count > end + 1 else { return .incomplete }
         guard input.byte(at: end + 1) == UInt8(ascii: "\n") else { return .invalid }
-        guard let number = input.number(in: parsed + 1..<end) else { return .invalid }
-        parsed = end + 2
-        searched = parsed
+        guard let number = input.number(in: parseOffset + 1..<end) else { return .invalid }
+        parseOffset = end + Self.crlfBytes
+        searchOffset = parseOffset
         return .number(number)
     }
 
     private enum Search {
         case incomplete
-        case tooLong
+        case lineTooLong
         case found(Int)
     }
 
-    /// Finds the end of the line at `parsed`. `tooLong` does not depend on how the stream was
-    /// split.
+    /// Finds `terminator` in the line that starts at `parseOffset`. Returns `lineTooLong` if more
+    /// than `inlineBytesMax` bytes precede it, even if it has already arrived, so that the result
+    /// is the same however the bytes were split into reads.
     private mutating func find(_ terminator: UInt8) -> Search {
-        let limit = parsed + limits.inlineBytesMax + 1
-        let index = input.search(terminator, from: searched, to: limit)
-        scannedBytes += index - searched + 1
-        searched = index
-        guard index < limit else { return .tooLong }
+        let limit = parseOffset + limits.inlineBytesMax + 1
+        let index = input.search(terminator, from: searchOffset, to: limit)
+        scannedBytes += index - searchOffset + 1
+        searchOffset = index
+        guard index < limit else { return .lineTooLong }
         return index < input.count ? .found(index) : .incomplete
     }
 
+    /// Removes the parsed bytes from `input`, so that both offsets start again at 0.
     private mutating func dropParsed() {
-        input.drop(parsed)
-        parsed = 0
-        searched = 0
+        input.drop(parseOffset)
+        parseOffset = 0
+        searchOffset = 0
     }
 }
