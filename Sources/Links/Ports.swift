@@ -163,11 +163,11 @@ package struct Ports {
         peer makePeer: @escaping MakeHandler
     ) async throws(StartError) -> [any Channel] {
         var listeners: [any Channel] = []
-        for (sockets, use, makeHandler) in [
-            (cluster, PortUse.clients, makeCluster), (standalone, .clients, makeStandalone),
+        for (sockets, portKind, makeHandler) in [
+            (cluster, PortKind.clients, makeCluster), (standalone, .clients, makeStandalone),
             (peer, .peers, makePeer),
         ] {
-            listeners += try await listen(loops, sockets, encryption, use) { channel in
+            listeners += try await listen(loops, sockets, encryption, portKind) { channel in
                 let handler = makeHandler(channel.eventLoop)
                 try channel.pipeline.syncOperations.addHandler(handler)
             }
@@ -191,7 +191,7 @@ package struct Ports {
         _ loops: MultiThreadedEventLoopGroup,
         _ sockets: [NIOBSDSocket.Handle],
         _ encryption: Encryption,
-        _ use: PortUse,
+        _ portKind: PortKind,
         _ prepare: @escaping @Sendable (any Channel) throws -> Void
     ) async throws(StartError) -> [any Channel] {
         let bootstrap = ServerBootstrap(group: loops)
@@ -211,11 +211,13 @@ package struct Ports {
             )
             // Backpressure: the handler reads from a client only when it can accept more requests.
             // A client that has closed its sending side still gets its replies.
-            .childChannelOption(.autoRead, value: use != .clients)
-            .childChannelOption(.allowRemoteHalfClosure, value: use == .clients)
+            .childChannelOption(.autoRead, value: portKind != .clients)
+            .childChannelOption(.allowRemoteHalfClosure, value: portKind == .clients)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(TLSDetector(encryption, use))
+                    try channel.pipeline.syncOperations.addHandler(
+                        TLSDetector(encryption, portKind)
+                    )
                     try prepare(channel)
                 }
             }

@@ -6,12 +6,12 @@ import NIOSSL
 import RaftCore
 
 extension Encryption {
-    /// Connects to a node's peer port if `use` is `peers`, otherwise to its cluster port.
+    /// Connects to a node's peer port if `portKind` is `peers`, otherwise to its cluster port.
     /// `makeHandler` is called on `loop` when the connection is ready, after the handshake. For the
     /// other parameters see `Dialing`.
     package func connect(
         to node: NodeConfiguration,
-        _ use: PortUse,
+        _ portKind: PortKind,
         on loop: any EventLoop,
         timeout: TimeAmount = Dialing.timeout,
         ackTimeout: Int? = nil,
@@ -20,7 +20,7 @@ extension Encryption {
         let connectTCP: @Sendable () -> EventLoopFuture<any Channel> = {
             Dialing.connect(
                 to: node.host,
-                use == .peers ? node.peerPort : node.clusterPort,
+                portKind == .peers ? node.peerPort : node.clusterPort,
                 on: loop,
                 timeout: timeout,
                 ackTimeout: ackTimeout
@@ -33,7 +33,7 @@ extension Encryption {
             }
         }
         let mode: Transport.Mode =
-            transport.map { use == .peers ? $0.peers : $0.clients(of: node) } ?? .plain
+            transport.map { portKind == .peers ? $0.peers : $0.clients(of: node) } ?? .plain
         guard mode != .plain else { return connectPlaintext() }
         let context: NIOSSLContext
         do throws(Failure) {
@@ -66,7 +66,7 @@ extension Encryption {
         do {
             try channel.pipeline.syncOperations.addHandlers([
                 NIOSSLClientHandler(context: context, serverHostname: name),
-                Handshake(self, completing: completion, limit: limit),
+                HandshakeWatcher(self, completing: completion, limit: limit),
             ])
         } catch {
             completion.fail(error)

@@ -1,44 +1,52 @@
-// Detects TLS on accepted connections by their first byte. TLS starts with 0x16; no request or peer
-// hello does, so one port can accept both TLS and plain text.
+// Detects TLS on accepted connections, so that one port can accept both TLS and plain text.
+//
+// A TLS connection starts with the byte 0x16 (a handshake record). RESP, HTTP and the node-to-node
+// protocol start with other bytes, so the first byte is enough to distinguish them from TLS.
 
 import ClusterConfig
 import NIOCore
 import NIOSSL
 import RaftCore
 
-/// The purpose of a port.
-package enum PortUse: Sendable {
-    case clients
-    case peers
-    case http
-}
-
+/// The handler that decides, from its first byte, whether an accepted connection uses TLS.
+///
+/// If the port's mode does not allow that kind of connection, the handler refuses and closes it.
+/// Otherwise it adds the TLS handlers if needed, passes the bytes on, and removes itself from the
+/// pipeline.
 final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private static let startOfTLS: UInt8 = 0x16
-    private static let retainedBufferBytesMax = 32_768
+    private static let tlsHandshakeRecordType: UInt8 = 0x16
+    private static let retainedWriteBufferBytesMax = 32_768
     private static let tlsRequiredMessage = "this port accepts TLS connections only"
-    /// A TLS alert: handshake failure, fatal.
-    private static let handshakeFailureAlert: [UInt8] = [0x15, 3, 3, 0, 2, 2, 40]
+    /// The TLS record that refuses a handshake.
+    private static let handshakeFailureAlert: [UInt8] = [
+        0x15,  // record type: alert
+        3, 3,  // version: TLS 1.2
+        0, 2,  // length of the rest: 2 bytes
+        2,  // level: fatal
+        40,  // description: handshake_failure
+    ]
 
     private let encryption: Encryption
-    private let use: PortUse
-    private var isRefused = false
+    private let portKind: PortKind
+    /// Set once this handler closes the connection; further reads are ignored.
+    private var isClosing = false
     private var timeout: Scheduled<Void>?
 
-    init(_ encryption: Encryption, _ use: PortUse) {
+    init(_ encryption: Encryption, _ portKind: PortKind) {
         self.encryption = encryption
-        self.use = use
+        self.portKind = portKind
     }
 
-    /// Closes the connection if TLS is required and no handshake begins in time.
+    /// On a TLS-only port, starts a timer that closes the connection if no byte arrives in time.
+    /// Removing this handler cancels the timer.
     func channelActive(context: ChannelHandlerContext) {
-        if encryption.mode(of: use) == .tls {
+        if encryption.mode(of: portKind) == .tls {
             let channel = context.channel
-            timeout = context.eventLoop.scheduleTask(in: Handshake.limit) {
+            timeout = context.eventLoop.scheduleTask(in: HandshakeWatcher.acceptTimeout) {
                 channel.close(promise: nil)
             }
         }
@@ -48,19 +56,20 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     func handlerRemoved(context: ChannelHandlerContext) { timeout?.cancel() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isRefused, let first = unwrapInboundIn(data).readableBytesView.first else { return }
-        let mode = encryption.mode(of: use)
-        switch (first == Self.startOfTLS, mode) {
-        case (true, .plain): refuseTLS(context)
-        case (false, .tls): refusePlaintext(context)
-        case (false, .plain), (false, .both): forwardAndRemoveSelf(data, context)
-        case (true, .tls), (true, .both):
+        guard !isClosing, let first = unwrapInboundIn(data).readableBytesView.first else { return }
+        let isTLS = first == Self.tlsHandshakeRecordType
+        switch (isTLS: isTLS, mode: encryption.mode(of: portKind)) {
+        case (isTLS: true, mode: .plain): refuseTLS(context)
+        case (isTLS: false, mode: .tls): refusePlaintext(context)
+        case (isTLS: false, mode: .plain), (isTLS: false, mode: .both):
+            forwardAndRemoveSelf(data, context)
+        case (isTLS: true, mode: .tls), (isTLS: true, mode: .both):
             do {
                 try addTLSHandlers(context)
                 forwardAndRemoveSelf(data, context)
             } catch {
                 encryption.report("TLS failed", "\(error)", from: context.remoteAddress)
-                isRefused = true
+                isClosing = true
                 context.close(promise: nil)
             }
         }
@@ -72,16 +81,18 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     private func addTLSHandlers(_ context: ChannelHandlerContext) throws {
-        let contexts = try encryption.contexts()
-        guard let tls = use == .peers ? contexts.peerListener : contexts.clientListener else {
+        let sslContexts = try encryption.contexts()
+        let sslContext = portKind == .peers ? sslContexts.peerListener : sslContexts.clientListener
+        guard let sslContext else {
             throw Encryption.Failure(description: "this node has no certificate")
         }
-        let handshake = Handshake(encryption, use, accepting: context.remoteAddress)
-        // Thousands of connections must not each keep a buffer the size of their largest reply.
+        let watcher = HandshakeWatcher(encryption, portKind, accepting: context.remoteAddress)
+        // NIOSSL keeps its write buffer for reuse. Limit it, or each of thousands of connections
+        // would keep a buffer as large as its largest reply.
         var configuration = NIOSSLHandler.Configuration()
-        configuration.maximumPreservedOutboundBufferCapacity = Self.retainedBufferBytesMax
+        configuration.maximumPreservedOutboundBufferCapacity = Self.retainedWriteBufferBytesMax
         try context.pipeline.syncOperations.addHandlers(
-            [NIOSSLServerHandler(context: tls, configuration: configuration), handshake],
+            [NIOSSLServerHandler(context: sslContext, configuration: configuration), watcher],
             position: .after(self)
         )
     }
@@ -89,15 +100,15 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     private func refusePlaintext(_ context: ChannelHandlerContext) {
         encryption.report(
             "refused a connection without TLS",
-            use == .peers
+            portKind == .peers
                 ? "set the same 'transport.peers' on all nodes, or 'both' during a change"
                 : "connect with TLS, or set 'transport.clients' to 'both'",
             from: context.remoteAddress
         )
         let reply =
-            switch use {
+            switch portKind {
             case .clients: "-ERR \(Self.tlsRequiredMessage)\r\n"
-            case .peers: ""
+            case .peers: ""  // The peer protocol is binary, so close without a message.
             case .http:
                 "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n"
                     + "\r\n\(Self.tlsRequiredMessage): use https\r\n"
@@ -115,16 +126,17 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     private func refuse(_ reply: [UInt8], _ context: ChannelHandlerContext) {
-        isRefused = true
+        isClosing = true
         context.writeAndFlush(wrapOutboundOut(ByteBuffer(bytes: reply)), promise: nil)
         context.close(promise: nil)
     }
 }
 
 extension Encryption {
-    /// Returns whether a port of this node accepts TLS, plain text or both.
-    func mode(of use: PortUse) -> Transport.Mode {
+    /// Returns what a port of this node accepts: TLS, plain text or both. The HTTP port uses the
+    /// clients' setting.
+    func mode(of portKind: PortKind) -> Transport.Mode {
         guard let transport, let localNode else { return .plain }
-        return use == .peers ? transport.peers : transport.clients(of: localNode)
+        return portKind == .peers ? transport.peers : transport.clients(of: localNode)
     }
 }

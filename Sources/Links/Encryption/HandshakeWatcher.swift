@@ -12,14 +12,14 @@ package struct CertifiedPeer: Sendable {
     package let node: NodeID
 }
 
-final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
+final class HandshakeWatcher: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
     /// A client without a complete handshake is disconnected after this time.
-    static let limit = TimeAmount.seconds(5)
+    static let acceptTimeout = TimeAmount.seconds(5)
 
     private let encryption: Encryption
-    private let use: PortUse
+    private let portKind: PortKind
     private let address: SocketAddress?
     private let limit: TimeAmount
     /// Completed with the result, on a connection that this process opens.
@@ -28,19 +28,19 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
     private var isFinished = false
 
     /// Creates the handler for an accepted connection.
-    init(_ encryption: Encryption, _ use: PortUse, accepting address: SocketAddress?) {
+    init(_ encryption: Encryption, _ portKind: PortKind, accepting address: SocketAddress?) {
         self.encryption = encryption
-        self.use = use
+        self.portKind = portKind
         self.address = address
-        limit = Self.limit
+        limit = Self.acceptTimeout
     }
 
     /// Creates the handler for a connection that this process opens.
     init(_ encryption: Encryption, completing completion: EventLoopPromise<Void>, limit: TimeAmount)
     {
         self.encryption = encryption
-        // `use` and `address` matter only for accepted connections.
-        use = .clients
+        // `portKind` and `address` matter only for accepted connections.
+        portKind = .clients
         address = nil
         self.limit = limit
         self.completion = completion
@@ -94,7 +94,8 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
     /// Returns the node that the peer's certificate names; `nil` unless the connection was accepted
     /// on the peer port.
     private func certifiedPeer(_ context: ChannelHandlerContext) throws -> NodeID? {
-        guard completion == nil, use == .peers, case .node(let cluster) = encryption.verification
+        guard completion == nil, portKind == .peers,
+            case .node(let cluster) = encryption.verification
         else {
             return nil
         }
@@ -115,7 +116,7 @@ final class Handshake: ChannelInboundHandler, RemovableChannelHandler {
         if let completion { return completion.completeWith(result) }
         guard case .failure(let error) = result else { return }
         encryption.report(
-            use == .peers ? "the TLS handshake of a peer failed" : "a TLS handshake failed",
+            portKind == .peers ? "the TLS handshake of a peer failed" : "a TLS handshake failed",
             "\(error)",
             from: address
         )
