@@ -6,7 +6,7 @@ import SessionMachine
 
 extension ReplyWriter {
     /// Writes an array of maps, sorted by name. A missing limit is null. Times are in seconds.
-    mutating func policies(_ policies: [SessionPolicy]) {
+    mutating func writePolicies(_ policies: [SessionPolicy]) {
         array(policies.count)
         for policy in policies {
             map(15)
@@ -30,7 +30,7 @@ extension ReplyWriter {
         }
     }
 
-    mutating func users(_ users: [User]) {
+    mutating func writeUsers(_ users: [User]) {
         array(users.count)
         for user in users {
             map(3)
@@ -53,7 +53,7 @@ extension ReplyWriter {
     }
 
     /// Writes whether the reader has missed events (1 or 0), its new position, and the events.
-    mutating func events(_ request: EventsAction, of machine: borrowing SessionMachine) {
+    mutating func writeEvents(_ request: EventsAction, of machine: borrowing SessionMachine) {
         array(3)
         let last: EventID?
         switch request.position {

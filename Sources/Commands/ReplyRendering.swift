@@ -10,7 +10,7 @@ extension ReplyWriter {
     // MARK: Write commands
 
     /// Writes the reply to an applied write command. Commands share outcomes, so `format` selects
-    /// the shape of the reply for this command.
+    /// the shape of the reply for this command. `WriteReply` lists the commands of each format.
     package mutating func writeOutcome(_ outcome: Outcome, as format: WriteReply) {
         switch outcome {
         case .ok:
@@ -87,12 +87,14 @@ extension ReplyWriter {
         pair(key, time.map { Int64(clamping: $0.millisecondsSince1970) })
     }
 
-    /// Writes the reply to a command whose session has ended. A rotated id counts as `revoked`.
+    /// Writes the reply to a command whose session has ended. An id that was replaced by rotation
+    /// is reported as `revoked`.
     private mutating func writeSessionEnded(_ end: SessionEnd, as format: WriteReply) {
         let state = end == .expired ? "expired" : "revoked"
         switch format {
         case .created:
             error("CONFLICT the session with this id is \(state); create a new id")
+        // `.field` is the format of SESSION SET, UNSET, TAKE, LOCK, UNLOCK and PROVE.
         case .field, .challenge: null()
         case .renewed, .rotated, .revoked, .status, .stored, .integer, .value, .policy:
             writeStatusOnly(state)
@@ -170,9 +172,9 @@ extension ReplyWriter {
         case .count: integer(Int64(machine.valueCount))
         case .scan(let scan):
             writeScanPage(machine.scan(from: scan.position, count: scan.count), scan)
-        case .policies: policies(machine.policyList)
-        case .users: users(machine.userList)
-        case .events(let request): events(request, of: machine)
+        case .policies: writePolicies(machine.policyList)
+        case .users: writeUsers(machine.userList)
+        case .events(let request): writeEvents(request, of: machine)
         }
     }
 
@@ -217,8 +219,8 @@ extension ReplyWriter {
 
     // MARK: Validate
 
-    /// Writes the reply to a session validation. If the validation needed a log entry, the caller
-    /// has already applied it. `now` is the leader's clock.
+    /// Writes the reply to a session validation. The replica has already applied any log entry that
+    /// the reply depends on. `now` is the leader's clock.
     package mutating func writeValidation(
         _ validation: Validation,
         for action: ValidateAction,
