@@ -66,7 +66,7 @@ package struct FrameDecoder: Sendable {
         guard let kind = FrameKind(rawValue: tag), kind.isKnown(in: version) else {
             throw .unknownTag(tag)
         }
-        let sender = try reader.readCluster()
+        let sender = try reader.readClusterID()
         guard sender == cluster || kind == .hello else {
             throw .invalid("frame of another cluster")
         }
@@ -116,16 +116,16 @@ package struct FrameDecoder: Sendable {
         let beats = try reader.readCount(limit: Limits.heartbeatsMax)
         heartbeats.beats.reserveCapacity(min(beats, reader.remaining / 4))
         for _ in 0..<beats {
-            let group = try reader.readGroup()
+            let group = try reader.readGroupID()
             let term = try reader.readTerm()
-            let commit = try reader.readIndex()
+            let commit = try reader.readLogIndex()
             let heartbeat = Heartbeat(commit: commit, round: try reader.readRound())
             heartbeats.beats.append(.init(group: group, term: term, heartbeat: heartbeat))
         }
         let answers = try reader.readCount(limit: Limits.heartbeatsMax)
         heartbeats.answers.reserveCapacity(min(answers, reader.remaining / 3))
         for _ in 0..<answers {
-            let group = try reader.readGroup()
+            let group = try reader.readGroupID()
             let term = try reader.readTerm()
             let response = HeartbeatResponse(round: try reader.readRound())
             heartbeats.answers.append(.init(group: group, term: term, response: response))

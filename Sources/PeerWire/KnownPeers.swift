@@ -215,7 +215,7 @@ extension KnownPeers {
         var reader = try ByteReader(checked: bytes)
         let version = try reader.readUInt8()
         guard version == Self.formatVersion else { throw .unknownTag(version) }
-        guard try reader.readCluster() == cluster else {
+        guard try reader.readClusterID() == cluster else {
             throw .invalid("written by a node of another cluster")
         }
         guard try reader.readUInt64() == own.rawValue else {

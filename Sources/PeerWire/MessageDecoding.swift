@@ -38,7 +38,7 @@ extension ByteReader {
         case .appendResponse:
             return .appendResponse(try readAppendResponse())
         case .heartbeat:
-            let commit = try readIndex()
+            let commit = try readLogIndex()
             return .heartbeat(Heartbeat(commit: commit, round: try readRound()))
         case .heartbeatResponse:
             return .heartbeatResponse(HeartbeatResponse(round: try readRound()))
@@ -52,14 +52,14 @@ extension ByteReader {
                 SnapshotResponse(position: position, nextOffset: try readOffset())
             )
         case .fingerprint:
-            let index = try readIndex()
+            let index = try readLogIndex()
             return .fingerprint(Fingerprint(index: index, value: try readUInt64()))
         case .repairRequest:
             let token = try readUInt64()
-            return .repairRequest(RepairRequest(token: token, agreed: try readIndex()))
+            return .repairRequest(RepairRequest(token: token, agreed: try readLogIndex()))
         case .repairResponse:
             let token = try readUInt64()
-            return .repairResponse(RepairResponse(token: token, last: try readIndex()))
+            return .repairResponse(RepairResponse(token: token, last: try readLogIndex()))
         case .lossCheckRequest:
             return .lossCheckRequest(LossCheckRequest(token: try readUInt64()))
         case .lossCheckResponse:
@@ -75,7 +75,7 @@ extension ByteReader {
         _ version: CodecVersion
     ) throws(DecodeError) -> AppendRequest {
         let previous = try readPosition()
-        let commit = try readIndex()
+        let commit = try readLogIndex()
         let count = try readCount(limit: Limits.entriesMax)
         var entries: [Entry] = []
         // Do not trust the count when reserving memory: an entry takes at least two bytes.
@@ -120,9 +120,9 @@ extension ByteReader {
     private mutating func readAppendResponse() throws(DecodeError) -> AppendResponse {
         let tag = try readUInt8()
         switch AppendResponseTag(rawValue: tag) {
-        case .accepted: return .accepted(match: try readIndex())
+        case .accepted: return .accepted(match: try readLogIndex())
         case .rejected:
-            let previous = try readIndex()
+            let previous = try readLogIndex()
             return .rejected(previous: previous, hint: try readPosition())
         case .stale: return .stale
         case nil: throw .unknownTag(tag)

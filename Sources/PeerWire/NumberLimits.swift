@@ -5,8 +5,8 @@
 import Bytes
 import RaftCore
 
-/// Limits for numbers from peers, so that arithmetic on them stays within 64 bits. At a billion per
-/// second, it would take 146 years to reach them.
+/// Limits for numbers from peers, so that arithmetic on them stays within 64 bits. A counter that
+/// grows by a billion per second would need 146 years to reach them.
 enum NumberLimits {
     static let indexMax = UInt64(1) << 62
     static let termMax = UInt64(1) << 62
@@ -15,12 +15,12 @@ enum NumberLimits {
 }
 
 extension ByteReader {
-    mutating func readCluster() throws(DecodeError) -> ClusterID {
+    mutating func readClusterID() throws(DecodeError) -> ClusterID {
         let high = try readUInt64()
         return ClusterID(high: high, low: try readUInt64())
     }
 
-    mutating func readGroup() throws(DecodeError) -> GroupID {
+    mutating func readGroupID() throws(DecodeError) -> GroupID {
         GroupID(UInt16(try readCount(limit: Int(UInt16.max))))
     }
 
@@ -30,7 +30,7 @@ extension ByteReader {
         return Term(value)
     }
 
-    mutating func readIndex() throws(DecodeError) -> LogIndex {
+    mutating func readLogIndex() throws(DecodeError) -> LogIndex {
         let value = try readVarint()
         guard value <= NumberLimits.indexMax else { throw .invalid("log index out of range") }
         return LogIndex(value)
@@ -38,7 +38,7 @@ extension ByteReader {
 
     mutating func readPosition() throws(DecodeError) -> LogPosition {
         let term = try readTerm()
-        return LogPosition(term: term, index: try readIndex())
+        return LogPosition(term: term, index: try readLogIndex())
     }
 
     mutating func readOffset() throws(DecodeError) -> UInt64 {
