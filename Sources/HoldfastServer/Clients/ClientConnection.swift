@@ -69,7 +69,7 @@ final class ClientConnection {
     /// Whether the channel is closed.
     private var isClosed = false
     private var isFlushPending = false
-    /// Whether the connection is queued in the reactor's rotation.
+    /// Whether the connection is queued in the reactor's `turnOrder`.
     private var isQueued = false
     /// Whether the last read has ended and the next one has not been requested.
     private var needsRead = true

@@ -3,7 +3,8 @@
 //
 // All clients share the peer connection, and one client may queue hundreds of requests. So the
 // number of requests in flight is limited, and clients take turns, one request each. A client with
-// nothing in flight normally goes first (see `Rotation`). Each client's requests keep their order.
+// nothing in flight goes first, up to eight such clients in a row (see `FairQueue`). Each client's
+// requests keep their order.
 
 import NIOCore
 
@@ -32,7 +33,7 @@ struct ForwardQueue {
     /// The clients with requests that are waiting or in flight.
     private var clients: [ClientID: Client] = [:]
     /// The clients with waiting requests, each once, in the order in which they are served.
-    private var turnOrder = Rotation<ClientID>()
+    private var turnOrder = FairQueue<ClientID>()
     /// The reply targets of the requests in flight, the oldest first.
     private var inFlight = CircularBuffer<ReplyTarget>()
     /// The total size of the waiting requests.
@@ -95,10 +96,10 @@ struct ForwardQueue {
         return expired
     }
 
-    /// Drops the clients with nothing left to send from the turn order. `Rotation` cannot remove a
+    /// Drops the clients with nothing left to send from the turn order. `FairQueue` cannot remove a
     /// given element, so the order is rebuilt, and the other clients lose their positions.
     private mutating func rebuildTurnOrder() {
-        turnOrder = Rotation()
+        turnOrder = FairQueue()
         for (clientID, client) in clients where !client.waiting.isEmpty {
             turnOrder.add(clientID, isBusy: client.hasRequestsInFlight)
         }

@@ -39,7 +39,7 @@ extension Reactor {
         isBehind = !isComplete || !answers.isEmpty
         sendToClients()
         isInTurn = false
-        guard !rotation.isEmpty || !answers.isEmpty || !dirtyGroups.isEmpty else { return }
+        guard !turnOrder.isEmpty || !answers.isEmpty || !dirtyGroups.isEmpty else { return }
         // The event loop drains its task queue before it polls sockets. Without a pause, busy
         // clients would starve the messages from peers.
         isTurnScheduled = true
@@ -52,10 +52,10 @@ extension Reactor {
     func serveConnections(until end: Instant) {
         var now = MonotonicClock.now()
         repeat {
-            guard let connection = rotation.next() else { return }
+            guard let connection = turnOrder.next() else { return }
             let deadline = now.advanced(by: Limits.servingShareTime)
             if connection.serve(steps: Limits.servingShare, until: deadline) {
-                rotation.add(connection, isBusy: true)
+                turnOrder.add(connection, isBusy: true)
             }
             now = MonotonicClock.now()
         } while now < end

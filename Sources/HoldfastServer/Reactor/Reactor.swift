@@ -110,7 +110,7 @@ final class Reactor: @unchecked Sendable {
     /// Answers of the groups that are not written yet.
     var answers = CircularBuffer<PendingAnswer>()
     /// Connections with requests to read or start.
-    var rotation = Rotation<ClientConnection>()
+    var turnOrder = FairQueue<ClientConnection>()
     /// Connections with replies to write out.
     var unflushed: [ClientConnection] = []
     var diskBatches: [DiskBatch] = []
@@ -363,7 +363,7 @@ final class Reactor: @unchecked Sendable {
     /// Queues a connection that may have requests to read or start. `isBusy` means that it already
     /// has requests in progress.
     func serveLater(_ connection: ClientConnection, isBusy: Bool) {
-        rotation.add(connection, isBusy: isBusy)
+        turnOrder.add(connection, isBusy: isBusy)
         scheduleTurn()
     }
 

@@ -5,7 +5,7 @@
 
 import NIOCore
 
-struct Rotation<Element> {
+struct FairQueue<Element> {
     /// Maximum newcomers served in a row while busy connections wait: a steady stream of short
     /// requests must not starve long pipelines.
     private static var newcomersMax: Int { 8 }

@@ -5,46 +5,46 @@ import Testing
 @testable import HoldfastServer
 
 @Suite("The order of connections")
-struct RotationTests {
+struct FairQueueTests {
     @Test("each member is served once before any is served again")
     func turns() {
-        var rotation = Rotation<Int>()
-        for member in 0..<5 { rotation.add(member, isBusy: true) }
+        var queue = FairQueue<Int>()
+        for member in 0..<5 { queue.add(member, isBusy: true) }
         var served: [Int] = []
         for _ in 0..<10 {
-            guard let next = rotation.next() else { break }
+            guard let next = queue.next() else { break }
             served.append(next)
-            rotation.add(next, isBusy: true)
+            queue.add(next, isBusy: true)
         }
         #expect(served == [0, 1, 2, 3, 4, 0, 1, 2, 3, 4])
     }
 
     @Test("a newcomer goes before 200 busy members")
     func newcomer() {
-        var rotation = Rotation<Int>()
-        for member in 0..<200 { rotation.add(member, isBusy: true) }
-        rotation.add(1_000, isBusy: false)
-        check(rotation.next(), 1_000)
-        check(rotation.next(), 0)
+        var queue = FairQueue<Int>()
+        for member in 0..<200 { queue.add(member, isBusy: true) }
+        queue.add(1_000, isBusy: false)
+        check(queue.next(), 1_000)
+        check(queue.next(), 0)
     }
 
     @Test("an endless stream of newcomers does not stop busy members")
     func stream() {
-        var rotation = Rotation<Int>()
-        rotation.add(0, isBusy: true)
+        var queue = FairQueue<Int>()
+        queue.add(0, isBusy: true)
         var count = 0
         repeat {
-            rotation.add(1, isBusy: false)
+            queue.add(1, isBusy: false)
             count += 1
-        } while rotation.next() != 0 && count < 100
+        } while queue.next() != 0 && count < 100
         #expect(count < 20)
     }
 
-    @Test("an empty rotation returns nothing")
+    @Test("an empty queue returns nothing")
     func empty() {
-        var rotation = Rotation<Int>()
-        #expect(rotation.isEmpty)
-        check(rotation.next(), nil)
+        var queue = FairQueue<Int>()
+        #expect(queue.isEmpty)
+        check(queue.next(), nil)
     }
 }
 
