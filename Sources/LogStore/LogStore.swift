@@ -234,7 +234,7 @@ package final class LogStore {
         let pieces = parts.flatMap(Self.split)
         var rows: [[UInt8]] = []
         let first = last.sequence + 1
-        let compression: RowCodec.Compression = keys.current == nil ? .wholeRow : .none
+        let compression: RowCodec.Compression = keys.current == nil ? .lz4 : .none
         for pieces in Self.packIntoRows(pieces) {
             let row = RowCodec.encode(pieces, after: last.chain, compressing: compression)
             last = ChainMark(sequence: last.sequence + 1, chain: ChainHash.value(of: row))

@@ -66,7 +66,7 @@ enum RowCodec {
 
     enum Compression {
         case none
-        case wholeRow
+        case lz4
     }
 
     private enum EntryTag: UInt8 {
@@ -93,7 +93,7 @@ enum RowCodec {
         for part in parts { write(part, into: &body) }
         var payload = body.bytes[...]
         var flags: UInt8 = 0
-        if compression == .wholeRow, payload.count >= compressionBytesMin,
+        if compression == .lz4, payload.count >= compressionBytesMin,
             let compressed = LZ4Block.compress(payload), compressed.count < payload.count
         {
             payload = compressed[...]

@@ -92,7 +92,7 @@ struct DamageTests {
             entries: []
         )
         let chain = ChainValue(high: 1, low: 2)
-        let row = RowCodec.encode([part, other], after: chain, compressing: .wholeRow)
+        let row = RowCodec.encode([part, other], after: chain, compressing: .lz4)
         let intact = try RowCodec.decode(row)
         #expect(intact.chain == chain)
         #expect(intact.parts == [part, other])
@@ -131,7 +131,7 @@ struct DamageTests {
         let start = ChainMark(sequence: 0, chain: ChainValue(high: 1, low: 2))
         var recovery = Recovery(groupCount: 1, start: start)
         let part = RowPart(group: GroupID(0), hardState: HardState(term: Term(1)), entries: [])
-        let row = RowCodec.encode([part], after: start.chain, compressing: .wholeRow)
+        let row = RowCodec.encode([part], after: start.chain, compressing: .lz4)
         #expect(try recovery.replay(row, sequence: 1) == [part])
         #expect(throws: LogStoreError.damage(.brokenChain(sequence: 2))) {
             _ = try recovery.replay(row, sequence: 2)
@@ -213,7 +213,7 @@ struct DamageTests {
             var row = RowCodec.encode(
                 [part],
                 after: ChainValue(high: 1, low: 2),
-                compressing: .wholeRow
+                compressing: .lz4
             )
             row[0] = version
             var writer = ByteWriter()
