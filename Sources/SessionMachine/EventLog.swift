@@ -3,7 +3,8 @@
 // `events(after:)` returns `nil`, so that the caller can report the gap.
 //
 // Chunks stay encoded, because a group may hold forty thousand events and few are read more than
-// once. Only the last chunk is modified, so an append during a snapshot copies at most that chunk.
+// once. Only the last chunk is modified, so an append while a snapshot shares the log copies the
+// list of chunks, but the bytes of at most one.
 
 import Bytes
 
