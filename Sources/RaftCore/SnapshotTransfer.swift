@@ -113,8 +113,9 @@ extension RaftNode {
             case .snapshot(var transfer) = leaderState.progress[slot].state,
             transfer.mark == fetch.mark, transfer.acknowledgedOffset == fetch.offset
         else { return }
-        // In `sent`, this result is a duplicate. In `waiting`, the transfer was requeued during a
-        // slow read; the chunk is still the right one, so send it.
+        // In `sent`, this result is a duplicate. In `waiting` or `paused`, the transfer was
+        // requeued or restarted during a slow read; the snapshot and the offset still match, so
+        // send the chunk.
         if case .sent = transfer.phase { return }
         switch chunk {
         case .bytes(let bytes, let isLast):
