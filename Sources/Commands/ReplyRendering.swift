@@ -9,8 +9,8 @@ package import SessionMachine
 extension ReplyWriter {
     // MARK: Write commands
 
-    /// Writes the reply to an applied write command. Commands share outcomes, so `format` selects
-    /// the shape of the reply for this command. `WriteReply` lists the commands of each format.
+    /// Writes the reply to an applied write command. One outcome can need different replies: `.ok`
+    /// is OK for SET, but 1 for SETNX. `format` says which one the command expects.
     package mutating func writeOutcome(_ outcome: Outcome, as format: WriteReply) {
         switch outcome {
         case .ok:

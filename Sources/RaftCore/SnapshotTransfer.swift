@@ -5,9 +5,9 @@
 // caller of `RaftNode`, which does all I/O) and sends it. The follower responds with the next
 // offset that it needs, so lost chunks are resent and a transfer resumes where it stopped.
 //
-// `Limits` caps the bytes per tick and the number of concurrent transfers; further transfers are
-// queued. A transfer that stalls or restarts moves to the back of the queue, so that followers that
-// cannot store a snapshot do not block the others forever.
+// All transfers are in one queue. Only the first few fetch chunks, and they share a byte budget per
+// tick (`Limits`). A transfer that stalls or restarts moves to the back of the queue, so that
+// followers that cannot store a snapshot do not block the others forever.
 //
 // The leader may create a newer snapshot during a transfer:
 //

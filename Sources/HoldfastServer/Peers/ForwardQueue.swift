@@ -2,9 +2,9 @@
 // which it receives them. The queue does no I/O; `Forwarder` owns the peer connection.
 //
 // All clients share the peer connection, and one client may queue hundreds of requests. So the
-// number of requests in flight is limited, and clients take turns, one request each. A client with
-// nothing in flight goes first, up to eight such clients in a row (see `FairQueue`). Each client's
-// requests keep their order.
+// number of requests in flight is limited, and clients take turns, one request each. A client that
+// has nothing in flight when it joins the queue goes first, up to eight such clients in a row (see
+// `FairQueue`). Each client's requests keep their order.
 
 import NIOCore
 
