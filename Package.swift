@@ -96,7 +96,7 @@ let package = Package(
         .target(
             name: "Secrets",
             dependencies: [
-                "Bytes", "Commands", "HoldfastWire", "SessionMachine",
+                "Bytes", "Commands", "HoldfastWire", "Sealing", "SessionMachine",
                 .product(name: "Crypto", package: "swift-crypto"),
                 .product(name: "CryptoExtras", package: "swift-crypto"),
             ],

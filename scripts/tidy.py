@@ -50,7 +50,7 @@ IMPORTS = {
         "Synchronization",
     },
     "Commands": {"Bytes", "HoldfastWire", "SessionMachine"},
-    "Secrets": {"Bytes", "Commands", "HoldfastWire", "SessionMachine", "Crypto", "CryptoExtras"},
+    "Secrets": {"Bytes", "Commands", "HoldfastWire", "Sealing", "SessionMachine", "Crypto", "CryptoExtras"},
     "HoldfastClient": {
         "Bytes", "HoldfastWire", "Configuration", "FoundationEssentials", "Logging", "Metrics", "Tracing", "NIOConcurrencyHelpers", "NIOCore",
         "NIOPosix", "NIOSSL", "ServiceLifecycle", "Synchronization", "Glibc",

@@ -230,9 +230,12 @@ public struct Sessions: Sendable {
     /// Generates a session id with the system's secure random source; on Linux that is getrandom.
     static func mint(slot: UInt16) -> SessionID {
         var generator = SystemRandomNumberGenerator()
-        let random = (0..<SessionID.randomByteCount).map { _ in
-            UInt8.random(in: 0...255, using: &generator)
+        var random: [UInt8] = []
+        // Each number costs a system call, so use all its bytes.
+        while random.count < SessionID.randomByteCount {
+            withUnsafeBytes(of: generator.next()) { random += $0 }
         }
+        random.removeLast(random.count - SessionID.randomByteCount)
         return SessionID.mint(randomBytes: random, slot: slot)
     }
 }

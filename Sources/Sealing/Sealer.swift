@@ -26,18 +26,7 @@ package enum Sealer {
         _ ring: KeyRing,
         purpose: String
     ) -> (head: SealedHead, context: SealingContext) {
-        var random = SystemRandomNumberGenerator()
-        return begin(ring, purpose: purpose, using: &random)
-    }
-
-    /// Like `begin(_:purpose:)`, but takes the salt from `random`, which must never repeat except
-    /// in tests.
-    package static func begin(
-        _ ring: KeyRing,
-        purpose: String,
-        using random: inout some RandomNumberGenerator
-    ) -> (head: SealedHead, context: SealingContext) {
-        let head = SealedHead(key: ring.active, salt: salt(from: &random))
+        let head = SealedHead(key: ring.active, salt: SystemRandom.bytes(SealedHead.saltByteCount))
         let context = SealingContext(ring.activeSecret, salt: head.salt, purpose: purpose)
         return (head, context)
     }
@@ -50,19 +39,6 @@ package enum Sealer {
     ) throws(SealError) -> SealingContext {
         guard let master = ring.secret(head.key) else { throw .missingKey(head.key) }
         return SealingContext(master, salt: head.salt, purpose: purpose)
-    }
-
-    private static func salt(from random: inout some RandomNumberGenerator) -> [UInt8] {
-        var salt: [UInt8] = []
-        salt.reserveCapacity(SealedHead.saltByteCount)
-        while salt.count < SealedHead.saltByteCount {
-            // Four words fill the salt, each in little-endian order.
-            let word = random.next()
-            for index in 0..<8 {
-                salt.append(UInt8(truncatingIfNeeded: word >> UInt64(8 * index)))
-            }
-        }
-        return salt
     }
 }
 

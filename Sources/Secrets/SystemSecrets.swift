@@ -15,6 +15,7 @@ package import Bytes
 import Commands
 import Crypto
 package import HoldfastWire
+import Sealing
 package import SessionMachine
 
 package struct SystemSecrets: SessionSecrets {
@@ -96,11 +97,6 @@ package struct SystemSecrets: SessionSecrets {
     }
 
     package func mint(slot: UInt16) -> SessionID {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(SessionID.randomByteCount)
-        while bytes.count < SessionID.randomByteCount {
-            bytes.append(UInt8.random(in: 0...255))
-        }
-        return SessionID.mint(randomBytes: bytes, slot: slot)
+        SessionID.mint(randomBytes: SystemRandom.bytes(SessionID.randomByteCount), slot: slot)
     }
 }

@@ -149,28 +149,14 @@ struct SealerTests {
         #expect(boxes.count == 600)
     }
 
-    @Test("uses the given generator for its salt")
+    @Test("every bit of a salt varies")
     func salts() throws {
         let ring = try testRing()
-        var random = SeededRandom(99)
-        var expected: [UInt8] = []
-        for _ in 0..<4 {
-            let word = random.next()
-            expected += (0..<8).map { UInt8(truncatingIfNeeded: word >> UInt64(8 * $0)) }
+        let salts = (0..<100).map { _ in Sealer.begin(ring, purpose: "rows").head.salt }
+        for index in 0..<SealedHead.saltByteCount {
+            #expect(salts.reduce(0) { $0 | $1[index] } == 0xff)
+            #expect(salts.reduce(0xff) { $0 & $1[index] } == 0)
         }
-        var first = SeededRandom(99)
-        var second = SeededRandom(99)
-        let one = Sealer.begin(ring, purpose: "rows", using: &first)
-        let two = Sealer.begin(ring, purpose: "rows", using: &second)
-        #expect(one.head == two.head)
-        #expect(one.head.salt == expected)
-        let box = one.context.seal(plaintext[...], number: 3, associated: [])
-        #expect(box == two.context.seal(plaintext[...], number: 3, associated: []))
-        // Exactly as many numbers were drawn as needed.
-        let (drawn, wanted) = (first.next(), random.next())
-        #expect(drawn == wanted)
-        let third = Sealer.begin(ring, purpose: "rows", using: &first)
-        #expect(third.head.salt != expected)
     }
 
     private func opens(
