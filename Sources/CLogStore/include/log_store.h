@@ -20,3 +20,6 @@ int log_store_write_back(int file, int64_t offset, int64_t count);
 /// Renames a file without overwriting. Returns 0, or -1 with `errno`: `EEXIST` if the new name
 /// exists, `EINVAL` or `ENOSYS` if the file system or the kernel lacks support.
 int log_store_rename_new(const char *old_name, const char *new_name);
+
+/// Returns the name of a SQLite VFS that merges adjacent writes, and registers it on the first call.
+const char *log_store_merging_vfs(void);
