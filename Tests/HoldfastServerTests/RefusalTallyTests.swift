@@ -40,6 +40,25 @@ struct RefusalTallyTests {
         #expect(events.map(\.count) == [UInt64(Limits.guessesToReport) + 2])
     }
 
+    @Test("that wait for a retry when the node stops are in its last reports")
+    func unsentAtShutdown() async {
+        let reports = EventReports()
+        let address = Array("192.0.2.7".utf8)
+        reports.record(.loginRefused, from: address)
+        let events = reports.take(of: "n1")
+        let reporter = Task { () async -> Bool in
+            withUnsafeCurrentTask { $0?.cancel() }
+            return await reports.deliver(events, retryingAfter: .seconds(1)) { _ in false }
+        }
+        let isSent = await reporter.value
+        #expect(!isSent)
+        reports.record(.commandRefused, from: address)
+        let remaining = reports.takeRemaining(of: "n1")
+        #expect(remaining.count == 2)
+        #expect(remaining.first == events)
+        #expect(reports.takeRemaining(of: "n1").isEmpty)
+    }
+
     @Test("are few events, however many addresses they come from, and all are counted")
     func flood() {
         var tally = RefusalTally()

@@ -192,22 +192,25 @@ package struct HoldfastNode: Service {
         let watch = Task { [context, reactors] in
             async let certificates: Void = CertificateWatch(context: context).run()
             async let users: Void = UserWatch(context: context, reactors: reactors).run()
-            async let reports: Void = EventReporter(context: context, reactors: reactors).run()
             await RemovalWatch(context: context, reactors: reactors).run()
             await certificates
             await users
-            await reports
+        }
+        let reporter = Task { [context, reactors] in
+            await EventReporter(context: context, reactors: reactors).run()
         }
         // Throws if the task is cancelled, which also stops the node.
         try? await gracefulShutdown()
         watch.cancel()
-        await stop(watch)
+        reporter.cancel()
+        await stop(watch, reporter)
     }
 
-    private func stop(_ watch: Task<Void, Never>) async {
+    private func stop(_ watch: Task<Void, Never>, _ reporter: Task<Void, Never>) async {
         http.stop()
         context.logger.notice("stopping: transferring leadership")
         for listener in listeners { listener.close(promise: nil) }
+        await reporter.value
         await EventReporter(context: context, reactors: reactors).sendRemaining()
         await drain()
         // Close the port so that proxies fail over immediately. A 503 would reach their users.

@@ -16,6 +16,8 @@ import SessionMachine
 /// The events that wait to be reported.
 final class EventReports: Sendable {
     private let state = NIOLockedValueBox((refusals: RefusalTally(), events: [SessionEvent]()))
+    /// The report that `deliver` could not send before its task was cancelled.
+    private let unsent = NIOLockedValueBox([SessionEvent]())
 
     func record(
         _ kind: SessionEvent.Kind,
@@ -39,6 +41,30 @@ final class EventReports: Sendable {
             defer { state.events = [] }
             return state.events + state.refusals.take(of: node)
         }
+    }
+
+    /// Calls `send` until it succeeds. If the task is cancelled first, keeps the events for
+    /// `takeRemaining` and returns `false`.
+    func deliver(
+        _ events: [SessionEvent],
+        retryingAfter pause: Duration,
+        using send: ([SessionEvent]) async -> Bool
+    ) async -> Bool {
+        while await !send(events) {
+            guard (try? await Task.sleep(for: pause)) != nil else {
+                unsent.withLockedValue { $0 = events }
+                return false
+            }
+        }
+        return true
+    }
+
+    /// Returns the unsent report and a report of the newer events, unless they are empty. They stay
+    /// separate, because together they may have too many events for one report.
+    func takeRemaining(of node: String) -> [[SessionEvent]] {
+        let older = unsent.withLockedValue { $0 }
+        unsent.withLockedValue { $0 = [] }
+        return [older, take(of: node)].filter { !$0.isEmpty }
     }
 }
 
@@ -75,18 +101,21 @@ struct EventReporter {
             // Drop the events at the first cluster level, which cannot record them.
             guard !events.isEmpty, firstGroup.level > .first else { continue }
             // If the leader fails after writing the events, the retry records them twice.
-            while await !send(events) {
-                guard (try? await Task.sleep(for: Self.retryInterval)) != nil else { return }
+            let isSent = await context.reports.deliver(events, retryingAfter: Self.retryInterval) {
+                await send($0)
             }
+            guard isSent else { return }
             guard (try? await Task.sleep(for: Self.reportInterval)) != nil else { return }
         }
     }
 
-    /// Sends the events since the last report, with one attempt, before the node stops.
+    /// Sends the events since the last report, with one attempt, before the node stops. Call this
+    /// after `run` has returned.
     func sendRemaining() async {
-        let events = context.reports.take(of: context.localNode.name)
-        guard !events.isEmpty, firstGroup.level > .first else { return }
-        _ = await send(events)
+        guard firstGroup.level > .first else { return }
+        for events in context.reports.takeRemaining(of: context.localNode.name) {
+            guard await send(events) else { return }
+        }
     }
 
     private var firstGroup: GroupStatus { context.board.snapshot()[0] }
