@@ -49,6 +49,14 @@ struct StopCheckTests {
         #expect(!StopCheck.obstacles(to: NodeID(1), all, unfit: [NodeID(2)]).isEmpty)
     }
 
+    @Test("a node does not count as removed while a group has no leader")
+    func removal() {
+        var remaining = view([member(1), member(2)], answering: [1, 2])
+        #expect(remaining.isRemoved(NodeID(3)))
+        remaining.groups.append(nil)
+        #expect(!remaining.isRemoved(NodeID(3)))
+    }
+
     @Test("no, if it is the only node, members are changing, or there is no leader")
     func never() {
         let alone = view([member(1)], answering: [1])

@@ -103,9 +103,11 @@ package struct MembershipView: Sendable {
     }
 
     /// Returns whether the node counts as removed: no leader lists it as a member, and its id is
-    /// too low to be added to some group. Groups without a leader are ignored.
+    /// too low to be added to some group. Returns `false` if a group has no leader, because the
+    /// node may still be a member of that group.
     package func isRemoved(_ id: NodeID) -> Bool {
-        roles(of: id).isEmpty && groups.contains { ($0?.highestID ?? 0) >= id.rawValue }
+        guard !groups.contains(where: { $0 == nil }) else { return false }
+        return roles(of: id).isEmpty && groups.contains { ($0?.highestID ?? 0) >= id.rawValue }
     }
 
     /// The highest node id that any group has ever had, according to all nodes that answered.
