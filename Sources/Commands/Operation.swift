@@ -44,7 +44,7 @@ package struct KeyedOperation: Sendable {
 
 /// The request to a group. Indirect, because it is large and passed through several queues.
 package indirect enum Action: Sendable {
-    case write(Command, WriteReply)
+    case write(Command, ReplyFormat)
     case read(ReadAction)
     case validate(ValidateAction)
     /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
@@ -53,31 +53,32 @@ package indirect enum Action: Sendable {
     package var isBackup: Bool { if case .backup = self { true } else { false } }
 }
 
-/// How to encode the result of a write.
-package enum WriteReply: Sendable {
-    /// OK, or null if the condition of a SET was not met. Also for changes of users and of the
-    /// cluster level.
-    case status
-    /// SETNX: 1 or 0.
-    case stored
+/// The kind of reply that a write command expects.
+package enum ReplyFormat: Sendable {
+    /// SET and SETEX: OK, or null if the condition was not met. Also for changes of users and of
+    /// the cluster level.
+    case okOrNull
+    /// SETNX: 1 if the value was stored, otherwise 0.
+    case oneOrZero
+    /// DEL, EXPIRE and PERSIST, and their variants.
     case integer
-    /// The old value, or null.
-    case value
-    /// `SESSION CREATE`: returns the id.
-    case created(SessionID)
-    /// `SESSION RENEW`.
-    case renewed
-    /// `SESSION ROTATE`: returns the new id. Indirect, because few writes are rotations.
-    indirect case rotated(RotationReply)
-    /// `SESSION SET`, `UNSET`, `TAKE`, `LOCK`, `UNLOCK` and `PROVE`: null if the session does not
-    /// exist or has ended.
-    case field
-    /// `SESSION CHALLENGE`: returns the text to sign.
-    case challenge
-    /// `HOLDFAST POLICY SET`, `HOLDFAST POLICY END` and `HOLDFAST LOG`.
-    case policy
-    /// `SESSION REVOKE` and `REVOKEALL`.
-    case revoked
+    /// SET with GET, GETDEL and GETEX: the old value, or null.
+    case valueOrNull
+    /// `SESSION CREATE`: a map that describes the session and includes this id.
+    case createdSession(SessionID)
+    /// `SESSION RENEW`: a map that describes the session.
+    case renewedSession
+    /// `SESSION ROTATE`: a map that describes the session and includes its new id. Indirect,
+    /// because few writes are rotations.
+    indirect case rotatedSession(RotationReply)
+    /// `SESSION SET`, `UNSET`, `TAKE`, `LOCK`, `UNLOCK`, `CHALLENGE` and `PROVE`: the command's
+    /// result, or null if the session does not exist or has ended.
+    case nullIfNoSession
+    /// `HOLDFAST POLICY SET`, `HOLDFAST POLICY END` and `HOLDFAST LOG`: OK, or a conflict with the
+    /// stored policy's revision.
+    case okOrPolicyConflict
+    /// `SESSION REVOKE` and `REVOKEALL`: the number of sessions that were revoked.
+    case revokedCount
 }
 
 /// A read from one group.
@@ -88,9 +89,10 @@ package enum ReadAction: Sendable {
     case length(Key)
     case type(Key)
     case timeToLive(Key, TimeUnit)
-    case list(subject: [UInt8])
+    /// `SESSION LIST`.
+    case sessionsOfSubject([UInt8])
     /// DBSIZE of one group.
-    case count
+    case keyCount
     /// One page of one group's keys.
     case scan(ScanAction)
     case policies
@@ -110,7 +112,7 @@ package struct ScanAction: Sendable {
     package var count: Int
     package var pattern: GlobPattern?
     /// `false` if the TYPE option names anything but `string`, the only supported type.
-    package var isTypeMatched: Bool
+    package var includesStrings: Bool
 }
 
 /// `SESSION VALIDATE` and `GET`.

@@ -34,7 +34,7 @@ extension RequestReader {
         )
         return .keyed(
             slot: id.handle.slot,
-            action: .write(.challenge(request), .challenge)
+            action: .write(.challenge(request), .nullIfNoSession)
         )
     }
 
@@ -58,7 +58,7 @@ extension RequestReader {
             challenge: challenge,
             key: secrets.digest(ofSecret: key)
         )
-        return .keyed(slot: id.handle.slot, action: .write(.prove(proof), .field))
+        return .keyed(slot: id.handle.slot, action: .write(.prove(proof), .nullIfNoSession))
     }
 
     /// Reads a P-256 public key: a point of 65 bytes (SEC 1, uncompressed) in base64url.

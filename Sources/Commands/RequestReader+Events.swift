@@ -143,7 +143,8 @@ extension RequestReader {
             let command = try Command(from: &reader)
             try reader.expectEnd()
             switch command {
-            case .audited, .report: return .keyed(slot: 0, action: .write(command, .policy))
+            case .audited, .report:
+                return .keyed(slot: 0, action: .write(command, .okOrPolicyConflict))
             default: throw .invalid("not a command that records an event")
             }
         } catch {

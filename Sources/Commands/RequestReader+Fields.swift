@@ -45,7 +45,7 @@ extension RequestReader {
         )
         set.ifVersion = options.version
         set.request = options.request
-        return .keyed(slot: id.handle.slot, action: .write(.setFields(set), .field))
+        return .keyed(slot: id.handle.slot, action: .write(.setFields(set), .nullIfNoSession))
     }
 
     /// `SESSION UNSET id [REQ r] f ...`
@@ -61,7 +61,7 @@ extension RequestReader {
             names: names.map { $0[...] }
         )
         unset.request = options.request
-        return .keyed(slot: id.handle.slot, action: .write(.unsetFields(unset), .field))
+        return .keyed(slot: id.handle.slot, action: .write(.unsetFields(unset), .nullIfNoSession))
     }
 
     /// `SESSION TAKE id [REQ r] f`
@@ -77,7 +77,7 @@ extension RequestReader {
             name: names[0][...]
         )
         take.request = options.request
-        return .keyed(slot: id.handle.slot, action: .write(.takeField(take), .field))
+        return .keyed(slot: id.handle.slot, action: .write(.takeField(take), .nullIfNoSession))
     }
 
     private struct FieldOptions {

@@ -30,7 +30,7 @@ extension RequestReader {
             lease: Milliseconds(UInt64(lease)),
             waits: waits
         )
-        return .keyed(slot: id.handle.slot, action: .write(.lock(lock), .field))
+        return .keyed(slot: id.handle.slot, action: .write(.lock(lock), .nullIfNoSession))
     }
 
     /// `SESSION UNLOCK id fence`
@@ -43,7 +43,7 @@ extension RequestReader {
             digest: secrets.digest(ofSecret: id.secret),
             fence: UInt64(fence)
         )
-        return .keyed(slot: id.handle.slot, action: .write(.unlock(unlock), .field))
+        return .keyed(slot: id.handle.slot, action: .write(.unlock(unlock), .nullIfNoSession))
     }
 
     /// Reads the number after `REQ`.

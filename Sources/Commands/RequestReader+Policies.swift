@@ -22,8 +22,8 @@ package enum PolicyCommand: Sendable {
     /// The request for one group.
     package var action: Action {
         switch self {
-        case .set(let policy): .write(.setPolicy(policy), .policy)
-        case .end(let end): .write(.endPolicy(end), .policy)
+        case .set(let policy): .write(.setPolicy(policy), .okOrPolicyConflict)
+        case .end(let end): .write(.endPolicy(end), .okOrPolicyConflict)
         case .list: .read(.policies)
         }
     }

@@ -59,7 +59,7 @@ extension RequestReader {
         let reply = RotationReply(old: old, new: new, secrets: secrets)
         return .keyed(
             slot: old.handle.slot,
-            action: .write(.rotate(rotate), .rotated(reply))
+            action: .write(.rotate(rotate), .rotatedSession(reply))
         )
     }
 }
@@ -78,7 +78,7 @@ package struct RotationReply: Sendable {
 
     /// Returns the new id; `nil` if its secret cannot be decrypted, which means that the data is
     /// damaged.
-    func id(of rotated: Rotated) -> SessionID? {
+    func newID(from rotated: Rotated) -> SessionID? {
         if rotated.successor == new.handle { return new }
         return secrets.open(Array(rotated.sealedSecret), of: rotated.successor, for: old)
     }

@@ -39,7 +39,7 @@ extension RequestReader {
         create.handle = id.handle
         create.digest = secrets.digest(ofSecret: id.secret)
         try checkSize(create)
-        return .keyed(slot: slot, action: .write(.create(create), .created(id)))
+        return .keyed(slot: slot, action: .write(.create(create), .createdSession(id)))
     }
 
     /// Reads an option and its value. Returns the number of extra arguments consumed: 1 for MAX,
@@ -177,7 +177,7 @@ extension RequestReader {
                 throw .syntax
             }
         }
-        return .keyed(slot: id.handle.slot, action: .write(.renew(renew), .renewed))
+        return .keyed(slot: id.handle.slot, action: .write(.renew(renew), .renewedSession))
     }
 
     /// `SESSION REVOKE id|handle [REASON r] [BY actor]`
@@ -195,19 +195,19 @@ extension RequestReader {
         var revoke = RevokeSession(handle: handle, digest: digest)
         var unusedExcept: SessionHandle?
         try revocationOptions(frame, &revoke.note, except: &unusedExcept, takesExcept: false)
-        return .keyed(slot: handle.slot, action: .write(.revoke(revoke), .revoked))
+        return .keyed(slot: handle.slot, action: .write(.revoke(revoke), .revokedCount))
     }
 
     /// `SESSION REVOKEALL subject [EXCEPT id|handle] [REASON r] [BY actor]`
     func revokeAll(_ frame: RequestFrame) throws(RequestError) -> Operation {
         var revoke = RevokeSubject(subject: try subject(frame)[...])
         try revocationOptions(frame, &revoke.note, except: &revoke.except, takesExcept: true)
-        return .keyed(slot: slot(frame, 2), action: .write(.revokeAll(revoke), .revoked))
+        return .keyed(slot: slot(frame, 2), action: .write(.revokeAll(revoke), .revokedCount))
     }
 
     func list(_ frame: RequestFrame) throws(RequestError) -> Operation {
         let subject = try subject(frame)
-        return .keyed(slot: slot(frame, 2), action: .read(.list(subject: subject)))
+        return .keyed(slot: slot(frame, 2), action: .read(.sessionsOfSubject(subject)))
     }
 
     private func revocationOptions(

@@ -28,6 +28,6 @@ extension RequestReader {
     }
 
     package static func action(raisingLevelTo level: ClusterLevel) -> Action {
-        .write(.raiseLevel(level), .status)
+        .write(.raiseLevel(level), .okOrNull)
     }
 }

@@ -23,7 +23,7 @@ package enum UsersRequest: Sendable {
     package var action: Action {
         switch self {
         case .list: .read(.users)
-        case .command(let command): .write(.user(command), .status)
+        case .command(let command): .write(.user(command), .okOrNull)
         }
     }
 }

@@ -10,7 +10,7 @@ extension RequestReader {
     }
 
     func getdel(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        try keyed(frame) { .write(.getAndDelete($0), .value) }
+        try keyed(frame) { .write(.getAndDelete($0), .valueOrNull) }
     }
 
     func strlen(_ frame: RequestFrame) throws(RequestError) -> Operation {
@@ -64,8 +64,8 @@ extension RequestReader {
         }
         if keepsExpiry { set.expiry = .keep }
         if let expiry { set.expiry = try expiryChange(frame, expiry, "set") }
-        let reply: WriteReply = set.reply == .oldValue ? .value : .status
-        return .keyed(slot: slot(frame, 1), action: .write(.set(set), reply))
+        let format: ReplyFormat = set.reply == .oldValue ? .valueOrNull : .okOrNull
+        return .keyed(slot: slot(frame, 1), action: .write(.set(set), format))
     }
 
     func setnx(_ frame: RequestFrame) throws(RequestError) -> Operation {
@@ -74,7 +74,7 @@ extension RequestReader {
             value: try value(frame, 2),
             condition: .ifAbsent
         )
-        return .keyed(slot: slot(frame, 1), action: .write(.set(set), .stored))
+        return .keyed(slot: slot(frame, 1), action: .write(.set(set), .oneOrZero))
     }
 
     func setex(_ frame: RequestFrame) throws(RequestError) -> Operation {
@@ -97,7 +97,7 @@ extension RequestReader {
             value: try value(frame, 3),
             expiry: .to(.after(duration))
         )
-        return .keyed(slot: slot(frame, 1), action: .write(.set(set), .status))
+        return .keyed(slot: slot(frame, 1), action: .write(.set(set), .okOrNull))
     }
 
     /// `GETEX key [EX s|PX ms|EXAT s|PXAT ms|PERSIST]`
@@ -122,7 +122,7 @@ extension RequestReader {
         if let expiry { change = try expiryChange(frame, expiry, "getex") }
         return .keyed(
             slot: slot(frame, 1),
-            action: .write(.getAndExpire(key, change), .value)
+            action: .write(.getAndExpire(key, change), .valueOrNull)
         )
     }
 
@@ -206,7 +206,7 @@ extension RequestReader {
             position: cursor.position,
             count: 10,
             pattern: nil,
-            isTypeMatched: true
+            includesStrings: true
         )
         var index = 2
         while index < frame.count {
@@ -223,7 +223,7 @@ extension RequestReader {
                 guard count >= 1 else { throw .syntax }
                 scan.count = min(Int(clamping: count), RequestBounds.scanKeysMax)
             } else if frame.equals(index, "TYPE") {
-                scan.isTypeMatched = frame.equals(index + 1, "STRING")
+                scan.includesStrings = frame.equals(index + 1, "STRING")
             } else {
                 throw .syntax
             }

@@ -45,7 +45,7 @@ struct InMemoryGroup {
     private mutating func execute(_ operation: MultiGroupOperation) -> RESPValue {
         switch operation {
         case .keys(let command, let keys): return execute(command.action(keys))
-        case .count: return execute(.read(.count))
+        case .count: return execute(.read(.keyCount))
         case .scan(_, let scan): return execute(.read(.scan(scan)))
         case .policy(.set(var policy)):
             if policy.revision == 0 { policy.revision = index + 1 }

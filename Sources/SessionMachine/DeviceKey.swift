@@ -105,7 +105,7 @@ extension SessionMachine {
     mutating func apply(_ request: ChallengeSession) -> Outcome {
         withLiveSession(request.handle, request.digest) { machine, record in
             machine.changeBinding(of: record) { binding, time in
-                guard let latest = binding.key?.latest else { return .refused(.noKey) }
+                guard let latest = binding.key?.latest else { return .refused(.noDeviceKey) }
                 if case .open(let challenge, let end) = latest,
                     end > time.advanced(by: Limits.challengeReuseThreshold)
                 {
@@ -123,7 +123,7 @@ extension SessionMachine {
     mutating func apply(_ proof: ProveSession) -> Outcome {
         withLiveSession(proof.handle, proof.digest) { machine, record in
             machine.changeBinding(of: record) { binding, time in
-                guard var key = binding.key else { return .refused(.noKey) }
+                guard var key = binding.key else { return .refused(.noDeviceKey) }
                 let isProven =
                     key.hash == proof.key
                     && (key.prove(\.latest, proof.challenge, at: time)

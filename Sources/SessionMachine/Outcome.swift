@@ -49,7 +49,7 @@ package enum Outcome: Equatable, Sendable {
     /// The session has ended, permanently.
     case ended(SessionEnd)
     /// There is no such session, or the secret is wrong.
-    case unknown
+    case sessionNotFound
     /// The command cannot be applied.
     case refused(Refusal)
 }
@@ -59,13 +59,13 @@ package enum Refusal: Equatable, Sendable {
     /// A string, the total size of all strings, or the number of fields exceeds its limit.
     case tooLarge
     /// A session's lifetime or a lock's lease was zero.
-    case noLifetime
+    case zeroLifetime
     /// All record ids are in use.
-    case full
+    case recordLimitReached
     /// The request id was already used for another kind of request.
     case requestReused
     /// `Limits.rotations` is reached.
-    case rotatedTooOften
+    case rotationLimitReached
     /// The command names a policy that does not exist.
     case unknownPolicy
     /// `Limits.policies` is reached.
@@ -73,13 +73,13 @@ package enum Refusal: Equatable, Sendable {
     /// `Limits.users` is reached.
     case tooManyUsers
     /// The previous policy change is still being applied to all sessions; a retry will succeed.
-    case sweeping
+    case policyChangeInProgress
     /// The policy binds sessions to properties that this login does not have.
-    case unbound(Mismatch)
+    case bindingValueMissing(Mismatch)
     /// The policy does not allow the session's binding to change.
-    case bound
+    case bindingMismatch
     /// The session was created without a device key.
-    case noKey
+    case noDeviceKey
 }
 
 /// How a session ended.

@@ -102,19 +102,21 @@ extension SessionMachine {
         guard rotate.sealedSecret.count <= Limits.sealedSecretBytes else {
             return .refused(.tooLarge)
         }
-        guard let record = unexpiredRecord(rotate.handle, rotate.digest) else { return .unknown }
+        guard let record = unexpiredRecord(rotate.handle, rotate.digest) else {
+            return .sessionNotFound
+        }
         let payload = records.payload(record)
         guard records.kind(record) == .session else { return outcomeForEndedID(rotate, payload) }
         let successorHash = hash(rotate.successor)
         guard unexpiredRecord(rotate.successor, hash: successorHash) == nil else {
             return .handleTaken
         }
-        guard !records.isFull else { return .refused(.full) }
+        guard !records.isFull else { return .refused(.recordLimitReached) }
         let old = SessionView(payload: payload)
         if let client = rotate.client, let refusal = refusal(of: old, boundTo: client) {
             return .refused(refusal)
         }
-        guard old.rotations < Limits.rotations else { return .refused(.rotatedTooOften) }
+        guard old.rotations < Limits.rotations else { return .refused(.rotationLimitReached) }
         let successor = SessionLayout.successor(of: old, by: rotate, time, nextSequence)
         let view = SessionView(payload: successor)
         // The new address and user agent may push the session over its size limit.
@@ -139,9 +141,9 @@ extension SessionMachine {
     private func refusal(of session: SessionView, boundTo client: ClientInfo) -> Refusal? {
         let policy = policy(of: session)
         let missing = policy.missing(in: client)
-        guard missing.isEmpty else { return .unbound(missing) }
+        guard missing.isEmpty else { return .bindingValueMissing(missing) }
         let mismatch = policy.binding.mismatch(of: session, client, at: time).subtracting(.key)
-        return policy.binding.action == .refuse && !mismatch.isEmpty ? .bound : nil
+        return policy.binding.action == .refuse && !mismatch.isEmpty ? .bindingMismatch : nil
     }
 
     private func link(from old: SessionView, by rotate: RotateSession) -> SuccessorLink {

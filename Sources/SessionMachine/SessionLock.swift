@@ -75,7 +75,7 @@ struct SessionLock: Equatable, Sendable {
 
 extension SessionMachine {
     mutating func apply(_ lock: LockSession) -> Outcome {
-        guard lock.lease > .zero else { return .refused(.noLifetime) }
+        guard lock.lease > .zero else { return .refused(.zeroLifetime) }
         return withLiveSession(lock.handle, lock.digest) { $0.lock($1, lock) }
     }
 

@@ -12,7 +12,7 @@ extension SessionMachine {
                 return .conflict(existing.policy.revision)
             }
         }
-        guard sweep == nil else { return .refused(.sweeping) }
+        guard sweep == nil else { return .refused(.policyChangeInProgress) }
         var record = existing ?? PolicyRecord(policy: policy, changedAt: time)
         record.policy = policy
         record.policy.name = Array(policy.name)[...]
@@ -29,7 +29,7 @@ extension SessionMachine {
         var record =
             policies.record(named: end.name) ?? PolicyRecord(policy: policy, changedAt: time)
         if end.request != nil, record.endRequest == end.request { return .ok }
-        guard sweep == nil else { return .refused(.sweeping) }
+        guard sweep == nil else { return .refused(.policyChangeInProgress) }
         record.endedBelowSequence = nextSequence
         record.endedAt = time
         record.note = end.note.copied

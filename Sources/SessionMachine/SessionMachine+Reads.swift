@@ -90,7 +90,7 @@ extension SessionMachine {
             view.isReportDue(at: request.now)
             ? request.misuse(.mismatch(mismatch)) : FollowUp.answer
         if binding.action == .warn {
-            validation.warning = mismatch
+            validation.toleratedMismatch = mismatch
             if report != .answer, validation.followUp != .logTime { validation.followUp = report }
         } else {
             validation.status = .mismatch(view, mismatch, binding.action)
@@ -114,7 +114,7 @@ extension SessionMachine {
             validation.followUp = .logTime
             validation.mustBeLogged = true
         }
-        validation.rotatedIDLogin = end.login
+        validation.oldIDLogin = end.login
         return validation
     }
 
@@ -222,9 +222,9 @@ package struct Validation: Sendable {
     package var mustBeLogged = false
     /// The login of the presented id if that id has been rotated; it caps the id's rights. The
     /// holder should be given the successor id.
-    package var rotatedIDLogin: Login?
+    package var oldIDLogin: Login?
     /// The properties that do not match the session's binding, if the policy only warns.
-    package var warning: Mismatch?
+    package var toleratedMismatch: Mismatch?
     /// When the policy requires a new id.
     package var rotatesAt: MachineTime?
 

@@ -8,7 +8,7 @@ extension SessionMachine {
     /// Creates a session. A retry returns the session that the first attempt created.
     mutating func apply(_ create: CreateSession) -> Outcome {
         guard isStorable(create) else { return .refused(.tooLarge) }
-        guard create.lifetime != .zero else { return .refused(.noLifetime) }
+        guard create.lifetime != .zero else { return .refused(.zeroLifetime) }
         let handleHash = hash(create.handle)
         if let existing = unexpiredRecord(create.handle, hash: handleHash) {
             return outcomeForExistingHandle(create, existing)
@@ -17,8 +17,8 @@ extension SessionMachine {
             return .refused(.unknownPolicy)
         }
         let missing = policy.missing(in: create)
-        guard missing.isEmpty else { return .refused(.unbound(missing)) }
-        guard !records.isFull else { return .refused(.full) }
+        guard missing.isEmpty else { return .refused(.bindingValueMissing(missing)) }
+        guard !records.isFull else { return .refused(.recordLimitReached) }
         let subjectHash = hash(create.subject)
         guard let evicted = enforceCap(for: create, under: policy, subjectHash: subjectHash) else {
             report(.limitReached, create)
@@ -70,7 +70,7 @@ extension SessionMachine {
     }
 
     private mutating func renew(_ record: RecordID, _ renew: RenewSession) -> Outcome {
-        guard renew.lifetime != .zero else { return .refused(.noLifetime) }
+        guard renew.lifetime != .zero else { return .refused(.zeroLifetime) }
         var payload = records.payload(record)
         let old = SessionView(payload: payload)
         let policy = policy(of: old)
@@ -127,13 +127,13 @@ extension SessionMachine {
     }
 
     /// Applies `command` to the live session with this handle and secret or, in the grace period of
-    /// a rotated id, to its successor. If there is no such session, returns `unknown` or `ended`.
+    /// a rotated id, to its successor. Without one, returns `sessionNotFound` or `ended`.
     mutating func withLiveSession(
         _ handle: SessionHandle,
         _ digest: SecretDigest,
         _ command: (inout SessionMachine, RecordID) -> Outcome
     ) -> Outcome {
-        guard let record = unexpiredRecord(handle, digest) else { return .unknown }
+        guard let record = unexpiredRecord(handle, digest) else { return .sessionNotFound }
         guard records.kind(record) == .tombstone else { return command(&self, record) }
         let tombstone = TombstoneView(payload: records.payload(record))
         guard let live = liveSuccessor(inGrace: tombstone) else { return .ended(tombstone.end) }

@@ -21,7 +21,7 @@ extension SessionMachine {
             let payload = ValueLayout.payload(key: set.key, value: set.value)
             records.replace(existing, with: payload, deadline: deadline)
         } else {
-            guard !records.isFull else { return .refused(.full) }
+            guard !records.isFull else { return .refused(.recordLimitReached) }
             let payload = ValueLayout.payload(key: set.key, value: set.value)
             values.insert(records.insert(payload, deadline: deadline), hash: hash)
         }

@@ -263,7 +263,7 @@ extension Work {
         case (.session, .version(let version)): .session(.version(version))
         case (.session, .conflict(let version)): .session(.conflict(version))
         case (.session, .value(let value)): .session(.field(Self.number(value)))
-        case (.session, .unknown): .session(.unknown)
+        case (.session, .sessionNotFound): .session(.unknown)
         default: nil
         }
     }

@@ -377,7 +377,7 @@ struct RequestReaderTests {
             frame("SESSION", "SET", id, "REQ", "5", "IFVERSION", "3", "REQ", "x", "IFVERSION", "y")
         )
         guard case .keyed(let operation) = read,
-            case .write(.setFields(let set), .field) = operation.action
+            case .write(.setFields(let set), .nullIfNoSession) = operation.action
         else {
             Issue.record("not a set")
             return
@@ -396,7 +396,7 @@ struct RequestReaderTests {
         let cases = [(id.text, digest), (id.handle.text, nil)]
         for (word, expected) in cases {
             guard case .keyed(let operation) = try read(frame("SESSION", "REVOKE", word)),
-                case .write(.revoke(let revoke), .revoked) = operation.action
+                case .write(.revoke(let revoke), .revokedCount) = operation.action
             else {
                 Issue.record("no logout")
                 return
@@ -413,7 +413,7 @@ struct RequestReaderTests {
             let line = "SESSION LOCK \(id) 5\(words)"
             let arguments = line.split(separator: " ").map { Array($0.utf8) }
             guard case .keyed(let operation) = try read(RequestFrame(arguments: arguments)),
-                case .write(.lock(let lock), .field) = operation.action
+                case .write(.lock(let lock), .nullIfNoSession) = operation.action
             else {
                 Issue.record("no lock")
                 return
@@ -429,7 +429,7 @@ struct RequestReaderTests {
         let new = Self.sessionID(2)
         let read = try read(frame("SESSION", "ROTATE", old.text, "ID", new.text, "GRACE", "9"))
         guard case .keyed(let operation) = read,
-            case .write(.rotate(let rotate), .rotated) = operation.action
+            case .write(.rotate(let rotate), .rotatedSession) = operation.action
         else {
             Issue.record("not a rotation")
             return

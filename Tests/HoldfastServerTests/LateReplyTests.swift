@@ -60,7 +60,7 @@ struct LateReplyTests {
         let read = GroupRequest(
             group: group.id,
             slot: 0,
-            action: .read(.count),
+            action: .read(.keyCount),
             target: bench.target(0)
         )
         let now = WallClock.now()

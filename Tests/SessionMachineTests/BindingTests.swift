@@ -113,7 +113,7 @@ struct BindingTests {
         machine.at(500_000)
         let elsewhere = validation(machine, ip: "198.51.100.1")
         #expect(mismatch(elsewhere) == [])
-        #expect(elsewhere.warning == .address)
+        #expect(elsewhere.toleratedMismatch == .address)
         guard case .logMisuse(let misuse) = elsewhere.followUp else {
             Issue.record("the mismatch was not logged")
             return
@@ -130,7 +130,7 @@ struct BindingTests {
             $0.proofEvery = .seconds(60)
         }
         let refused = machine.apply(.create(login(2, "bob")))
-        #expect(refused == .refused(.unbound([.address, .agent, .key])))
+        #expect(refused == .refused(.bindingValueMissing([.address, .agent, .key])))
     }
 
     @Test("a new login changes the binding, but only with the current id")
@@ -149,7 +149,10 @@ struct BindingTests {
             Issue.record("not rotated")
             return
         }
-        #expect(rotate(2, to: 3, ClientInfo(agent: bytes("curl"))) == .refused(.unbound(.address)))
+        #expect(
+            rotate(2, to: 3, ClientInfo(agent: bytes("curl")))
+                == .refused(.bindingValueMissing(.address))
+        )
         #expect(machine.session(handle(2))?.ip == home.ip)
         #expect(machine.session(handle(2))?.agent == home.agent)
         #expect(machine.session(handle(2))?.subject == bytes("alice"))
@@ -227,7 +230,7 @@ struct BindingTests {
             rotate.client = ClientInfo(ip: bytes(ip), agent: bytes("curl"))
             return machine.apply(.rotate(rotate))
         }
-        #expect(rotate(to: 2, ip: "198.51.100.1") == .refused(.bound))
+        #expect(rotate(to: 2, ip: "198.51.100.1") == .refused(.bindingMismatch))
         guard case .rotated = rotate(to: 2, ip: "192.0.2.99") else {
             Issue.record("the same network")
             return

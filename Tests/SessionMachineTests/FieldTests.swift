@@ -144,7 +144,7 @@ struct FieldTests {
         for command in [set(1, field("a", "late")), unset("a"), take("a")] {
             #expect(machine.apply(command) == .ended(.revoked))
         }
-        #expect(machine.apply(set(2, field("a", "nobody"))) == .unknown)
+        #expect(machine.apply(set(2, field("a", "nobody"))) == .sessionNotFound)
         #expect(machine.gauges == before)
         #expect(machine.session(handle(1)) == nil)
     }
@@ -153,7 +153,7 @@ struct FieldTests {
     func secret() {
         var machine = machine()
         let wrong = SetFields(handle: handle(1), digest: digest(2), fields: [field("a", "x")])
-        #expect(machine.apply(.setFields(wrong)) == .unknown)
+        #expect(machine.apply(.setFields(wrong)) == .sessionNotFound)
         #expect(fields(of: machine) == ["a=1", "b=2"])
     }
 

@@ -42,10 +42,13 @@ struct LimitTests {
             tamper(&payloads, \.count) { $0 = Limits.recordSlots }
         }
         #expect(machine.records.isFull)
-        #expect(machine.apply(.set(SetValue(key: key("new"), value: []))) == .refused(.full))
-        #expect(machine.apply(.create(login(2, "bob"))) == .refused(.full))
+        #expect(
+            machine.apply(.set(SetValue(key: key("new"), value: [])))
+                == .refused(.recordLimitReached)
+        )
+        #expect(machine.apply(.create(login(2, "bob"))) == .refused(.recordLimitReached))
         let evicting = login(2, "alice", cap: .evictAbove(1))
-        #expect(machine.apply(.create(evicting)) == .refused(.full))
+        #expect(machine.apply(.create(evicting)) == .refused(.recordLimitReached))
         #expect(machine.status(1) == .valid)
         #expect(machine.status(2) == .unknown)
         #expect(machine.apply(.set(SetValue(key: key("old"), value: bytes("2")))) == .ok)

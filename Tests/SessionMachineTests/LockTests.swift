@@ -126,7 +126,7 @@ struct LockTests {
 
     @Test("the lock ends with its session, and a lock with a lease of zero is refused")
     mutating func ends() {
-        #expect(lock(1, lease: 0) == .refused(.noLifetime))
+        #expect(lock(1, lease: 0) == .refused(.zeroLifetime))
         _ = lock(1)
         _ = machine.apply(.revoke(RevokeSession(handle: handle(1))))
         #expect(lock(1) == .ended(.revoked))

@@ -50,7 +50,7 @@ private struct Histories {
             command = .create(create)
         }
         let outcome = machine.apply(command)
-        if outcome == .refused(.sweeping) {
+        if outcome == .refused(.policyChangeInProgress) {
             tally["sweeping", default: 0] += 1
             return
         }
@@ -194,7 +194,7 @@ private struct Histories {
         if let live = model.liveHandle(of: handle, inGrace: true), let session = model.session(live)
         {
             guard case .valid(let view) = answer.status else { return false }
-            let login = answer.rotatedIDLogin.map { view.login.limited(to: $0) }
+            let login = answer.oldIDLogin.map { view.login.limited(to: $0) }
             return login == model.login(of: handle) && view.info == session.info
         }
         guard machine.session(handle) == nil, isUnknown(handle, digest(77)) else { return false }
@@ -254,7 +254,7 @@ private struct Histories {
             case .ended(.expired): "expired"
             case .ended(.revoked): "revoked"
             case .ended(.rotated): "rotated"
-            case .unknown: "unknown"
+            case .sessionNotFound: "unknown"
             case .refused: "refused"
             }
         return "\(name) \(word)"

@@ -117,7 +117,7 @@ struct PlainMachine {
         case .create(let create): return apply(create)
         case .rotate(let rotate): return apply(rotate)
         case .lock(let lock):
-            guard lock.lease > .zero else { return .refused(.noLifetime) }
+            guard lock.lease > .zero else { return .refused(.zeroLifetime) }
             return onLive(lock.handle, lock.digest) { $0.lock(lock, $1) }
         case .unlock(let unlock):
             return onLive(unlock.handle, unlock.digest) { $0.unlock(unlock.fence, $1) }
@@ -158,9 +158,9 @@ struct PlainMachine {
             for misuse in misuses { report(misuse) }
             return .ok
         case .challenge(let request):
-            return onLive(request.handle, request.digest) { _, _ in .refused(.noKey) }
+            return onLive(request.handle, request.digest) { _, _ in .refused(.noDeviceKey) }
         case .prove(let proof):
-            return onLive(proof.handle, proof.digest) { _, _ in .refused(.noKey) }
+            return onLive(proof.handle, proof.digest) { _, _ in .refused(.noDeviceKey) }
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end):
             guard policy(end.name) != nil else { return .refused(.unknownPolicy) }
@@ -190,7 +190,7 @@ extension PlainMachine {
     }
 
     private mutating func apply(_ create: CreateSession) -> Outcome {
-        guard create.lifetime != .zero else { return .refused(.noLifetime) }
+        guard create.lifetime != .zero else { return .refused(.zeroLifetime) }
         switch entries[create.handle] {
         case .tombstone(let tombstone):
             return tombstone.digest == create.digest ? .ended(tombstone.end) : .handleTaken
@@ -244,7 +244,7 @@ extension PlainMachine {
     private mutating func apply(_ renew: RenewSession) -> Outcome {
         let policies = policies
         let outcome = onLive(renew.handle, renew.digest) { session, time in
-            guard renew.lifetime != .zero else { return .refused(.noLifetime) }
+            guard renew.lifetime != .zero else { return .refused(.zeroLifetime) }
             let policy = policies[Self.name(session.create.policy)]
             session.lastTouch = time
             if let idle = renew.idle { session.idle = Self.idle(idle.count, policy) }
@@ -294,14 +294,14 @@ extension PlainMachine {
         _ body: (inout Session, MachineTime) -> Outcome
     ) -> Outcome {
         guard let entry = entries[handle], self.digest(of: entry) == digest else {
-            return .unknown
+            return .sessionNotFound
         }
         if let live = liveHandle(of: handle, inGrace: true), var session = session(live) {
             let outcome = body(&session, time)
             entries[live] = .session(session)
             return outcome
         }
-        guard case .tombstone(let tombstone) = entry else { return .unknown }
+        guard case .tombstone(let tombstone) = entry else { return .sessionNotFound }
         return .ended(tombstone.end)
     }
 
@@ -333,7 +333,7 @@ extension PlainMachine {
 
     private mutating func apply(_ rotate: RotateSession) -> Outcome {
         guard let entry = entries[rotate.handle], digest(of: entry) == rotate.digest else {
-            return .unknown
+            return .sessionNotFound
         }
         switch entry {
         case .session(var session):

@@ -82,7 +82,10 @@ struct PolicyTests {
         machine.time = .test(500_000)
         #expect(machine.status(1) == .expired)
         #expect(machine.list(bytes("alice")).isEmpty)
-        #expect(machine.apply(.setPolicy(policy("b"))) == .refused(.sweeping), "one at a time")
+        #expect(
+            machine.apply(.setPolicy(policy("b"))) == .refused(.policyChangeInProgress),
+            "one at a time"
+        )
         #expect(machine.nextDeadline == .zero, "the leader continues the sweep")
         machine.at(500_001)
         #expect(machine.sweep == nil)

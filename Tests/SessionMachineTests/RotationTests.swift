@@ -72,8 +72,8 @@ struct RotationTests {
             return
         }
         #expect(view.handle == handle(2))
-        #expect(inGrace.rotatedIDLogin == Login(assurance: 1, at: .test(0)))
-        #expect(validation(2, of: machine).rotatedIDLogin == nil)
+        #expect(inGrace.oldIDLogin == Login(assurance: 1, at: .test(0)))
+        #expect(validation(2, of: machine).oldIDLogin == nil)
         machine.at(30_000)
         #expect(machine.status(1) == .revoked)
         #expect(machine.status(2) == .valid)
@@ -163,7 +163,7 @@ struct RotationTests {
         #expect(machine.apply(rotate(1, to: 1)) == .handleTaken)
         _ = machine.apply(rotate(1, to: 2))
         #expect(machine.apply(.create(login(1, "alice"))) == .ended(.rotated))
-        #expect(machine.apply(rotate(3, to: 4)) == .unknown)
+        #expect(machine.apply(rotate(3, to: 4)) == .sessionNotFound)
     }
 
     /// The successor has ended, its tombstone has expired, and another session uses its handle.
@@ -214,7 +214,7 @@ struct RotationTests {
         }
         #expect(view.assurance == 2)
         let first = Login(assurance: 1, at: .test(0))
-        #expect(validation(1, of: machine).rotatedIDLogin == first)
+        #expect(validation(1, of: machine).oldIDLogin == first)
         #expect(
             machine.apply(rotate(1, to: 3)) == .ended(.rotated),
             "it does not get the secret of the new login"
@@ -223,8 +223,8 @@ struct RotationTests {
         _ = machine.apply(rotate(2, to: 4))
         #expect(machine.apply(rotate(2, to: 5, assurance: 3)) == .ended(.rotated))
         #expect(machine.session(handle(4))?.assurance == 2)
-        #expect(validation(1, of: machine).rotatedIDLogin == first, "over two rotations")
-        #expect(validation(2, of: machine).rotatedIDLogin == Login(assurance: 2, at: .test(0)))
+        #expect(validation(1, of: machine).oldIDLogin == first, "over two rotations")
+        #expect(validation(2, of: machine).oldIDLogin == Login(assurance: 2, at: .test(0)))
     }
 
     /// A user may log in again because an id was copied.
@@ -238,7 +238,7 @@ struct RotationTests {
         _ = machine.apply(rotate(1, to: 2, assurance: 1))
         let view = try #require(machine.session(handle(2)))
         #expect(view.loggedInAt == .test(time))
-        #expect(validation(1, of: machine).rotatedIDLogin == Login(assurance: 1, at: .test(0)))
+        #expect(validation(1, of: machine).oldIDLogin == Login(assurance: 1, at: .test(0)))
         switch machine.apply(rotate(1, to: 3)) {
         case .rotated(let rotated):
             #expect(rotated.sealedSecret == [], "both logins have the same time")
@@ -284,7 +284,7 @@ struct RotationTests {
         for number in 1...count { _ = machine.apply(rotate(number, to: number + 1, grace: 0)) }
         #expect(machine.counters.rotated == UInt64(count))
         let last = rotate(count + 1, to: count + 2)
-        #expect(machine.apply(last) == .refused(.rotatedTooOften))
+        #expect(machine.apply(last) == .refused(.rotationLimitReached))
         #expect(machine.apply(.revoke(RevokeSession(handle: handle(1)))) == .revoked(1))
     }
 

@@ -83,7 +83,7 @@ struct SessionCommandTests {
 
     @Test("a login without a lifetime, or too large, is refused")
     mutating func refused() {
-        #expect(apply(.create(login(1, "alice", lifetime: 0))) == .refused(.noLifetime))
+        #expect(apply(.create(login(1, "alice", lifetime: 0))) == .refused(.zeroLifetime))
         var large = login(1, "alice")
         let value = [UInt8](repeating: 0, count: Limits.sessionBytes)
         large.fields = [SessionField(name: bytes("f"), value: value[...])]
@@ -159,7 +159,7 @@ struct SessionCommandTests {
         _ = apply(.create(login(1, "alice")))
         machine.at(500_000)
         let wrong = RenewSession(handle: handle(1), digest: digest(2), idle: nil, lifetime: nil)
-        #expect(apply(.renew(wrong)) == .unknown)
+        #expect(apply(.renew(wrong)) == .sessionNotFound)
         #expect(view(1)?.lastTouch == .test(0))
         var renew = RenewSession(handle: handle(1), digest: digest(1), idle: nil, lifetime: nil)
         guard case .renewed(let kept) = apply(.renew(renew)) else {
@@ -177,11 +177,11 @@ struct SessionCommandTests {
         #expect(changed.idleExpiresAt == nil)
         #expect(changed.expiresAt == .test(501_000))
         renew.lifetime = .zero
-        #expect(apply(.renew(renew)) == .refused(.noLifetime))
+        #expect(apply(.renew(renew)) == .refused(.zeroLifetime))
         machine.at(501_000)
         #expect(apply(.renew(renew)) == .ended(.expired))
         renew.handle = handle(9)
-        #expect(apply(.renew(renew)) == .unknown)
+        #expect(apply(.renew(renew)) == .sessionNotFound)
     }
 
     @Test("a revoked session returns the reason until its absolute deadline, then unknown")

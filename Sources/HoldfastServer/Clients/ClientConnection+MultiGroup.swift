@@ -153,7 +153,7 @@ extension ClientConnection {
         let status = reactor.node.board.snapshot()
         let ledGroups = status.indices.filter { status[$0].role == .leader }
         let frame = RequestFrame(arguments: [Array("DBSIZE".utf8)])
-        var parts = ledGroups.map { part(of: $0, .count, frame) }
+        var parts = ledGroups.map { part(of: $0, .keyCount, frame) }
         let localCount = parts.count
         var remoteLeaders: [NodeID] = []
         if port == .standalone {
@@ -165,7 +165,7 @@ extension ClientConnection {
             }
         }
         // Group 0 is a placeholder: each of these nodes counts all groups that it leads.
-        parts += remoteLeaders.map { _ in part(of: 0, .count, frame) }
+        parts += remoteLeaders.map { _ in part(of: 0, .keyCount, frame) }
         guard !parts.isEmpty else {
             writer.integer(0)
             return finishFront()

@@ -40,7 +40,7 @@ extension Reactor {
         case .applied(let outcome):
             guard case .write(_, let reply) = request.action else { return }
             // The session id is unknown and may be a guess. It is counted without an address.
-            if case .unknown = outcome { node.guesses.record([], at: now) }
+            if case .sessionNotFound = outcome { node.guesses.record([], at: now) }
             render(request.target) { $0.writeOutcome(outcome, as: reply) }
         case .readable(let validUntil):
             if case .backup = request.action { return beginBackup(request.target, group) }
