@@ -89,7 +89,7 @@ struct InMemoryGroup {
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))
             }
             writer.writeValidation(
-                runValidation(validate, validate.purpose.afterLogging),
+                runValidation(validate, validate.purpose.withoutCountingUse),
                 for: validate,
                 now: now
             )

@@ -7,19 +7,19 @@ struct ParkingLot: Sendable {
 
     var count: Int { parked.count }
 
-    /// Adds a request. Its timeout runs from its arrival at tick `since`, even if it is parked more
-    /// than once. Returns `false` if the queue is full.
-    mutating func park(_ request: Request, _ token: RequestToken, since: Int) -> Bool {
+    /// Adds a request. Its timeout runs from `arrivedAtTick`, even if it is parked more than once.
+    /// Returns `false` if the queue is full.
+    mutating func park(_ request: Request, _ token: RequestToken, arrivedAtTick: Int) -> Bool {
         guard parked.count < Limits.parkedRequestsMax else { return false }
-        parked.append(WaitingRequest(request: request, token: token, since: since))
+        parked.append(WaitingRequest(request: request, token: token, arrivedAtTick: arrivedAtTick))
         return true
     }
 
     /// Removes and returns the requests that arrived before tick `start`. Usually there are none.
     mutating func expire(before start: Int) -> [RequestToken] {
-        guard parked.contains(where: { $0.since < start }) else { return [] }
-        let expired = parked.filter { $0.since < start }.map(\.token)
-        parked.removeAll { $0.since < start }
+        guard parked.contains(where: { $0.arrivedAtTick < start }) else { return [] }
+        let expired = parked.filter { $0.arrivedAtTick < start }.map(\.token)
+        parked.removeAll { $0.arrivedAtTick < start }
         return expired
     }
 

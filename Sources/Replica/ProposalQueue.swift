@@ -17,14 +17,16 @@ struct Waiters: Sendable {
     /// One token per client write, in order. Client writes come first in the entry.
     var writes: [RequestToken] = []
     /// Validations that can be answered once the entry is applied.
-    var awaitingWrite: [(proof: SessionProof, token: RequestToken)] = []
+    var validationsToAnswer: [(proof: SessionProof, token: RequestToken)] = []
     /// Validations to repeat once the entry is applied, because its timestamp determines what else
     /// must be logged.
-    var awaitingTime: [(proof: SessionProof, token: RequestToken)] = []
+    var validationsToRestart: [(proof: SessionProof, token: RequestToken)] = []
 
     static let none = Waiters()
 
-    var tokens: [RequestToken] { writes + (awaitingWrite + awaitingTime).map(\.token) }
+    var tokens: [RequestToken] {
+        writes + (validationsToAnswer + validationsToRestart).map(\.token)
+    }
 }
 
 /// A leader's queued and proposed writes, including undecided proposals from earlier terms.
@@ -162,12 +164,12 @@ struct ProposalQueue: Sendable {
             switch next.followUp {
             case .answer: preconditionFailure("only validations that need the log are queued")
             case .logTime:
-                waiters.awaitingTime.append((next.proof, next.token))
+                waiters.validationsToRestart.append((next.proof, next.token))
                 continue
             case .logTouch: handles.append(next.proof.handle)
             case .logMisuse(let misuse): misuses.append(misuse)
             }
-            waiters.awaitingWrite.append((next.proof, next.token))
+            waiters.validationsToAnswer.append((next.proof, next.token))
         }
         followUps.removeFirst(taken.count)
         if !misuses.isEmpty { Command.misuse(misuses).encode(into: &commands) }

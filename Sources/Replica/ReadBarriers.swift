@@ -71,10 +71,10 @@ struct ReadBarriers: Sendable {
     /// can delay a read forever without ending the leadership.
     mutating func expire(before start: Int) -> [RequestToken] {
         var expired: [RequestToken] = []
-        for index in rounds.indices where rounds[index].reads.contains(where: { $0.since < start })
-        {
-            expired += rounds[index].reads.filter { $0.since < start }.map(\.token)
-            rounds[index].reads.removeAll { $0.since < start }
+        for index in rounds.indices
+        where rounds[index].reads.contains(where: { $0.arrivedAtTick < start }) {
+            expired += rounds[index].reads.filter { $0.arrivedAtTick < start }.map(\.token)
+            rounds[index].reads.removeAll { $0.arrivedAtTick < start }
         }
         rounds.removeAll(where: \.reads.isEmpty)
         return expired

@@ -6,38 +6,38 @@ import RaftCore
 import SessionMachine
 
 extension Replica {
-    /// Admits, redirects or parks a request that arrived at tick `since`.
+    /// Admits, redirects or parks a request.
     mutating func handle(
         _ request: Request,
         _ token: RequestToken,
-        since: Int,
+        arrivedAtTick: Int,
         _ effects: inout ReplicaEffects
     ) {
         guard raft.isLeader, !raft.isTransferring else {
             if let leader = remoteLeader {
                 effects.answer(token, .redirect(leader))
-            } else if !parkedRequests.park(request, token, since: since) {
+            } else if !parkedRequests.park(request, token, arrivedAtTick: arrivedAtTick) {
                 effects.answer(token, .overloaded)
             }
             return
         }
         // This node has just been elected, or a transfer was cancelled: earlier requests go first.
         if parkedRequests.count > 0 { unparkAll(&effects) }
-        admit(request, token, since: since, into: &effects)
+        admit(request, token, arrivedAtTick: arrivedAtTick, into: &effects)
     }
 
     /// Accepts a request on the leader.
     private mutating func admit(
         _ request: Request,
         _ token: RequestToken,
-        since: Int,
+        arrivedAtTick: Int,
         into effects: inout ReplicaEffects
     ) {
         switch request {
         case .write(let submitted):
             // Level 1 does not record the requesting user, so strip the user from the command.
             let omitsRequester = machine.level == .first && submitted.level == .first
-            let command = omitsRequester ? submitted.withoutRequester : submitted
+            let command = omitsRequester ? submitted.withoutAuditWrapper : submitted
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             if isMemoryFull, command.addsState { return effects.answer(token, .noMemory) }
@@ -45,7 +45,9 @@ extension Replica {
                 effects.answer(token, .overloaded)
             }
         case .read, .validate:
-            barriers.enqueue(WaitingRequest(request: request, token: token, since: since))
+            barriers.enqueue(
+                WaitingRequest(request: request, token: token, arrivedAtTick: arrivedAtTick)
+            )
         }
     }
 
@@ -79,7 +81,7 @@ extension Replica {
     /// Parks or redirects the queued writes and touches, which this node can no longer propose.
     mutating func parkQueued(_ effects: inout ReplicaEffects) {
         for (request, token) in proposals.takeQueued() {
-            handle(request, token, since: ticks, &effects)
+            handle(request, token, arrivedAtTick: ticks, &effects)
         }
     }
 
@@ -90,6 +92,6 @@ extension Replica {
 
     /// Admits, redirects or parks a request that was already waiting.
     mutating func handle(_ waiting: WaitingRequest, _ effects: inout ReplicaEffects) {
-        handle(waiting.request, waiting.token, since: waiting.since, &effects)
+        handle(waiting.request, waiting.token, arrivedAtTick: waiting.arrivedAtTick, &effects)
     }
 }

@@ -1,13 +1,20 @@
-// Applies committed entries to the state machine, in order and each once, and answers the requests
-// that wait for them. A turn (one batch of inputs, see `Replica`) has a budget of commands, so that
-// a backlog does not delay heartbeats. An entry is never split between turns.
+// Applies committed Raft entries to the state machine, in order and each once, and answers the
+// requests that wait for them. An entry holds a batch of commands and the leader's timestamp.
+//
+// The replica works in turns: it takes a batch of inputs, then produces its `effects`, such as
+// answers to clients. Each turn has a budget of commands to apply, so that a backlog does not delay
+// heartbeats. An entry is never split between turns.
+//
+// Applying also detects replicas that have diverged. After every Nth entry, called a checkpoint,
+// each replica sends a digest (hash) of its state to the leader. The leader appends the digests to
+// the log as one command, an attestation, and each replica that applies it compares its own digest.
 
 import Bytes
 import RaftCore
 import SessionMachine
 
 extension Replica {
-    /// Applies committed entries within this turn's budget.
+    /// Applies committed entries until none is left or this turn's budget is spent.
     mutating func applyCommitted(_ effects: inout ReplicaEffects) {
         while applied < committed, applyBudget > 0, !isStopped {
             applyBudget -= 1
@@ -15,104 +22,104 @@ extension Replica {
             applied = applied.next
             applyEntry(entry, &effects)
             snapshots.recordApplied(bytes: entry.payloadBytes)
-            if applied == checkpoints.next { recordCheckpoint() }
+            if applied == checkpoints.next { recordStateDigest() }
         }
     }
 
     /// Applies one entry and answers the requests that wait for it. Only the node that proposed an
     /// entry has such requests.
+    ///
+    /// Stops the replica if this release cannot apply the entry. If it skipped the entry instead,
+    /// it would diverge from the replicas that can.
     private mutating func applyEntry(_ entry: Entry, _ effects: inout ReplicaEffects) {
-        // If this node proposed a different entry at this index, that entry can never commit. Its
-        // requests get `.noLeader`, which means that they were not executed.
+        // If this node's own proposal for this index lost to another leader's entry, the proposal
+        // can never commit. Answer its requests with `.noLeader`: not executed, safe to retry.
         let waiters = proposals.takeWaiters(
             at: entry.position,
-            onOverwritten: { effects.answer($0, .noLeader) }
+            onOverwritten: { token in effects.answer(token, .noLeader) }
         )
+        // No-op and membership entries concern only Raft.
         guard case .command(let payload) = entry.content else { return }
         do {
-            var decoder = try EntryPayload(decoding: payload)
-            // Each command costs one unit of the budget; `applyCommitted` has subtracted the first.
-            applyBudget -= max(0, decoder.count - 1)
+            var batch = try EntryPayload(decoding: payload)
+            // `applyCommitted` charged one unit for this entry. Charge one more for each command
+            // after the first.
+            applyBudget -= max(0, batch.count - 1)
+            // Advance the state machine's clock to the entry's timestamp.
             machine.beginEntry(
-                at: decoder.time,
-                commandCount: decoder.count,
+                at: batch.time,
+                commandCount: batch.count,
                 index: entry.position.index.rawValue
             )
-            switch try decodeCommands(from: &decoder) {
-            case .commands(let commands):
-                applyCommands(commands, answering: waiters.writes, &effects)
-            case .unsupportedLevel(let level):
-                stop(.newerLevel(group, level, supported: highestLevel))
-            }
+            let commands = try decodeCommands(from: &batch)
+            applyCommands(commands, answering: waiters.writes, &effects)
+            resumeValidations(of: waiters, &effects)
+        } catch DecodeError.newerLevel(let level) {
+            stop(.newerLevel(group, level, supported: highestLevel))
         } catch {
-            // Stop instead of skipping the entry: a replica that continued without it could diverge
-            // from one that can decode it.
-            return stop(.undecodableEntry(group, entry.position))
+            stop(.undecodableEntry(group, entry.position))
         }
-        resumeValidations(of: waiters, &effects)
     }
 
-    private enum DecodedEntry {
-        case commands([Command])
-        /// The entry raises the cluster level, the feature version that all nodes use, above what
-        /// this release supports.
-        case unsupportedLevel(ClusterLevel)
-    }
-
-    /// Decodes the commands of an entry. Throws if its bytes are invalid.
-    private func decodeCommands(from decoder: inout EntryPayload) throws -> DecodedEntry {
+    /// Decodes all commands of an entry. Throws if the bytes are invalid.
+    ///
+    /// The cluster level is the feature version that all nodes use. If a command raises it above
+    /// the highest level that this release supports, throws `DecodeError.newerLevel`.
+    private func decodeCommands(from batch: inout EntryPayload) throws -> [Command] {
         var commands: [Command] = []
-        commands.reserveCapacity(decoder.count)
-        while let command = try decoder.next() {
+        commands.reserveCapacity(batch.count)
+        while let command = try batch.next() {
             // Check the level before decoding further: later commands may belong to the new level,
             // and would look like invalid bytes to this release.
-            // `withoutRequester` removes the wrapper that records which user sent the command.
-            if case .raiseLevel(let level) = command.withoutRequester, level > highestLevel {
-                return .unsupportedLevel(level)
+            if case .raiseLevel(let level) = command.withoutAuditWrapper, level > highestLevel {
+                throw DecodeError.newerLevel(level)
             }
             commands.append(command)
         }
-        return .commands(commands)
+        return commands
     }
 
     /// Applies the commands of an entry, and answers each client write with its outcome.
+    ///
+    /// Client writes come first in an entry, and `writeTokens` identifies their requests in the
+    /// same order. The leader's own commands follow and need no answer.
     private mutating func applyCommands(
         _ commands: [Command],
         answering writeTokens: [RequestToken],
         _ effects: inout ReplicaEffects
     ) {
-        // Prefetch the keys and sessions that the commands use, so that the cache misses overlap.
+        // Prefetch the keys and sessions that the commands use, so that CPU cache misses overlap.
         if commands.count >= SessionMachine.prefetchCountMin { machine.prefetch(for: commands) }
         for (commandIndex, command) in commands.enumerated() {
             let outcome = machine.apply(command)
-            // Client writes come first in an entry, one token each. The leader's own commands
-            // follow and have no token.
             if commandIndex < writeTokens.count {
                 effects.answer(writeTokens[commandIndex], .applied(outcome))
             }
+            // Stop if this replica's digest at the checkpoint differs from the majority's.
             if case .attest(let attestation) = command { stopIfDiverged(from: attestation) }
         }
     }
 
-    /// Continues the session validations that waited for the entry that was just applied. A
-    /// validation is a read, but it may first need an entry, for example to extend an idle timeout.
+    /// Continues the session validations that waited for the entry that was just applied.
+    ///
+    /// A validation checks a session id that a client presents (its `proof`). It is normally a
+    /// read, but in two cases it must wait for a log entry.
     private mutating func resumeValidations(of waiters: Waiters, _ effects: inout ReplicaEffects) {
-        // The entry has recorded that the session was used, or that it was presented by the wrong
-        // client or after its end. Validate on the new state, without counting a second use.
-        for (credentials, request) in waiters.awaitingWrite {
-            let validation = machine.validate(
-                credentials,
-                now: machine.time,
-                purpose: credentials.purpose.afterLogging
-            )
-            // No leader lease limits this answer: the entry was proposed after the request arrived,
-            // so its commit shows that this node was still the leader.
-            effects.answer(request, .validated(validation, validUntil: nil))
+        // Case 1: the validation had something to record: a use, which restarts the session's idle
+        // timeout, or a misuse, such as an id from the wrong client. The entry has recorded it, so
+        // answer from the new state.
+        for (proof, token) in waiters.validationsToAnswer {
+            let purpose = proof.purpose.withoutCountingUse
+            let validation = machine.validate(proof, now: machine.time, purpose: purpose)
+            // `validUntil` is nil because this answer needs no leader lease. The entry was proposed
+            // after the request arrived, so its commit proves that this node was still the leader.
+            effects.answer(token, .validated(validation, validUntil: nil))
         }
-        // A deadline had passed on the leader's clock, but not in the state machine, whose time
-        // advances only with entries. Now it has advanced, so these validations start over.
-        for (credentials, request) in waiters.awaitingTime {
-            handle(.validate(credentials), request, since: ticks, &effects)
+        // Case 2: a deadline, such as the session's expiry, had passed by the leader's clock but
+        // not by the state machine's clock, which only entries advance. The entry has advanced that
+        // clock, so handle the validation again as a new request.
+        for (proof, token) in waiters.validationsToRestart {
+            handle(.validate(proof), token, arrivedAtTick: ticks, &effects)
         }
     }
 }

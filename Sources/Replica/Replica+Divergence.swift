@@ -9,10 +9,10 @@ import SessionMachine
 
 extension Replica {
     /// Records the state's digest at a checkpoint, or stops the replica if memory is corrupted.
-    mutating func recordCheckpoint() {
+    mutating func recordStateDigest() {
         // The digest is updated only on writes, so it misses a bit flip in memory. `scrub` looks
         // for one by rehashing a different block of records at each checkpoint.
-        guard machine.scrub() else { return stop(.memoryChanged(group)) }
+        guard machine.scrub() else { return stop(.memoryCorrupted(group)) }
         checkpoints.record(machine.digest)
     }
 

@@ -21,7 +21,7 @@ extension Replica {
 
     /// The reason for refusing a write at the group's level; `nil` if it is allowed.
     func refusal(of command: Command) -> Answer? {
-        guard case .raiseLevel(let targetLevel) = command.withoutRequester else {
+        guard case .raiseLevel(let targetLevel) = command.withoutAuditWrapper else {
             return command.level > machine.level ? .levelTooLow(needed: command.level) : nil
         }
         // `raiseLevel` itself does not exist at level 1.

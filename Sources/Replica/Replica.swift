@@ -114,7 +114,7 @@ package struct Replica: Sendable {
         waited: Int = 0,
         into effects: inout ReplicaEffects
     ) {
-        handle(request, token, since: ticks - waited, &effects)
+        handle(request, token, arrivedAtTick: ticks - waited, &effects)
     }
 
     /// Records that the connection to a node broke. If that node leads, it may have died.

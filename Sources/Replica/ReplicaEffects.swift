@@ -17,7 +17,7 @@ package enum StopReason: Hashable, Sendable {
     /// After this entry, the state differed from that of a majority of the group.
     case diverged(GroupID, LogIndex)
     /// Memory is corrupted: a record has changed although no command wrote to it.
-    case memoryChanged(GroupID)
+    case memoryCorrupted(GroupID)
 }
 
 extension StopReason: CustomStringConvertible {
@@ -41,7 +41,7 @@ extension StopReason: CustomStringConvertible {
             "the state of group \(group.rawValue) after entry \(index.rawValue) differs from the "
                 + "majority's: this node's memory or disk corrupted it. Test the memory. A restart "
                 + "rebuilds the state; if the node stops again, replace it."
-        case .memoryChanged(let group):
+        case .memoryCorrupted(let group):
             "the state of group \(group.rawValue) in memory has changed without a write. Test the "
                 + "memory. A restart rebuilds the state; if the node stops again, replace it."
         }

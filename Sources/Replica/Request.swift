@@ -28,7 +28,7 @@ struct WaitingRequest: Sendable {
     var request: Request
     var token: RequestToken
     /// The tick at which the request arrived.
-    var since: Int
+    var arrivedAtTick: Int
 }
 
 /// The presented session id, and the purpose of the validation.

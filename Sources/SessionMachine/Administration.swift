@@ -35,8 +35,8 @@ extension Command {
         }
     }
 
-    /// The command without its `Requester`.
-    package var withoutRequester: Command {
+    /// The command without the `.audited` wrapper, which records its `Requester`.
+    package var withoutAuditWrapper: Command {
         if case .audited(let command, by: _) = self { command } else { self }
     }
 }

@@ -210,7 +210,7 @@ package enum ValidatePurpose: Equatable, Sendable {
 
     /// The purpose for repeating the validation once its follow-up entry is applied, so that the
     /// use is not logged twice.
-    package var afterLogging: ValidatePurpose { self == .use ? .peek : self }
+    package var withoutCountingUse: ValidatePurpose { self == .use ? .peek : self }
 }
 
 /// The result of a validation, and what to log before returning it.

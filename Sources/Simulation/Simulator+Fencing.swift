@@ -108,9 +108,9 @@ extension Simulator {
     func handleSelfStop(_ node: SimNode, _ reason: StopReason) {
         switch reason {
         case .diverged where node.isCorrupt || node.wasCorrupt: break
-        case .memoryChanged where node.isCorrupt: break
+        case .memoryCorrupted where node.isCorrupt: break
         case .newerLevel: return upgradeOutdated(node)
-        case .violation, .undecodableEntry, .diverged, .memoryChanged:
+        case .violation, .undecodableEntry, .diverged, .memoryCorrupted:
             return fail("\(node.number) stops: \(reason)")
         }
         counts[.divergences] += 1

@@ -237,7 +237,7 @@ extension FingerprintTests {
             group.submit(.write(store("b")), at: leader)
             group.settle()
         }
-        #expect(group.fenced == [strayed: .memoryChanged(Group.id)])
+        #expect(group.fenced == [strayed: .memoryCorrupted(Group.id)])
         #expect(group[leader].raft.log.last.index <= LogIndex(16))
         #expect(group.broken == nil)
     }

@@ -225,9 +225,10 @@ struct Group {
     private mutating func stop(_ index: Int, _ reason: StopReason) {
         let id = members[index].replica.raft.id
         switch reason {
-        case .diverged where planted.contains(id), .memoryChanged where planted.contains(id): break
+        case .diverged where planted.contains(id), .memoryCorrupted where planted.contains(id):
+            break
         case .newerLevel: break
-        case .diverged, .memoryChanged, .violation, .undecodableEntry:
+        case .diverged, .memoryCorrupted, .violation, .undecodableEntry:
             return fail("node \(id.rawValue) stops: \(reason)")
         }
         fenced[id] = reason

@@ -192,7 +192,7 @@ extension Reactor {
     private func stop(_ reason: StopReason, _ group: LocalGroup) -> Never {
         let text = "group \(group.id.rawValue): \(reason)"
         switch reason {
-        case .diverged, .memoryChanged: fatal(.diverged(text))
+        case .diverged, .memoryCorrupted: fatal(.diverged(text))
         case .violation, .undecodableEntry: fatal(.violation(text))
         case .newerLevel: fatal(.refused(text))
         }

@@ -251,7 +251,7 @@ final class SnapshotThread: @unchecked Sendable {
                 return
             }
             guard current.encoder.isIntact else {
-                fatal(.diverged("\(StopReason.memoryChanged(current.job.group))"))
+                fatal(.diverged("\(StopReason.memoryCorrupted(current.job.group))"))
             }
             try current.writer.finish(level: current.job.cut.machine.level)
         } catch {
