@@ -24,6 +24,8 @@ public struct SessionFields: Hashable, Sendable {
 
     /// The value of the field with exactly this name; `nil` if there is none.
     ///
+    /// Assigning `nil` removes the field from this collection.
+    ///
     /// - Parameter name: The field's name. Its UTF-8 bytes must match the stored name exactly.
     public subscript(name: String) -> [UInt8]? {
         get { values[Array(name.utf8)] }

@@ -10,9 +10,9 @@
 // An inline command is one line, and is read entirely in `idle`. A protocol error or an HTTP
 // request leads to `failed`, which is final.
 //
-// If an array exceeds `requestBytesMax`, or one of its arguments `argumentBytesMax`, the parser
-// skips the request: it drops the bytes as they arrive and then returns `tooLarge`. The connection
-// stays open. In contrast, these are protocol errors, which close the connection:
+// If an array exceeds `requestBytesMax`, or one of its arguments exceeds `argumentBytesMax`, the
+// parser skips the request: it drops the bytes as they arrive and then returns `tooLarge`. The
+// connection stays open. In contrast, these are protocol errors, which close the connection:
 // - an array with more than `argumentsMax` elements,
 // - a line longer than `inlineBytesMax`,
 // - an argument too large even to skip (`skippedBytesMax`).
@@ -120,6 +120,7 @@ package struct RequestParser: Sendable {
     private mutating func readHeader() -> Step {
         guard input.count > 0 else { return .incomplete }
         guard input.byte(at: 0) == UInt8(ascii: "*") else { return readInline() }
+        // The error texts are those of Redis, which calls an array a "multibulk" or "mbulk".
         switch readNumber() {
         case .incomplete: return .incomplete
         case .lineTooLong: return fail("too big mbulk count string")

@@ -61,7 +61,7 @@ extension LogStore {
         do {
             let start = ChainMark(sequence: map.firstRow - 1, chain: origin.chain)
             try journal.forEachRow(after: start) { _, row, _ in
-                rows += UInt64(RowCodec.expandedBytes(row)) + UInt64(Limits.rowOverheadBytes)
+                rows += UInt64(RowCodec.uncompressedSize(row)) + UInt64(Limits.rowOverheadBytes)
             }
         } catch {
             throw fail("reading the journal", error)

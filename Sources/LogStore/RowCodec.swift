@@ -1,6 +1,6 @@
 // Encodes and decodes the rows of the journal, the SQLite table that holds the Raft logs of all
 // groups. A row holds changes to the hard state and the log of one or more groups. A large write is
-// split over several rows.
+// split over several rows. Fixed-size numbers are little-endian.
 //
 //     1 byte    format version
 //     1 byte    flags: bit 0, the body is an LZ4 block
@@ -91,21 +91,21 @@ enum RowCodec {
         var body = ByteWriter(capacity: 1_024)
         body.writeCount(parts.count)
         for part in parts { write(part, into: &body) }
-        var payload = body.bytes[...]
+        var storedBody = body.bytes[...]
         var flags: UInt8 = 0
-        if compression == .lz4, payload.count >= compressionBytesMin,
-            let compressed = LZ4Block.compress(payload), compressed.count < payload.count
+        if compression == .lz4, storedBody.count >= compressionBytesMin,
+            let compressed = LZ4Block.compress(storedBody), compressed.count < storedBody.count
         {
-            payload = compressed[...]
+            storedBody = compressed[...]
             flags = compressedFlag
         }
-        var row = ByteWriter(capacity: payload.count + 32)
+        var row = ByteWriter(capacity: storedBody.count + 32)
         row.write(version)
         row.write(flags)
         row.write(chain.high)
         row.write(chain.low)
         row.write(UInt32(body.count))
-        row.write(payload)
+        row.write(storedBody)
         row.write(CRC32C.checksum(row.bytes))
         return row.bytes
     }
@@ -153,8 +153,9 @@ enum RowCodec {
     // MARK: Reading
 
     /// Returns the size of a stored row with its body uncompressed, from the length in its header
-    /// (little-endian). Returns the stored size if the row is encrypted or too short.
-    static func expandedBytes(_ blob: [UInt8]) -> Int {
+    /// (little-endian). The header is not verified here, so the length is capped at
+    /// `Limits.rowBytesMax`. Returns the stored size if the row is encrypted or too short.
+    static func uncompressedSize(_ blob: [UInt8]) -> Int {
         guard blob.count >= bodyLengthRange.upperBound, blob[0] == version else {
             return blob.count
         }
@@ -174,16 +175,16 @@ enum RowCodec {
         let chain = ChainValue(high: try reader.readUInt64(), low: try reader.readUInt64())
         let bodyBytes = Int(try reader.readUInt32())
         guard bodyBytes <= Limits.rowBytesMax else { throw .tooLarge(bodyBytes) }
-        var payload = reader.readRest()
+        var storedBody = reader.readRest()
         if flags & compressedFlag != 0 {
-            payload = try LZ4Block.decompress(
-                payload,
+            storedBody = try LZ4Block.decompress(
+                storedBody,
                 originalCount: bodyBytes,
                 limit: Limits.rowBytesMax
             )[...]
         }
-        guard payload.count == bodyBytes else { throw .invalid("the body has the wrong length") }
-        return (chain, try readParts(of: payload))
+        guard storedBody.count == bodyBytes else { throw .invalid("the body has the wrong length") }
+        return (chain, try readParts(of: storedBody))
     }
 
     private static func readParts(of body: ArraySlice<UInt8>) throws(DecodeError) -> [RowPart] {

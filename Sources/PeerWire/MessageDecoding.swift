@@ -49,7 +49,7 @@ extension ByteReader {
         case .snapshotResponse:
             let position = try readPosition()
             return .snapshotResponse(
-                SnapshotResponse(position: position, nextOffset: try readOffset())
+                SnapshotResponse(position: position, nextOffset: try readSnapshotOffset())
             )
         case .fingerprint:
             let index = try readLogIndex()
@@ -132,7 +132,7 @@ extension ByteReader {
     private mutating func readSnapshotChunk() throws(DecodeError) -> SnapshotChunk {
         let position = try readPosition()
         let membership = try readMembership()
-        let offset = try readOffset()
+        let offset = try readSnapshotOffset()
         let isLast = try readFlag()
         return SnapshotChunk(
             mark: SnapshotMark(position: position, membership: membership),

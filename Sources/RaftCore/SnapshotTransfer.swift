@@ -17,8 +17,6 @@
 //     has deleted the old one, if the entries after the old one are compacted, or if the follower
 //     asks to start over. To make compaction during a transfer rare, the driver postpones its next
 //     snapshot for a limited time (`strandsFollower` in `SnapshotInstall.swift`).
-//
-// In this file, a `slot` is a follower's position in `leaderState.progress`.
 
 /// A snapshot that is being sent to one follower.
 package struct SnapshotTransfer: Hashable, Sendable {
@@ -46,7 +44,8 @@ package struct SnapshotTransfer: Hashable, Sendable {
     package var heartbeatsWithoutProgress = 0
     /// The transfer's queue number, unique within a term. Lower numbers go first.
     var queueNumber: UInt64
-    /// The most recently sent chunk. Its response may arrive after the transfer was requeued.
+    /// The most recently sent chunk. Unlike `Phase.sent`, it is kept when the transfer is requeued,
+    /// because the response may still arrive.
     package internal(set) var latestSent: Chunk?
 
     package struct Chunk: Hashable, Sendable {
@@ -57,8 +56,8 @@ package struct SnapshotTransfer: Hashable, Sendable {
 
 extension RaftNode {
     /// Starts a snapshot transfer, because the entries that the follower needs are compacted.
-    mutating func startTransfer(toFollowerAt slot: Int) {
-        leaderState.progress[slot].state = .snapshot(makeTransfer())
+    mutating func startTransfer(toFollowerAt progressIndex: Int) {
+        leaderState.progress[progressIndex].state = .snapshot(makeTransfer())
     }
 
     /// Returns a new transfer of the newest snapshot, from offset 0, at the back of the queue.
@@ -77,24 +76,24 @@ extension RaftNode {
             }
             previousQueueNumber = next.transfer.queueNumber
             guard case .waiting = next.transfer.phase, snapshotBudget > 0 else { continue }
-            fetchChunk(for: next.slot, next.transfer, &effects)
+            fetchChunk(for: next.progressIndex, next.transfer, &effects)
         }
     }
 
     private mutating func fetchChunk(
-        for slot: Int,
+        for progressIndex: Int,
         _ transfer: SnapshotTransfer,
         _ effects: inout Effects
     ) {
         var transfer = transfer
         transfer.phase = .fetching
-        leaderState.progress[slot].state = .snapshot(transfer)
+        leaderState.progress[progressIndex].state = .snapshot(transfer)
         let bytesMax = configuration.limits.snapshotChunkBytesMax
         // Charge a full chunk before the read returns, so that later fetches in this tick see it.
         snapshotBudget -= bytesMax
         effects.fetch.append(
             SnapshotFetch(
-                follower: leaderState.progress[slot].id,
+                follower: leaderState.progress[progressIndex].id,
                 mark: transfer.mark,
                 offset: transfer.acknowledgedOffset,
                 bytesMax: bytesMax
@@ -109,8 +108,8 @@ extension RaftNode {
         _ chunk: FetchedChunk,
         _ effects: inout Effects
     ) {
-        guard role == .leader, let slot = leaderState.progressIndex(of: fetch.follower),
-            case .snapshot(var transfer) = leaderState.progress[slot].state,
+        guard role == .leader, let progressIndex = leaderState.progressIndex(of: fetch.follower),
+            case .snapshot(var transfer) = leaderState.progress[progressIndex].state,
             transfer.mark == fetch.mark, transfer.acknowledgedOffset == fetch.offset
         else { return }
         // In `sent`, this result is a duplicate. In `waiting` or `paused`, the transfer was
@@ -135,9 +134,10 @@ extension RaftNode {
             // is: a transfer in `fetching` is requeued once it has stalled.
             effects.isSnapshotWanted = true
         case .gone:
+            // An older snapshot was deleted or is unreadable: restart with the newest one.
             transfer = makeTransfer()
         }
-        leaderState.progress[slot].state = .snapshot(transfer)
+        leaderState.progress[progressIndex].state = .snapshot(transfer)
     }
 
     /// Advances, rewinds or restarts a transfer, according to the offset that the follower
@@ -147,10 +147,11 @@ extension RaftNode {
         from follower: NodeID,
         _ effects: inout Effects
     ) {
-        guard let slot = markActive(follower) else { return }
-        guard case .snapshot(var transfer) = leaderState.progress[slot].state,
+        guard let progressIndex = markActive(follower) else { return }
+        guard case .snapshot(var transfer) = leaderState.progress[progressIndex].state,
             transfer.mark.position == response.position
         else { return }
+        // The order of the `.sent` cases matters: an offset can satisfy more than one of them.
         switch transfer.phase {
         case .sent(let end, let isLast) where response.nextOffset == end:
             // The usual case: the follower has stored the chunk.
@@ -187,14 +188,14 @@ extension RaftNode {
             transfer.acknowledgedOffset = chunk.end
             transfer.phase = chunk.isLast ? .sent(end: chunk.end, isLast: true) : .waiting
         }
-        leaderState.progress[slot].state = .snapshot(transfer)
+        leaderState.progress[progressIndex].state = .snapshot(transfer)
     }
 
     /// Switches each transfer to the newest snapshot if no chunk is acknowledged yet, or if the
     /// entries that follow its current snapshot have been compacted.
     mutating func switchTransfersToNewestSnapshot() {
-        for slot in leaderState.progress.indices {
-            guard case .snapshot(let transfer) = leaderState.progress[slot].state,
+        for progressIndex in leaderState.progress.indices {
+            guard case .snapshot(let transfer) = leaderState.progress[progressIndex].state,
                 transfer.mark != snapshot
             else { continue }
             if transfer.acknowledgedOffset == 0 {
@@ -202,9 +203,9 @@ extension RaftNode {
                 // heartbeat count too, or frequent snapshots would hide a stall.
                 var renewed = SnapshotTransfer(mark: snapshot, queueNumber: transfer.queueNumber)
                 renewed.heartbeatsWithoutProgress = transfer.heartbeatsWithoutProgress
-                leaderState.progress[slot].state = .snapshot(renewed)
+                leaderState.progress[progressIndex].state = .snapshot(renewed)
             } else if transfer.mark.position.index < log.base.index {
-                startTransfer(toFollowerAt: slot)
+                startTransfer(toFollowerAt: progressIndex)
             }
         }
     }
@@ -222,22 +223,26 @@ extension LeaderState {
     /// Returns the next transfer in the queue after `queueNumber`. Skips followers that have not
     /// responded since the last quorum check, because they would block the queue until their
     /// transfers stall.
-    func snapshotTransfer(after queueNumber: UInt64) -> (slot: Int, transfer: SnapshotTransfer)? {
-        var next: (slot: Int, transfer: SnapshotTransfer)?
-        for slot in progress.indices {
-            guard case .snapshot(let transfer) = progress[slot].state, progress[slot].isActive,
+    func snapshotTransfer(after queueNumber: UInt64) -> (
+        progressIndex: Int, transfer: SnapshotTransfer
+    )? {
+        var next: (progressIndex: Int, transfer: SnapshotTransfer)?
+        for progressIndex in progress.indices {
+            guard case .snapshot(let transfer) = progress[progressIndex].state,
+                progress[progressIndex].isActive,
                 transfer.queueNumber > queueNumber,
                 transfer.queueNumber < next?.transfer.queueNumber ?? .max
             else { continue }
-            next = (slot, transfer)
+            next = (progressIndex, transfer)
         }
         return next
     }
 
     /// Moves stalled transfers to the back of the queue for a retry. Called at each heartbeat.
     mutating func retryStalledTransfers() {
-        for slot in progress.indices {
-            guard case .snapshot(var transfer) = progress[slot].state, transfer.phase != .waiting
+        for progressIndex in progress.indices {
+            guard case .snapshot(var transfer) = progress[progressIndex].state,
+                transfer.phase != .waiting
             else { continue }
             transfer.heartbeatsWithoutProgress += 1
             if transfer.heartbeatsWithoutProgress > Self.heartbeatsWithoutProgressMax {
@@ -245,7 +250,7 @@ extension LeaderState {
                 transfer.phase = .waiting
                 transfer.queueNumber = nextQueueNumber()
             }
-            progress[slot].state = .snapshot(transfer)
+            progress[progressIndex].state = .snapshot(transfer)
         }
     }
 }

@@ -2,9 +2,9 @@
 // Above the size limit the oldest chunk is dropped. If a reader asks for dropped events,
 // `events(after:)` returns `nil`, so that the caller can report the gap.
 //
-// Chunks stay encoded, because a group may hold forty thousand events and few are read more than
-// once. Only the last chunk is modified, so an append while a snapshot shares the log copies the
-// list of chunks, but the bytes of at most one.
+// Chunks stay encoded, because a full log (`Limits.eventLogBytes`) holds about 40,000 events and
+// few are read more than once. A snapshot shares the chunks with the log (copy-on-write). An append
+// then copies the array of chunks, but the bytes of only the last one.
 
 import Bytes
 
@@ -33,7 +33,7 @@ struct EventLog: Sendable {
 
     /// Starts numbering events for the Raft entry at `index`. If `index` is not above that of the
     /// last event, numbering continues after that event, so ids always increase.
-    mutating func begin(entry index: UInt64) {
+    mutating func startNumbering(forEntryAt index: UInt64) {
         nextID = index > lastID.index ? EventID(index: index, ordinal: 0) : lastID.next
     }
 
@@ -48,7 +48,7 @@ struct EventLog: Sendable {
             event.encode(into: &writer, after: 0)
             chunks.append(Chunk(firstID: nextID, lastID: nextID, bytes: []))
         }
-        // An event is hashed like a record that never expires.
+        // Reuse the hash function of keys and sessions. An event does not expire: no `deadline`.
         let contribution = DigestFunction.contribution(writer.bytes, deadline: nil)
         let newest = chunks.count - 1
         chunks[newest].bytes.append(contentsOf: writer.bytes)

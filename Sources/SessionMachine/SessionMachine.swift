@@ -51,7 +51,7 @@ package struct SessionMachine: Sendable {
     /// continues the policy sweep, if one is running.
     package mutating func beginEntry(at stamp: MachineTime, commandCount: Int, index: UInt64) {
         time = max(time, stamp)
-        events.begin(entry: index)
+        events.startNumbering(forEntryAt: index)
         let commands = min(max(commandCount, 0), Limits.commandsPerEntry)
         var budget = Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand
         while let record = records.due(at: time, budget: &budget) { expireIfDue(record) }

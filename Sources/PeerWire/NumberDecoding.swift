@@ -1,6 +1,7 @@
 // Decodes cluster ids, group ids and Raft's counters from a peer. Terms, log indexes, snapshot
-// offsets and read rounds above 2^62 are rejected, so that adding a count or a length to them
-// cannot overflow. Other numbers, such as node ids, term deltas and times, are not checked here.
+// offsets and ReadIndex round numbers above 2^62 are rejected, so that adding a count or a length
+// to them cannot overflow. Other numbers, such as node ids, term deltas and times, are not checked
+// here.
 
 import Bytes
 import RaftCore
@@ -41,7 +42,7 @@ extension ByteReader {
         return LogPosition(term: term, index: try readLogIndex())
     }
 
-    mutating func readOffset() throws(DecodeError) -> UInt64 {
+    mutating func readSnapshotOffset() throws(DecodeError) -> UInt64 {
         let value = try readVarint()
         guard value <= NumberLimits.offsetMax else { throw .invalid("offset out of range") }
         return value
