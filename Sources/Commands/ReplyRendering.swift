@@ -110,9 +110,9 @@ extension ReplyWriter {
         case .createdSession:
             error("CONFLICT the session with this id is \(state); create a new id")
         case .nullIfNoSession: null()
-        case .renewedSession, .rotatedSession, .revokedCount: writeStatusMap(state)
-        case .okOrNull, .oneOrZero, .integer, .valueOrNull, .okOrPolicyConflict:
-            // Not reached: these commands name no session.
+        case .renewedSession, .rotatedSession: writeStatusMap(state)
+        case .revokedCount, .okOrNull, .oneOrZero, .integer, .valueOrNull, .okOrPolicyConflict:
+            // Not reached: these commands need no live session.
             writeStatusMap(state)
         }
     }
@@ -122,8 +122,8 @@ extension ReplyWriter {
         switch format {
         case .nullIfNoSession: null()
         case .renewedSession, .rotatedSession: writeStatusMap("unknown")
-        case .revokedCount: integer(0)
-        case .createdSession, .okOrNull, .oneOrZero, .integer, .valueOrNull, .okOrPolicyConflict:
+        case .createdSession, .revokedCount, .okOrNull, .oneOrZero, .integer, .valueOrNull,
+            .okOrPolicyConflict:
             // Not reached: these commands need no existing session.
             integer(0)
         }

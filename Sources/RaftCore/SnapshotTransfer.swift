@@ -223,9 +223,9 @@ extension LeaderState {
     /// Returns the next transfer in the queue after `queueNumber`. Skips followers that have not
     /// responded since the last quorum check, because they would block the queue until their
     /// transfers stall.
-    func snapshotTransfer(after queueNumber: UInt64) -> (
-        progressIndex: Int, transfer: SnapshotTransfer
-    )? {
+    func snapshotTransfer(
+        after queueNumber: UInt64
+    ) -> (progressIndex: Int, transfer: SnapshotTransfer)? {
         var next: (progressIndex: Int, transfer: SnapshotTransfer)?
         for progressIndex in progress.indices {
             guard case .snapshot(let transfer) = progress[progressIndex].state,
