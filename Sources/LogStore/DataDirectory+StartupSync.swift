@@ -54,7 +54,7 @@ extension DataDirectory {
                 continue
             }
             let written = chunk.withUnsafeBytes { pwrite(file, $0.baseAddress, count, offset) }
-            guard written == count else { throw .systemError("write of \(path)") }
+            guard written == count else { throw .failedWrite(of: path, returning: written) }
             offset += off_t(count)
         }
         guard fdatasync(file) == 0 else { throw .systemError("fdatasync of \(path)") }

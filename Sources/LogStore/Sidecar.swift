@@ -92,4 +92,12 @@ extension LogStoreError {
     package static func systemError(_ call: String) -> LogStoreError {
         .io(call: call, reason: String(cString: strerror(errno)))
     }
+
+    /// Creates an error for a write that returned `count` instead of the full length. A short write
+    /// does not set `errno`.
+    static func failedWrite(of path: String, returning count: Int) -> LogStoreError {
+        guard count >= 0 else { return .systemError("write of \(path)") }
+        let reason = "only \(count) bytes were written; the disk may be full"
+        return .io(call: "write of \(path)", reason: reason)
+    }
 }

@@ -139,7 +139,7 @@ struct VoteFile {
         for copy in 0..<2 {
             let offset = off_t(Self.offset(ofCopy: copy, records.count))
             let count = bytes.withUnsafeBytes { pwrite(file, $0.baseAddress, $0.count, offset) }
-            guard count == bytes.count else { throw .systemError("write of \(path)") }
+            guard count == bytes.count else { throw .failedWrite(of: path, returning: count) }
             guard fdatasync(file) == 0 else { throw .systemError("fdatasync of \(path)") }
         }
     }

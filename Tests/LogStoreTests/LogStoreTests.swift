@@ -108,6 +108,13 @@ struct LogStoreTests {
         try store.close()
     }
 
+    @Test("a short write is reported with its length, not with an earlier call's error")
+    func shortWrite() {
+        let error = LogStoreError.failedWrite(of: "votes", returning: 4096)
+        let reason = "only 4096 bytes were written; the disk may be full"
+        #expect(error == LogStoreError.io(call: "write of votes", reason: reason))
+    }
+
     @Test("after an error every call fails with the same error")
     func poisoned() throws {
         let directory = TemporaryDirectory()
