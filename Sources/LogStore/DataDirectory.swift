@@ -7,8 +7,9 @@
 //     votes       the node's votes
 //     log.db      the journal, with log.db-wal beside it
 //     snapshots   a directory with all snapshots
-//     log.db.new  a database that is being created to replace the other one
-//     damaged-N   a journal that was set aside
+//     log.db.new  a copy of log.db that will replace it, while encryption is being turned on
+//     damaged-N   a damaged journal that was set aside
+//     ballast     disk space that the server reserves and can release (`DiskSpace`)
 //     founders    the initial members of the node's groups   } each replaced as a whole: see Node/
 //     founding    exists while a new cluster is bootstrapped }
 //     peers       the peers that the node has met            }
@@ -139,6 +140,7 @@ struct DataDirectory {
             try found.check(against: expected, directory: path)
             return found
         }
+        // If any of these exists, the directory is not new: it has lost its identity file.
         for name in [databaseName, sidecarName, votesName, snapshotsName]
         where access(path + name, F_OK) == 0 {
             throw .damage(.missingFile(path + identityName))

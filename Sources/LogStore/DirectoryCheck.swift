@@ -102,8 +102,9 @@ package struct DirectoryCheck {
         try checkVotes(identity, isJournalValid: groups != nil)
     }
 
-    /// Records a finding. Damage that no disk fault explains, or a missing `Sidecar`, cannot be
-    /// repaired. `checkVotes` may later change `.repaired` to `.refused`.
+    /// Records a finding. Changes `.repaired` to `.refused` if the damage is not a disk fault, or
+    /// if the sidecar is missing: without it, the node cannot check that its votes are up to date.
+    /// `checkVotes` may make the same change later.
     private mutating func addFinding(_ damage: Damage, _ consequence: DirectoryReport.Consequence) {
         let isSidecarMissing = damage == .missingFile(path + DataDirectory.sidecarName)
         let isRefused = consequence == .repaired && (!damage.isDiskFault || isSidecarMissing)

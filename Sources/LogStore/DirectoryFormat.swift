@@ -1,7 +1,9 @@
-// Tracks the format in a directory's identity file while the directory is in use. The format is
-// raised before the first snapshot of a higher `ClusterLevel` (the feature version of the cluster)
-// gets its final name. The log needs no such step: the entry that raises the level precedes all
-// entries that need it, and an older release stops there.
+// Raises the format number in a directory's identity file, so that an older release refuses data
+// that it cannot read. Each `ClusterLevel` (the feature version of the cluster) has its own format.
+//
+// The format is raised before the first snapshot of a higher level gets its final name. Log entries
+// can be stored without that step: the entry that raises the level precedes all entries that need
+// it, and an older release stops at that entry.
 
 import Bytes
 import Synchronization

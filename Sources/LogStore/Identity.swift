@@ -9,9 +9,10 @@
 //     incarnation 8f3c21d07a9b4e56
 //     crc32c 5f0a91c2        (of the lines above)
 //
-// It is written when the directory is created, and read before any other file. The format is 7 at
-// the first cluster level and increases with each level, so that an older release refuses a newer
-// directory without modifying it.
+// It is written when the directory is created, and read before any other file. Only the format
+// changes later. It is 7 at the first cluster level (the feature version of the cluster) and
+// increases with each level, so that an older release refuses a newer directory without modifying
+// it.
 
 import Bytes
 package import RaftCore
@@ -56,7 +57,8 @@ struct Identity: Hashable {
     /// The file's bytes.
     var encoded: [UInt8] { encoded(format) }
 
-    /// The file's bytes when the directory was created.
+    /// The file's bytes when the directory was created. The journal's hash chain starts from them,
+    /// so they must not change when the format is raised.
     var encodedAtCreation: [UInt8] { encoded(Self.firstFormat) }
 
     private func encoded(_ format: UInt32) -> [UInt8] {

@@ -35,6 +35,7 @@ struct JournalMap {
         var latestRow: UInt64?
         /// The row that contains the base; `nil` if the log starts at index 1.
         var baseRow: UInt64?
+        /// The size of the live entries.
         var bytes = 0
 
         var last: LogIndex { spans.last?.last ?? base.index }
@@ -162,6 +163,7 @@ struct JournalMap {
 
     // MARK: Entries
 
+    /// Forgets the group's entries at and after `index`.
     private mutating func drop(_ groupIndex: Int, from index: LogIndex) {
         while let span = groups[groupIndex].spans.last, span.last >= index {
             guard span.first < index else {
@@ -180,6 +182,7 @@ struct JournalMap {
         }
     }
 
+    /// Forgets the group's entries up to and including `index`.
     private mutating func drop(_ groupIndex: Int, through index: LogIndex) {
         let spans = groups[groupIndex].spans
         let droppedSpans = spans.prefix { $0.last <= index }

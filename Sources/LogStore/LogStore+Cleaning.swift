@@ -1,17 +1,19 @@
-// The cleaner of the journal, similar to that of a log-structured file system (Rosenblum and
-// Ousterhout 1992). Rows contain parts of all groups, so only a prefix that no group needs can be
-// removed. When enough of the journal is obsolete, the cleaner chooses a cutoff: the first row to
-// keep. The rest is done in steps between calls to `store`:
+// The cleaner: removes journal rows that are no longer needed, as in a log-structured file system
+// (Rosenblum and Ousterhout 1992). All groups share the rows, so it can only remove a prefix that
+// no group needs. A group's entries are live if they follow its base, the position after which its
+// log starts. All other data is obsolete.
 //
-//     relocate  a group that needs a row before the cutoff is rewritten, as a whole, at the end:
-//               its hard state, base and live entries, in one transaction. So an idle group cannot
-//               block the cleaning
-//     move      the start of the journal moves to the first needed row: its sequence and the chain
-//               value before it, in one transaction
-//     remove    the rows before it are deleted in small steps
+// When enough is obsolete, the cleaner chooses a cutoff: the first row to keep. It then works in
+// short steps between calls to `store`:
 //
-// A crash between any two steps leaves an equivalent journal. A plan only exists in memory: after a
-// restart a new one is made.
+//     relocate  Rewrite each group that needs a row before the cutoff at the end of the journal:
+//               its hard state, base and live entries, in one transaction. Otherwise an idle group
+//               would block the cleaning.
+//     move      Record that the journal now starts at the first row that a group needs.
+//     remove    Delete the rows before the new start, a few at a time.
+//
+// After a crash between any two steps, recovery reads the same logs. The plan is not stored: after
+// a restart the cleaner makes a new one.
 
 import RaftCore
 package import Sealing
@@ -54,24 +56,23 @@ struct CleaningPlan {
 }
 
 extension JournalMap {
-    /// Returns a plan, or `nil` if too little is obsolete. The cutoff is the earliest row that
-    /// frees half of the obsolete bytes, so that no more groups than necessary are relocated. Only
-    /// live data is relocated, so the cleaner never writes more than it frees.
+    /// Returns a plan, or `nil` if too little is obsolete. The cutoff advances group by group until
+    /// it frees half of the obsolete bytes, so that few groups are relocated. That half is at least
+    /// as large as all live data, so the plan relocates no more than it frees.
     ///
-    /// Cleaning waits for twice as many obsolete as live bytes because a group needs its oldest row
-    /// until its next snapshot. Under even load, every group has taken that snapshot before a
-    /// cutoff is chosen, so nothing is relocated.
+    /// Waiting for twice as many obsolete as live bytes also gives the groups time to take
+    /// snapshots, which release their oldest rows. Under even load, nothing is left to relocate.
     func plan(_ rule: CleaningRule) -> CleaningPlan? {
         guard obsoleteBytes >= max(rule.obsoleteBytesMin, 2 * liveBytes) else { return nil }
         var relocated: [GroupID] = []
-        var free = 0
-        var counted = firstRow
+        var freedBytes = 0
+        var nextToCount = firstRow
         for (group, row) in groupsByOldestRow() {
-            while counted < row {
-                free += bytes(ofRow: counted)
-                counted += 1
+            while nextToCount < row {
+                freedBytes += bytes(ofRow: nextToCount)
+                nextToCount += 1
             }
-            if free >= obsoleteBytes / 2 {
+            if freedBytes >= obsoleteBytes / 2 {
                 return CleaningPlan(cutoff: row, groups: relocated.reversed())
             }
             relocated.append(group)
@@ -103,11 +104,12 @@ extension LogStore {
         )
     }
 
-    /// Performs one bounded cleaning step or, if there is nothing to clean, one step of resealing
-    /// (see `LogStore+Resealing`). Call it between calls to `store`; it costs almost nothing if the
-    /// journal needs no cleaning. `freeBytes` is the number of bytes that can be written before any
-    /// are removed: if the groups to relocate need more, cleaning waits. Resealing waits for space,
-    /// too.
+    /// Performs one bounded cleaning step. If there is nothing to clean, reseals some rows with the
+    /// current key instead (`LogStore+Resealing`). Call it between calls to `store`; it costs
+    /// almost nothing if there is no work.
+    ///
+    /// `freeBytes` is the disk space that may be used. Relocating and resealing wait if they need
+    /// more.
     package func clean(freeBytes: Int = .max) throws(LogStoreError) -> Cleaning {
         try checkUsable()
         precondition(isRecovered, "call recover first")
@@ -145,9 +147,8 @@ extension LogStore {
         return bytes + max(0, bytes - (try databaseBytes().free))
     }
 
-    /// Bytes of the database that are not needed: they are free, or will be after a cleaning, and
-    /// are reused before the file grows. The file never shrinks. Before `recover`, this is all of
-    /// it.
+    /// Returns the size of the database minus its live data. The file never shrinks, but these
+    /// bytes are reused, at the latest after a cleaning. Before `recover`, returns the whole size.
     package func reusableBytes() throws(LogStoreError) -> Int {
         max(0, try databaseBytes().total - map.liveBytes)
     }
@@ -170,7 +171,7 @@ extension LogStore {
         return CleaningPlan(cutoff: map.nextRow, groups: groups.reversed())
     }
 
-    /// The keys with which valid rows are sealed. `nil`: unencrypted.
+    /// The keys with which the journal's rows are sealed (encrypted). `nil`: unencrypted.
     package var keysInUse: Set<KeyID?> { keyUsage.keys }
 
     // MARK: Relocate
@@ -216,6 +217,7 @@ extension LogStore {
         }
     }
 
+    /// Reads the group's entries from the span's row, from `first` to the end of the span.
     private func entries(
         of group: GroupID,
         in span: JournalMap.Span,
@@ -274,9 +276,11 @@ extension LogStore {
         // No group needs a row before the cutoff now. `oldestRow` exists, because a journal with
         // obsolete data is not empty.
         guard let first = map.oldestRow, first >= plan.cutoff else { return }
+        // The start names the row before `first`. Each row contains the hash of its predecessor.
         let start = ChainMark(sequence: first - 1, chain: try row(first).chain)
         do {
-            // Sync the sidecar first: recovery treats a sidecar behind the start as data loss.
+            // Recovery reports data loss if the last durable row, as recorded in the sidecar, is
+            // before the start. So sync the sidecar first.
             try syncSidecar()
             try journal.move(startTo: start)
         } catch {

@@ -1,17 +1,16 @@
-// Creates the journal of a directory that has none. This is only allowed if there never was one, or
-// if the previous startup has set a damaged one aside (`LogStore+Damage`). Otherwise the journal is
-// lost, which is reported as `Damage`. The other files decide which case applies (`durable` is the
-// `Sidecar`):
+// Creates the journal of a directory that has none. That is allowed in a new directory, and after a
+// damaged journal was set aside (`LogStore+Damage`). Otherwise the journal is lost, which is
+// damage. The remaining files show which case applies:
 //
-//     log.db-wal   votes          snapshots   durable
-//     no           none           none        none, or no row   a new directory, or an interrupted
-//                                                               first startup: create
-//     no           all repairing  any         none, or no row   set aside: create, with the old
-//                                                               snapshots
-//     anything else                                             damage
+//     case                log.db-wal   votes                  snapshots   durable
+//     new directory       none         none, or unreadable    none        none, or names no row
+//     journal set aside   none         all groups repairing   any         none, or names no row
+//     journal lost        any other combination
 //
-// A vote file, a write-ahead log and snapshots are only created after a journal. The caller may
-// know of further files (`isUsed`).
+// The vote file, the write-ahead log and snapshots are created after the journal, so each proves
+// that a journal existed. So does `isUsed`, which the caller sets for its own files. `durable` is
+// the sidecar, which names the last durable row. If the first startup was interrupted before it
+// created the database, the directory is still new.
 
 import Glibc
 

@@ -1,8 +1,10 @@
-// Handles a damaged journal if the cluster has other nodes: the journal is set aside (moved to a
-// directory `damaged-N`), and the node continues from its snapshots and repairs its log from the
-// other nodes. For that, it must know its votes, so the vote file must be up to date. A disk that
-// lost rows may have lost votes, too; in that case the `Sidecar` or the remaining rows record later
-// votes than the vote file.
+// Sets a damaged journal aside: moves it to a directory `damaged-N` and marks all groups as
+// repairing. The node then continues from its snapshots and fetches its logs from other nodes.
+//
+// That is safe only if the node still knows its votes, so the vote file must be up to date. A disk
+// that lost rows may have lost votes, too. Two checks look for that:
+// - the sidecar (the file `durable`) must not count more writes than the vote file does;
+// - the rows that are still readable must not contain later votes than the vote file.
 
 import Glibc
 import RaftCore
@@ -90,7 +92,7 @@ extension LogStore {
         return states
     }
 
-    /// Whether a journal was ever set aside here.
+    /// Whether the first journal that was set aside is still there. The operator may remove it.
     static func hasSetAsideJournal(in path: String) -> Bool {
         access("\(path)/damaged-1", F_OK) == 0
     }

@@ -1,10 +1,16 @@
-// Reads the data at startup: the journal from its start, checked against the `Sidecar`, and for
-// each group the newest snapshot that can be loaded and that the log continues.
+// Recovers the state of all groups at startup:
 //
-// The older snapshot of a group can only replace the newest one if the log reaches back to it,
-// which is rare. A group without a usable snapshot is reset if it has replicas on other nodes: the
-// journal is valid, and all other groups continue. The reset is final when its row is stored. A
-// crash before that leaves a group without a snapshot, which is reset at the next startup.
+//     1. Read the journal, and check that it reaches the last durable row (`Sidecar`).
+//     2. Reconcile the journal's votes with the vote file.
+//     3. Load each group's newest usable snapshot.
+//     4. Append the changes of steps 2 and 3 to the journal.
+//
+// A snapshot is usable if it can be loaded and is not before the group's base, the position after
+// which its log starts. An older snapshot rarely qualifies, because the base has usually passed it.
+//
+// A group without a usable snapshot is reset if other nodes have replicas: it keeps its term and
+// vote, drops its log, and repairs the log from those nodes. The other groups are not affected. If
+// the node crashes before step 4 stores the reset, the next startup resets the group again.
 
 import RaftCore
 import Sealing
@@ -18,10 +24,11 @@ package enum LostGroups: Sendable {
 }
 
 extension LogStore {
-    /// Returns the recovered state of all groups, sorted by group number. Called once, before
-    /// `store`. `progress` receives the number of rows read and their total from time to time.
-    /// `load` receives a snapshot of each group, and an older one if it throws; the last one that
-    /// it accepts becomes the group's snapshot.
+    /// Returns the recovered state of all groups, sorted by group number. Call it once, before
+    /// `store`.
+    ///
+    /// `progress` receives the number of rows read and their total from time to time. `load`
+    /// receives each group's newest snapshot, and the next older one if it throws.
     package func recover(
         lostGroups: LostGroups,
         progress: ((_ rows: Int, _ of: Int) -> Void)? = nil,
@@ -61,8 +68,10 @@ extension LogStore {
                 )
             }
             hardStates = groups.map(\.hardState)
+            // If the start has moved, the cleaner may not have deleted all rows before it.
             hasObsoleteRows = journalReader.start.sequence > 0
             isRecovered = true
+            // Unencrypted rows will follow, so `sealUnencrypted` must run if encryption is enabled.
             if keys.current == nil { try journal.setFullySealed(false) }
             let isJournalReset =
                 last.sequence == 0 && groups.contains(where: \.hardState.isRepairing)
@@ -82,10 +91,11 @@ extension LogStore {
         }
     }
 
-    /// Reconciles the vote file with the journal. The file's votes may be newer than the journal's
-    /// last row, if the process ended between the two writes: they then take precedence, and the
-    /// numbers of their groups are returned. If the file is outdated or missing, the valid journal
-    /// contains all votes, and the file is recreated.
+    /// Reconciles the vote file with the journal. Returns the numbers of the groups that it
+    /// updated.
+    /// - If the process ended between the two writes, the file has newer votes. They take
+    ///   precedence.
+    /// - If the file is outdated or missing, it is recreated from the journal.
     private func reconcileVotes(
         of groups: inout [RecoveredGroup],
         _ durable: Sidecar.Contents
@@ -151,7 +161,7 @@ extension LogStore {
             if found.unusable.isEmpty, last.sequence == 0 { return }
             let newest = found.unusable.first?.error
             let error = newest ?? .damage(.noSnapshot(group.group, base: group.base.index))
-            // If the disk did not cause the damage, the other nodes have the same problem.
+            // Reset only after a disk fault: other nodes would have any other problem, too.
             guard lostGroups == .reset, last.sequence > 0, case .damage(let damage) = error,
                 damage.isDiskFault
             else { throw error }
@@ -166,7 +176,7 @@ extension LogStore {
             )
         }
         // Only a new directory may have neither a vote file nor rows. In any other, both were lost,
-        // and the node does not know its votes.
+        // and the node does not know its votes. A new directory has only initial snapshots.
         let isNewDirectory =
             mark.position == .origin && !Self.hasSetAsideJournal(in: directory.path)
         guard hadVoteFile || last.sequence > 0 || isNewDirectory else {
@@ -176,6 +186,7 @@ extension LogStore {
         try setAside(found.unusable, of: &group)
     }
 
+    /// Renames the unusable snapshots, and lists them in `group.skipped`.
     private func setAside(
         _ unusable: [(name: SnapshotName, error: LogStoreError)],
         of group: inout RecoveredGroup

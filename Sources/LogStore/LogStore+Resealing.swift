@@ -2,8 +2,9 @@
 // at a time between log writes, so commit latency does not depend on the size of the log, and the
 // disk needs no space for a second copy of the journal.
 //
-// After a crash, each row is intact under either the old or the new key, and resealing resumes at
-// startup. A key is in use until no row is sealed with it.
+// After a crash, each row is intact under either the old or the new key, and resealing resumes
+// after the restart. The journal needs the old key until its last row with that key is resealed or
+// removed.
 
 import RaftCore
 import Sealing
@@ -38,11 +39,11 @@ extension LogStore {
             budget.spend(map.bytes(ofRow: next))
             next += 1
         }
-        // Append a new row in the same transaction. If the disk later loses that transaction, rows
-        // sealed with a removed key may reappear. The journal is then also shorter, so the node
-        // reports damage instead of a missing key.
-        let state = RowPart(group: GroupID(0), hardState: hardStates[0], rebase: nil, entries: [])
-        try append([state], replacing: rows, "sealing rows again")
+        // Also append a row that changes nothing. If the disk loses this transaction, the old rows
+        // reappear, and their key may be gone by then. The missing row lets recovery report that as
+        // damage, which can be repaired, instead of as a missing key.
+        let noOp = RowPart(group: GroupID(0), hardState: hardStates[0], rebase: nil, entries: [])
+        try append([noOp], replacing: rows, "sealing rows again")
         keyUsage.record(key, inAllBefore: next)
         statistics.resealedRows += rows.count
         resealing = Resealing(key: key, next: next)

@@ -14,12 +14,14 @@ extension LogStore {
     }
 
     /// Seals all unencrypted rows and snapshots, and removes leftover plaintext from the files in
-    /// use. Does nothing if the journal is already sealed (an unencrypted snapshot from a node
-    /// without encryption is sealed by the running node), or if encryption is off. Takes as long as
-    /// writing all of the data. Call this at each startup, between `recover` and the first `store`:
-    /// a crash leaves a partly sealed directory. `free` is the free space of the disk in bytes, if
-    /// known: throws `LogStoreError.noSpaceToSeal` without any change if it may be too small.
-    /// `report` receives each completed step.
+    /// use. This takes as long as writing all of the data. Call it at each startup, between
+    /// `recover` and the first `store`, because a crash leaves a partly sealed directory.
+    ///
+    /// Does nothing if encryption is off or the journal is already sealed. The running node seals
+    /// any unencrypted snapshots that remain, or that it receives later.
+    ///
+    /// `free` is the free disk space in bytes, if known. If it may be too small, this throws
+    /// `LogStoreError.noSpaceToSeal` and changes nothing. `report` receives each completed step.
     package func sealUnencrypted(
         free: UInt64?,
         _ report: (SealingStep) -> Void
@@ -36,6 +38,7 @@ extension LogStore {
         }
         try sealSnapshots(report)
         do {
+            // The cleaner rewrites all live data, now sealed, and deletes the unencrypted rows.
             while try clean() == .unfinished {}
             try recreateDatabase()
         } catch {
@@ -57,16 +60,17 @@ extension LogStore {
     /// write-ahead log, the database and the new database. Obsolete rows are included.
     private func spaceToSeal() throws(LogStoreError) -> UInt64 {
         let growth = try snapshots.bytesNeededToSeal()
-        var rows = Limits.emptyDatabaseBytes
+        var journalSize = Limits.emptyDatabaseBytes
         do {
             let start = ChainMark(sequence: map.firstRow - 1, chain: origin.chain)
             try journal.forEachRow(after: start) { _, row, _ in
-                rows += UInt64(RowCodec.uncompressedSize(row)) + UInt64(Limits.rowOverheadBytes)
+                journalSize +=
+                    UInt64(RowCodec.uncompressedSize(row)) + UInt64(Limits.rowOverheadBytes)
             }
         } catch {
             throw fail("reading the journal", error)
         }
-        return growth + 3 * rows
+        return growth + 3 * journalSize
     }
 
     private func sealSnapshots(_ report: (SealingStep) -> Void) throws(LogStoreError) {

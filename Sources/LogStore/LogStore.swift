@@ -1,23 +1,28 @@
-// Stores the logs and hard states of all shard groups of one node in one SQLite database, and their
-// snapshots in files beside it. Each `store` adds a row to the journal (the table that all groups
-// share), or several for large batches (see `RowCodec`), in one transaction with one sync. The
-// content of a row never changes, only the key with which it is sealed (encrypted; see
-// `LogStore+Resealing`). Recovery reads the rows in order; the cleaner (see `LogStore+Cleaning`)
-// removes them from the front.
+// Stores the Raft logs, hard states and snapshots of all shard groups of one node.
 //
-// Terms and votes are also stored in a separate file (see `VoteFile`), so that a damaged journal
-// does not lose them.
+//     journal     one SQLite table with the logs and hard states of all groups (`RowCodec`)
+//     vote file   a second copy of the terms and votes, which survives a damaged journal
+//     sidecar     a small file that names the last durable row, to detect lost writes
+//     snapshots   one file each
 //
-// Confined to one thread at a time, the caller's disk thread; only `snapshots` can be used from
-// other threads. It must never: return from `store` before the sync, store a row with a vote before
-// the vote file contains that vote, write again after an error (it is unknown what an error left on
-// the disk, and a second fsync may report success wrongly), or open a directory of another node.
+// Each `store` appends a row to the journal, or several for large batches, in one transaction with
+// one sync. Recovery reads the rows in order. The cleaner (`LogStore+Cleaning`) removes them from
+// the front. The content of a row never changes, but it may be sealed (encrypted) again with
+// another key (`LogStore+Resealing`).
+//
+// It must never:
+// - return from `store` before the sync;
+// - store a row with a vote before the vote file contains that vote;
+// - write again after a disk error: the state of the disk is unknown, and a second fsync may
+//   wrongly report success;
+// - open the directory of another node.
 
 import GRDB
 import Glibc
 package import RaftCore
 package import Sealing
 
+/// A node's open data directory. Used by one thread at a time, except for `snapshots`.
 package final class LogStore {
     /// The snapshots of all groups; usable from any thread.
     package let snapshots: SnapshotFiles
@@ -29,10 +34,11 @@ package final class LogStore {
     /// The vote file. `nil` if it was missing or unreadable, until `recover` creates it.
     var votes: VoteFile?
     let groupCount: Int
-    /// The virtual row 0, which the first row continues.
+    /// The virtual row 0. The hash chain of the rows starts from it.
     let origin: ChainMark
     /// The latest row.
     var last: ChainMark
+    /// Which rows each group still needs.
     var map: JournalMap
     var keyUsage = KeyUsage()
     /// The latest stored hard state of each group.
@@ -49,7 +55,7 @@ package final class LogStore {
     /// Whether rows before the start of the journal still have to be removed.
     var hasObsoleteRows = false
 
-    /// The error that made the store unusable; every later call throws it again.
+    /// The error that made the store unusable. `checkUsable` throws it again.
     private var failure: LogStoreError?
     /// The statistics after the cleaner's latest step.
     var statisticsAtCleaning = Statistics()
@@ -81,9 +87,10 @@ package final class LogStore {
     /// generated when the directory was created.
     package var incarnation: UInt64 { directory.identity.incarnation }
 
-    /// Opens the node's directory, or creates it. Call `recover` next. `isUsed` means that the
-    /// caller has files that only exist after an earlier `recover`: then no new journal is created
-    /// if the old one is missing.
+    /// Opens the node's directory, or creates it. Call `recover` next.
+    ///
+    /// Pass `isUsed` if the caller's own files show that the node has run here before. A missing
+    /// journal is then not mistaken for a new directory.
     package static func open(
         directory path: String,
         identity: NodeIdentity,
@@ -182,9 +189,9 @@ package final class LogStore {
         statistics.commits += 1
     }
 
-    /// Asserts that the caller stored the required snapshots first. Recovery would report damage
-    /// for a group without a snapshot (unless it is repairing), and for a log that starts after all
-    /// of its group's snapshots.
+    /// Asserts that the caller stored the required snapshots first. Recovery would report damage in
+    /// two cases: a group that is not repairing has no snapshot, or a group's log starts after all
+    /// of its snapshots.
     private func requireSnapshots(
         for batches: [(group: GroupID, batch: PersistBatch)]
     ) throws(LogStoreError) {
@@ -234,6 +241,7 @@ package final class LogStore {
         let pieces = parts.flatMap(Self.split)
         var rows: [[UInt8]] = []
         let first = last.sequence + 1
+        // The length of a compressed row would reveal something about its encrypted content.
         let compression: RowCodec.Compression = keys.current == nil ? .lz4 : .none
         for pieces in Self.packIntoRows(pieces) {
             let row = RowCodec.encode(pieces, after: last.chain, compressing: compression)

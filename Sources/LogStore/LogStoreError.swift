@@ -1,6 +1,6 @@
 // The errors of the log store. There are three main kinds, which the server must distinguish:
-// - refused: the directory belongs to another node or is in use, or a key is missing. Nothing was
-//   written.
+// - refused: the directory belongs to another node or is in use, or a key is missing. The data is
+//   intact.
 // - damage: the directory is this node's, but durable data is missing or changed. The node must not
 //   vote, because it may have forgotten a vote or an acknowledged entry. Unreadable data counts as
 //   damage, too: treated as an I/O error, it would end every later startup in the same way.
@@ -50,7 +50,7 @@ package enum LogStoreError: Error, Hashable, Sendable {
     case closed
 }
 
-/// Data of the log that is missing or changed.
+/// Stored data that is missing or changed.
 package enum Damage: Hashable, Sendable {
     /// A file of the directory is missing.
     case missingFile(String)
@@ -101,10 +101,10 @@ package enum Damage: Hashable, Sendable {
 }
 
 extension Damage {
-    /// Whether the damage is a disk fault that the node can repair from other nodes. `false` for
-    /// data that is intact but invalid: it comes from another build or from a bug, so every node
-    /// would have the same problem. Also `false` for data that no other node can replace, such as
-    /// this node's identity and votes.
+    /// Whether the damage is a disk fault that the node can repair from other nodes. `false` for:
+    /// - data that is intact but invalid. It comes from another build or from a bug, so every node
+    ///   would have the same problem;
+    /// - data that no other node can replace, such as this node's identity and votes.
     package var isDiskFault: Bool {
         switch self {
         case .missingFile, .shorterThanDurable, .otherHistory, .missingRow, .brokenChain, .start,

@@ -1,11 +1,10 @@
 // Builds each group's hard state and log from the rows of the journal, in order. Does no I/O.
 // Inconsistent rows are reported as `Damage`.
 //
-// If the cleaner (`LogStore+Cleaning`) has removed rows, the first remaining rows may refer to
-// removed entries that later rows replace. Until those later rows are read, a group may have a gap
-// between its base (the position after which its log starts) and its first entry; the gap must be
-// closed by the last row. A journal that still starts with the directory's first row cannot have
-// any gap.
+// If the cleaner (`LogStore+Cleaning`) has removed rows, replay may begin in the middle of a
+// group's log. The group then has a gap between its base (the position after which its log starts)
+// and its first entry. A later row must close the gap, by moving the base or by rewriting the log.
+// If no rows were removed, any gap is damage.
 
 package import RaftCore
 
@@ -13,9 +12,9 @@ package import RaftCore
 package struct RecoveredGroup: Sendable {
     package var group: GroupID
     package var hardState = HardState()
-    /// The newest usable snapshot on the disk, not before `base`. `nil` in a directory that has
-    /// never stored anything, and for a repairing group that lost all of its snapshots: then its
-    /// first snapshot must be created before the first batch is stored.
+    /// The newest usable snapshot on the disk, not before `base`. `nil` if the journal has no rows
+    /// yet, or if the group is repairing and has lost its snapshots. Every group needs a snapshot
+    /// before the journal's first batch is stored.
     package var snapshot: SnapshotMark?
     /// Newer snapshots that are unusable. The operator should be notified.
     package var skipped: [SkippedSnapshot] = []
@@ -131,6 +130,7 @@ private struct RecoveringLog {
             return true
         }
         defer { base = new }
+        // The number of recovered entries up to and including the new base.
         let dropped = new.index.next.distance(from: entries.first?.index ?? new.index.next)
         guard dropped > 0 else {
             // The new base is just before the first entry, or in the gap.

@@ -9,7 +9,7 @@
 //     ...       body
 //     4 bytes   CRC-32C of everything before
 //
-// The body is the number of parts (`RowPart`), followed by each part:
+// The body is the number of parts (`RowPart`) as a varint, followed by each part:
 //
 //     u16       group
 //     varints   term, vote (0: none), commit
@@ -99,7 +99,7 @@ enum RowCodec {
             storedBody = compressed[...]
             flags = compressedFlag
         }
-        var row = ByteWriter(capacity: storedBody.count + 32)
+        var row = ByteWriter(capacity: storedBody.count + overheadBytes)
         row.write(version)
         row.write(flags)
         row.write(chain.high)
@@ -163,7 +163,7 @@ enum RowCodec {
         return max(blob.count, min(length, Limits.rowBytesMax) + overheadBytes)
     }
 
-    /// Decodes a row. Returns its parts and the hash of the previous row.
+    /// Decodes a row. Returns the hash of the previous row, and the parts.
     static func decode(_ row: [UInt8]) throws(DecodeError) -> (chain: ChainValue, parts: [RowPart])
     {
         guard row.count >= overheadBytes else { throw .truncated }
@@ -175,16 +175,16 @@ enum RowCodec {
         let chain = ChainValue(high: try reader.readUInt64(), low: try reader.readUInt64())
         let bodyBytes = Int(try reader.readUInt32())
         guard bodyBytes <= Limits.rowBytesMax else { throw .tooLarge(bodyBytes) }
-        var storedBody = reader.readRest()
+        var body = reader.readRest()
         if flags & compressedFlag != 0 {
-            storedBody = try LZ4Block.decompress(
-                storedBody,
+            body = try LZ4Block.decompress(
+                body,
                 originalCount: bodyBytes,
                 limit: Limits.rowBytesMax
             )[...]
         }
-        guard storedBody.count == bodyBytes else { throw .invalid("the body has the wrong length") }
-        return (chain, try readParts(of: storedBody))
+        guard body.count == bodyBytes else { throw .invalid("the body has the wrong length") }
+        return (chain, try readParts(of: body))
     }
 
     private static func readParts(of body: ArraySlice<UInt8>) throws(DecodeError) -> [RowPart] {

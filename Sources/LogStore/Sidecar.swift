@@ -1,9 +1,16 @@
-// The sidecar, a file named `durable`, lets recovery detect lost writes. It records the last row
-// known to be durable, that row's chain value, and the vote file's write count. It is written after
-// each sync but not synced itself, so it may lag behind the journal and the vote file, but is never
-// ahead. A journal that ends before this row has lost acknowledged data; a vote file with a lower
-// count is outdated. The sidecar is synced at startup and before the journal's start moves, so it
-// never points before the start.
+// The sidecar, a file named `durable`, lets recovery detect writes that the disk has lost.
+//
+//     8 bytes    sequence number of the last journal row that is known to be durable
+//     16 bytes   hash of that row (`ChainValue`)
+//     8 bytes    number of writes to the vote file
+//     4 bytes    CRC-32C of all of this
+//
+// The sidecar is written after each sync of the journal, but usually not synced itself. So it may
+// lag behind the journal and the vote file, but is never ahead of them. If the journal ends before
+// the recorded row, it has lost durable data. If the vote file has a lower count, it is outdated.
+//
+// The sidecar is synced at startup, and before the cleaner moves the start of the journal. So the
+// recorded row is never before that start.
 
 import Bytes
 import Glibc

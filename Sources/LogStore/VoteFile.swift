@@ -10,14 +10,15 @@
 //     4 bytes    CRC-32C of all of this
 //     ...        zeros up to a whole page
 //
-// Each copy fills whole pages, because Linux reads a page before a partial write, and that read
-// could fail. Both copies are written, and synced one after the other, before a row with a new term
-// or vote is stored. So a readable copy contains the latest vote, or the one before it if the
-// process ended before the latest vote was sent. Both copies are rewritten at startup even if they
-// are equal, because one of them may not be on the disk.
+// Both copies are written and synced, one after the other, before a row with a new term or vote is
+// stored. So each readable copy contains every vote that the node has sent. Both are rewritten at
+// startup even if they are equal, because one of them may be only in the page cache.
 //
-// The file must never lack a vote. So it is only created when the whole journal was read and is
-// valid: without this file, the node could not continue with a damaged journal.
+// Each copy fills whole pages, because Linux reads a page before a partial write, and that read
+// could fail.
+//
+// After damage to the journal the node relies on this file, so it must never lack a vote. It is
+// therefore created only from a journal that was read completely and is valid.
 
 import Bytes
 import Glibc
@@ -27,6 +28,7 @@ import RaftCore
 struct VoteRecord: Hashable {
     var term = Term.zero
     var vote: NodeID?
+    /// Whether the group's log may lack acknowledged entries. If so, the group does not vote.
     var isRepairing = false
 
     init() {}
@@ -47,6 +49,7 @@ struct VoteRecord: Hashable {
 struct VoteFile {
     private let file: CInt
     private let path: String
+    /// The number of updates so far. `Sidecar` records it, to detect an outdated file.
     private(set) var writes: UInt64
     /// The records by group.
     private(set) var records: [VoteRecord]

@@ -10,7 +10,7 @@ import Glibc
 package import RaftCore
 package import Sealing
 
-/// Used by one thread at a time.
+/// A backup that is being written. Used by one thread at a time.
 package final class BackupWriter {
     private let path: String
     private let temporary: String

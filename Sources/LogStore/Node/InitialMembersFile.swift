@@ -4,7 +4,8 @@
 //
 //     Membership.encoded, and its CRC-32C in 4 bytes
 //
-// It is written once. It must never be created again if a group has a snapshot or is repairing.
+// It is written once. If a group has a snapshot or is repairing, a missing file must not be
+// recreated: the configuration may no longer list the initial members.
 
 import Bytes
 import Glibc

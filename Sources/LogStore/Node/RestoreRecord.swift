@@ -2,12 +2,12 @@
 // operators can read it, and written once, with the directory:
 //
 //     holdfast restored 1
-//     state 1a2b3c4d5e6f70               fingerprint of the whole restored state
-//     cluster 11111111222233334444555555555555     of which the backup was taken
-//     taken 2026-12-20T03:00:00Z
-//     sessions 60                        live sessions after the restore
-//     ended 12                           by --revoked or --end-all
-//     crc32c 5f0a91c2                    of the lines above
+//     state 1a2b3c4d5e6f70                       fingerprint of the whole restored state
+//     cluster 11111111222233334444555555555555   the cluster that was backed up
+//     taken 2026-12-20T03:00:00Z                 the time of the backup
+//     sessions 60                                live sessions after the restore
+//     ended 12                                   sessions that --revoked or --end-all ended
+//     crc32c 5f0a91c2                            checksum of the lines above
 //
 // A node that was added to a restored cluster has the same `state`, and no lines about the backup.
 // Nodes with different states refuse each other (PeerWire, DataOrigin.swift).

@@ -3,9 +3,9 @@
 // synced and renamed, and then the directory is synced: so every file with a snapshot's name was
 // complete. A file that is unusable at startup is renamed to `NAME.damaged`.
 //
-// There is no state between calls, so any thread can call any method at any time, even during a
-// sync of the log. The newest two snapshots of a group are kept; an open file can be read to its
-// end after it was removed.
+// The directory is listed on each call, not cached, so any thread can use it, even during a sync of
+// the log. The newest two snapshots of a group are kept; an open file can be read to its end after
+// it was removed.
 
 package import Bytes
 import Foundation
@@ -72,7 +72,7 @@ package struct SnapshotFiles: Sendable {
                 guard let reader = try reader(of: name.group, at: name.position),
                     reader.key == nil
                 else { continue }
-                let sealed = try reader.sealedByteCount()
+                let sealed = try reader.sealedByteCountMax()
                 growth += sealed - min(sealed, reader.byteCount)
                 largest = max(largest, sealed)
             } catch .damage {
@@ -111,9 +111,10 @@ package struct SnapshotFiles: Sendable {
     /// Returns the first of a group's `names` that is not before `base` and that `load` accepts,
     /// and the reasons for skipping the ones before it.
     ///
-    /// A file that cannot be opened is skipped, too. Elsewhere a disk error is fatal, because the
-    /// result of a failed write is unknown, but nothing is written here. An older snapshot plus the
-    /// log from `base` yields the same state, or lacks only a snapshot that was never acknowledged.
+    /// A file that cannot be opened is skipped, too. A disk error is usually fatal, because the
+    /// result of a failed write is unknown, but nothing is written here. Falling back is safe: an
+    /// older snapshot and the log from `base` yield the same state, unless the skipped snapshot is
+    /// ahead of the log. In that case the node has never acknowledged it.
     func firstUsable(
         of names: [SnapshotName],
         from base: LogIndex,

@@ -1,8 +1,9 @@
-// The file format of snapshots. Followers receive the unchanged file, so it does not name a node.
-// "Sealed" means encrypted and authenticated (`SnapshotSeal`).
+// The file format of snapshots. Followers receive the unchanged file, so it does not name the node
+// that wrote it. Numbers are little-endian. "Sealed" means encrypted and authenticated
+// (`SnapshotSeal`).
 //
 //     header     4 bytes   "hfsn"
-//                1 byte    1, or 2 if the sections are sealed
+//                1 byte    version: 1, or 2 if the sections are sealed
 //                16 bytes  cluster
 //                2 bytes   group
 //                16 bytes  term and index of the last entry that the snapshot covers
@@ -265,7 +266,7 @@ enum SnapshotFormat {
     }
 
     /// Returns the maximum size of a sealed file with these sections.
-    static func sealedByteCount(_ totals: Totals) throws(DecodeError) -> UInt64 {
+    static func sealedByteCountMax(_ totals: Totals) throws(DecodeError) -> UInt64 {
         let frame = UInt64(frameBytes + SealingContext.tagByteCount)
         let (frames, framesOverflow) = frame.multipliedReportingOverflow(by: totals.sections)
         let headerAndTrailer = UInt64(headerBytesMax + trailerBytes + SealingContext.tagByteCount)

@@ -62,8 +62,8 @@ package final class SnapshotReader: Sendable {
         return .bytes(bytes[...], isLast: offset + UInt64(wanted) == byteCount)
     }
 
-    /// Checks the authentication tag at the end of the file. No checksum covers it, so a node that
-    /// forwards the file without the key cannot detect damage there.
+    /// Checks the authentication tag at the end of a sealed file. No checksum covers that tag, so a
+    /// recipient without the key, such as a backup, cannot detect damage there.
     package func checkEnd() throws(LogStoreError) {
         do {
             var scanner = try SnapshotScanner(file, keys)
@@ -75,7 +75,7 @@ package final class SnapshotReader: Sendable {
 
     /// Returns the maximum size that this unencrypted file would have if it were sealed, computed
     /// from its trailer. Sealed sections are not compressed.
-    func sealedByteCount() throws(LogStoreError) -> UInt64 {
+    func sealedByteCountMax() throws(LogStoreError) -> UInt64 {
         let trailerBytes = UInt64(SnapshotFormat.trailerBytes)
         let start = byteCount - min(byteCount, trailerBytes)
         let trailer: [UInt8]
@@ -85,7 +85,7 @@ package final class SnapshotReader: Sendable {
             throw ScanFailure.io(error).damage(of: file)
         }
         do {
-            return try SnapshotFormat.sealedByteCount(SnapshotFormat.decodeTrailer(trailer))
+            return try SnapshotFormat.sealedByteCountMax(SnapshotFormat.decodeTrailer(trailer))
         } catch {
             throw ScanFailure.invalid(error).damage(of: file)
         }

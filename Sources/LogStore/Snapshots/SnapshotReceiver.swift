@@ -1,6 +1,6 @@
 // Receives a snapshot from another node: the chunks of its file, in order. Before the file gets its
-// final name, its checksums are verified and the caller decodes its sections. So every snapshot
-// found at startup can be loaded. A rejected file is removed.
+// final name, its checksums are verified and the caller decodes its sections. So a snapshot that
+// cannot be loaded does not replace a valid one. A rejected file is removed.
 //
 //     append ... append -> verify -> commit
 
@@ -8,13 +8,13 @@ package import Bytes
 package import RaftCore
 package import Sealing
 
-/// Used by one thread at a time.
+/// A snapshot that is being received. Used by one thread at a time.
 package final class SnapshotReceiver {
     private let files: SnapshotFiles
     private let header: SnapshotHeader
     private let file: UnfinishedFile
     private var state = State.receiving
-    /// The start of the file, until the header is complete.
+    /// The bytes received so far while the header is incomplete; `nil` once it has been decoded.
     private var partialHeader: [UInt8]? = []
     /// The key with which the sections are sealed (encrypted). `nil`: unencrypted, or the header is
     /// not complete yet.

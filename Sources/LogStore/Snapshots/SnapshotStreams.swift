@@ -3,7 +3,7 @@
 
 package import RaftCore
 
-/// Used by one thread at a time.
+/// The open snapshots of one group's transfers. Used by one thread at a time.
 package struct SnapshotStreams {
     private let files: SnapshotFiles
     private let group: GroupID

@@ -5,7 +5,7 @@ package import Bytes
 package import RaftCore
 package import Sealing
 
-/// Used by one thread at a time.
+/// A snapshot that is being written. Used by one thread at a time.
 package final class SnapshotWriter {
     private let files: SnapshotFiles
     private let header: SnapshotHeader
