@@ -43,6 +43,7 @@ extension Command {
 
 extension SessionMachine {
     /// Applies an administrative command and records an audit event for each of its effects.
+    /// `UserCommand.close` has no event.
     mutating func apply(_ change: Command, by requester: Requester) -> Outcome {
         let before = (users: users, policies: policies, level: level)
         let outcome = apply(change)

@@ -1,5 +1,5 @@
 // Decodes commands; the mirror image of `CommandEncoding.swift`. Every length is checked against
-// `Limits` before memory is allocated, and every unknown byte is an error.
+// `Limits` before memory is allocated, and an unknown tag is an error.
 
 package import Bytes
 

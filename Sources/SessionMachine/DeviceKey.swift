@@ -2,13 +2,16 @@
 // stores the hash of the public key, and the device periodically signs a challenge, so a stolen id
 // is of little use without the key.
 //
-//     CHALLENGE -> a number, valid for a minute -> signed by the device -> PROVE
+//     1. CHALLENGE returns a random number, which is valid for a minute.
+//     2. The device signs the number.
+//     3. PROVE presents the signature. The RESP layer verifies it; the state machine only compares
+//        hashes, challenges and times.
 //
-// The RESP layer verifies the signature; the state machine only compares hashes, challenges and
-// times. A challenge is valid for one proof, and a retry of that proof gets the same reply. A
-// request from another client (a second tab, or an attacker) must not invalidate the holder's
+// A challenge is valid for one proof. A retry of that proof succeeds, but does not extend it.
+//
+// A request from another client (a second tab, or an attacker) must not invalidate the holder's
 // challenge. An open challenge is therefore reused during the first half of its lifetime. After
-// that a new challenge is issued, and the previous one stays valid until it expires.
+// that a new challenge is issued, and the session accepts either of its last two challenges.
 
 package import Bytes
 
@@ -75,8 +78,8 @@ struct DeviceKey: Equatable, Sendable {
 }
 
 extension DeviceKey {
-    /// Marks `challenge` as proven if it is open and unexpired. Returns `true` on success, or if it
-    /// was already proven.
+    /// Marks `challenge` as proven if `proof` (`latest` or `previous`) holds it, open and
+    /// unexpired. Returns `true` on success, or if it was already proven.
     fileprivate mutating func prove(
         _ proof: WritableKeyPath<DeviceKey, Proof>,
         _ challenge: Challenge,
@@ -93,7 +96,7 @@ extension DeviceKey {
     }
 }
 
-/// The binding state stored with a session.
+/// The state that a session stores for the checks of its client (`Binding`).
 struct BindingRecord: Equatable, Sendable {
     /// The time of the last mismatch event; zero if there was none.
     var reportedAt = MachineTime.zero

@@ -1,6 +1,6 @@
-// Commands that change a session's fields. A client gives each request an id, and the record
-// remembers the answers to its last few requests. So if a reply is lost, the retry gets the same
-// answer and the change is applied only once.
+// Commands that change a session's fields. A client can give each request an id, and the session
+// remembers the answers to its last few requests. If a reply is lost, a retry of a remembered
+// request gets the same answer and is not applied again.
 
 package import Bytes
 

@@ -1,12 +1,12 @@
-// Maps hashes to record ids, by linear hashing (Litwin, 1980).
+// Maps hashes to record ids, by linear hashing (Litwin, 1980). An entry holds a record id and 32
+// bits of hash; the caller compares the keys, which are in the records.
 //
 // There are n buckets, and 2^L is the smallest power of two that is at least n. A key is in bucket
-// `hash mod 2^L` or, if that bucket does not exist yet, in `hash mod 2^(L-1)`. If the load exceeds
-// its upper bound, ONE bucket is split (the new bucket's number, without its highest bit, names the
-// bucket to split); if it falls below its lower bound, the last bucket is merged back. Growth
-// therefore causes no rehashing pause: an insertion splits at most one bucket of about 16 entries.
-// An entry holds a record id and 32 bits of hash; the caller compares the keys, which are in the
-// records.
+// `hash mod 2^L` or, if that bucket does not exist yet, in `hash mod 2^(L-1)`.
+//
+// The table grows and shrinks by one bucket at a time, so there is no rehashing pause. If the load
+// is too high, an insertion adds a bucket and splits one other, of at most about 32 entries. If the
+// load is too low, a removal merges the last bucket back.
 //
 // SCAN: the *position* of an entry is its hash with the bits reversed. A bucket with b significant
 // bits holds exactly the positions of one aligned interval of length 2^(32-b); splitting halves an

@@ -130,7 +130,7 @@ extension SessionMachine {
                 found = value(key, hash: hash(key.bytes))
             case .session, .tombstone:
                 let handle = SessionLayout.handle(of: payload)
-                found = session(handle, hash: hash(handle))
+                found = storedRecord(handle, hash: hash(handle))
             }
             if found != id { violations.append("record \(id) is not found by its key") }
         }

@@ -1,5 +1,5 @@
-// The limits of the state machine, each with its reason. Decoders enforce them on untrusted bytes;
-// the RESP layer checks them earlier and returns a better error text.
+// The limits and tuning constants of the state machine. Decoders enforce the size limits on
+// untrusted bytes; the RESP layer checks them earlier and returns a better error text.
 
 package enum Limits {
     /// Maximum length of a Redis key. The length is stored in 16 bits.

@@ -1,7 +1,10 @@
-// Records events for misused ids: ids presented by a client that does not match the session's
-// `Binding` (network, user agent, device key), or after the session has ended. The leader detects
-// misuse during validation and appends it to the log before replying. A mismatch is recorded at
-// most once a minute per session, and the use of an ended session only once.
+// Records events for misused ids. The leader detects a misuse during validation and logs it before
+// replying. If the leader cannot append to the log, it skips the event.
+//
+//     misuse                                                   recorded at most
+//     the client's network, user agent or device key does      once a minute per session
+//       not match the session's (`Binding`)
+//     the session has ended                                    once per id
 
 package import Bytes
 

@@ -2,8 +2,8 @@
 //
 // A copy shares all pages. The first write to the copy or the original duplicates the list of pages
 // (one pointer for each) and the one page that it changes. So a snapshot costs the writer a few
-// microseconds at a time, whereas a flat array would be copied as a whole. Growth never moves a
-// page.
+// microseconds at a time, whereas a flat array would be copied as a whole. Growth never copies a
+// full page.
 
 struct PagedArray<Element: Sendable>: Sendable {
     private var pages: [[Element]] = []

@@ -1,10 +1,11 @@
-// Stores the policies (`SessionPolicy`) of a shard group, and applies policy changes to its
-// sessions.
+// Stores the policies (`SessionPolicy`) of a shard group, and computes what a policy change does to
+// an existing session: it shortens the session's timeouts, ends the session, or has no effect.
 //
-// A change takes effect immediately, even for existing sessions, but the work per entry must be
-// bounded. A sweep therefore updates a few thousand records per entry, and reads apply the change
-// on the fly to sessions that the sweep has not reached. Only one change is applied at a time: a
-// second, more lenient change in the same sweep could revive sessions that the first had ended.
+// A change takes effect immediately, but the work per entry must be bounded. A sweep
+// (`SessionMachine+Policies.swift`) therefore updates a few thousand records per entry, and reads
+// apply the change on the fly to sessions that the sweep has not reached. Only one change is
+// applied at a time: a second, more lenient change in the same sweep could revive sessions that the
+// first had ended.
 
 import Bytes
 
@@ -13,7 +14,8 @@ struct PolicyRecord: Equatable, Sendable {
     var policy: SessionPolicy
     /// When the policy was last set.
     var changedAt: MachineTime
-    /// `EndPolicy` ended all of the policy's sessions with a lower sequence number, at `endedAt`.
+    /// Sessions are numbered in the order in which their ids were issued. The last `EndPolicy`
+    /// ended this policy's sessions below this number, at `endedAt`. 0 if there was none.
     var endedBelowSequence: UInt64 = 0
     var endedAt = MachineTime.zero
     /// The reason and actor for ending those sessions.
@@ -34,18 +36,20 @@ struct PolicyTable: Equatable, Sendable {
     /// Sorted by name.
     private(set) var all: [PolicyRecord] = []
 
-    /// Returns the policy with this name; `nil` if there is none.
+    /// Returns the policy with this name; `nil` if there is none. An empty name means `default`,
+    /// which exists even if it was never set.
     func policy(named name: ArraySlice<UInt8>) -> SessionPolicy? {
         if let record = record(named: name) { return record.policy }
         return name.isEmpty || name == SessionPolicy.builtIn.name ? .builtIn : nil
     }
 
+    /// Returns the record of a policy; `nil` if it was never set or ended.
     func record(named name: ArraySlice<UInt8>) -> PolicyRecord? {
         let name = name.isEmpty ? SessionPolicy.builtIn.name : name
         return all.first { $0.policy.name == name }
     }
 
-    /// Returns the record of a session's policy; `nil` if the policy was never set.
+    /// Returns the record of a session's policy; `nil` if it was never set or ended.
     func record(for session: SessionView) -> PolicyRecord? {
         // Every validation calls this, and most clusters never set a policy.
         all.isEmpty ? nil : record(named: session.policy)
@@ -80,7 +84,9 @@ extension PolicyRecord {
     /// nothing changes. If the new limits would have ended the session before the policy changed,
     /// it ends at the time of the change.
     fileprivate func clamped(_ session: SessionView) -> [UInt8]? {
+        // A session that expired before the change keeps its deadline.
         guard session.deadline > changedAt else { return nil }
+        // Zero means no idle timeout.
         let idle = policy.idle(for: session.idle ?? .zero)
         let end = policy.lifetime.map { max(session.createdAt.advanced(by: $0), changedAt) }
         let isTooLong = end.map { $0 < session.expiresAt } ?? false
@@ -90,9 +96,10 @@ extension PolicyRecord {
             payload.setWord(end.millisecondsSince1970, at: SessionLayout.expiresAt)
         }
         if idle != session.idle ?? .zero {
+            // The idle deadline is `lastTouch + span`. Choose `lastTouch` so that the deadline is
+            // neither before the change (`earliest`) nor after the old deadline (`latest`).
             let span = TouchRule.span(idle: idle)
             let earliest = changedAt.before(span)
-            // The new idle timeout is shorter, so the deadline never moves past the old one.
             let latest = (session.idleExpiresAt ?? .latest).before(span)
             let lastUse = max(earliest, min(lastUse(of: session), latest))
             payload.setWord(idle.count, at: SessionLayout.idle)
@@ -101,9 +108,9 @@ extension PolicyRecord {
         return payload
     }
 
-    /// Returns the latest time before the change at which the session may have been used without a
-    /// logged touch. The new idle timeout starts at that time; otherwise the session would end too
-    /// early.
+    /// Returns the latest time before the change at which the session may have been used. Not every
+    /// use is logged (`TouchRule`), and none is without an idle timeout. Counting the new timeout
+    /// from the last logged use could therefore end the session too early.
     private func lastUse(of session: SessionView) -> MachineTime {
         guard let idle = session.idle else { return max(changedAt, session.lastTouch) }
         let unlogged = session.lastTouch.advanced(by: TouchRule.granularity(idle: idle))
@@ -129,7 +136,7 @@ extension PolicyTable {
     init(from reader: inout ByteReader) throws(DecodeError) {
         let count = try reader.readCount(limit: Limits.policies)
         for _ in 0..<count {
-            // Copied: the slice would keep a whole section in memory.
+            // Copied: the slice would keep a whole section of the snapshot in memory.
             var policy = try SessionPolicy(from: &reader)
             policy.name = Array(policy.name)[...]
             var record = PolicyRecord(policy: policy, changedAt: try reader.readTime())

@@ -1,19 +1,25 @@
 // Rotation replaces a session's id with a new one, its successor, after a privilege change or
 // periodically (OWASP "Renewal timeout", ASVS 7.2.4).
 //
-//     A live --rotate--> A rotated, with a link to B      B live, with all data of A
+//     before   A: live session
+//     after    A: tombstone with a link to B      B: live session with all data of A
 //
-// In the grace period the old id is as valid as the new one, because requests in flight still
-// present it. Another request to rotate it gets the same successor. Afterwards the old id counts as
-// ended. Repeated rotations form a chain of links. A link names its successor by handle and by
-// sequence number, which the group assigns to each id in the order of issue. Sequence numbers grow
+// Grace period. Requests in flight still present A, so for a short time A leads to the session.
+// Another request to rotate A gets the same successor. Afterwards A counts as ended, but a logout
+// with A and a retry of the rotation still work.
+//
+// Chains. Repeated rotations form a chain of links. The group numbers all ids in the order of
+// issue, and a link names its successor by handle and by this sequence number. The numbers grow
 // along a chain, so a chain cannot loop.
 //
-// A rotation that follows reauthentication counts as a login. The old id may have been stolen, so
-// in this case other requests with the old id never receive the new one.
+// Logins. A rotation that follows reauthentication counts as a login. A may have been stolen
+// before it, so other requests with A do not receive the secret of B.
 //
-// A rotation must never: lead to a session outside the chain, extend the absolute timeout, give an
-// old id more rights than it had, or reveal a secret to a caller without the previous one.
+// A rotation must never:
+// - lead to a session outside the chain
+// - extend the absolute timeout
+// - give an old id more rights than it had
+// - reveal a secret to a caller without the previous secret
 
 package import Bytes
 
@@ -137,11 +143,14 @@ extension SessionMachine {
         )
     }
 
-    /// Returns why the policy forbids the new binding; `nil` if it allows it.
+    /// Returns why the policy forbids moving the session to this address and user agent; `nil` if
+    /// it allows the move.
     private func refusal(of session: SessionView, boundTo client: ClientInfo) -> Refusal? {
         let policy = policy(of: session)
         let missing = policy.missing(in: client)
         guard missing.isEmpty else { return .bindingValueMissing(missing) }
+        // Only the address and the user agent change, so an overdue proof of the key is no
+        // obstacle.
         let mismatch = policy.binding.mismatch(of: session, client, at: time).subtracting(.key)
         return policy.binding.action == .refuse && !mismatch.isEmpty ? .bindingMismatch : nil
     }
@@ -161,7 +170,9 @@ extension SessionMachine {
         )
     }
 
-    /// Returns the result for a rotation of an id that has ended.
+    /// Returns the result for a rotation of an id that has ended. If the id was rotated, a retry of
+    /// that rotation gets the existing successor. In the grace period, so does a concurrent request
+    /// that proposes a different successor.
     private mutating func outcomeForEndedID(_ rotate: RotateSession, _ payload: [UInt8]) -> Outcome
     {
         let tombstone = TombstoneView(payload: payload)
@@ -194,10 +205,11 @@ extension SessionMachine {
     /// Returns the record that the link leads to: a session, even if expired, or an unexpired
     /// tombstone.
     private func record(of link: SuccessorLink) -> RecordID? {
-        guard let record = session(link.handle, hash: hash(link.handle)) else { return nil }
+        guard let record = storedRecord(link.handle, hash: hash(link.handle)) else { return nil }
         let payload = records.payload(record)
         switch records.kind(record) {
         case .session:
+            // The successor may be gone, and an unrelated session may have taken its handle.
             return SessionView(payload: payload).sequence == link.sequence ? record : nil
         case .tombstone:
             let next = TombstoneView(payload: payload).link
@@ -209,9 +221,10 @@ extension SessionMachine {
     /// Extends the tombstones of the session's previous ids after its absolute timeout was
     /// extended, so that a logout by any of them still finds the session.
     mutating func extendPredecessors(of session: SessionView) {
+        // Walks the chain backward. Each tombstone must link to the id visited before it.
         var next = session.sequence
         var predecessor = session.predecessor
-        while let handle = predecessor, let record = self.session(handle, hash: hash(handle)),
+        while let handle = predecessor, let record = storedRecord(handle, hash: hash(handle)),
             records.kind(record) == .tombstone,
             let link = TombstoneView(payload: records.payload(record)).link, link.sequence == next
         {
@@ -222,7 +235,7 @@ extension SessionMachine {
         }
     }
 
-    /// The end of a chain.
+    /// The last record of a chain, and the limits that the links on the way impose.
     struct ChainEnd {
         var record: RecordID
         /// The earliest grace period deadline in the chain.
@@ -261,12 +274,13 @@ extension SessionMachine {
         return end
     }
 
+    /// Like `successor(of:)`, but returns the session only if it is live.
     mutating func liveSuccessor(of link: SuccessorLink) -> RecordID? {
         successor(of: link).flatMap { recordIfLive($0.record) }
     }
 
-    /// Returns the record if its session is live. If the session has expired, ends it and returns
-    /// `nil`.
+    /// Returns the record if its session is live. If the session has expired, or a pending policy
+    /// change revokes it, ends the session and returns `nil`.
     mutating func recordIfLive(_ record: RecordID) -> RecordID? {
         applyPolicy(to: record)
         guard !isExpired(record) else {

@@ -28,7 +28,12 @@
 //         own sequence 8 | successor's handle 16 | successor's sequence 8 | graceEndsAt 8
 //         | assurance level 1 | loggedInAt 8 | predecessor | successor's sealed secret
 //
-// The predecessor is a presence byte followed, if it is 1, by the handle of the previous id.
+// The last parts of a session:
+//
+//     remembered requests  the answers to recent field changes, for retries (`RememberedRequest`)
+//     lock                 its fencing number, holder and queue (`SessionLock`)
+//     binding              the device key, and the time of the last mismatch (`BindingRecord`)
+//     predecessor          a presence byte; if it is 1, the handle before the last rotation
 
 import Bytes
 
@@ -68,15 +73,15 @@ enum SessionLayout {
         writer.write(create.assurance)
         writer.write(create.handle)
         writer.write(create.digest)
-        writer.write(now.millisecondsSince1970)
-        writer.write(now.millisecondsSince1970)
+        writer.write(now.millisecondsSince1970)  // createdAt
+        writer.write(now.millisecondsSince1970)  // lastTouch
         writer.write(policy.idle(for: create.idle).count)
         writer.write(end.millisecondsSince1970)
         writer.write(UInt64(1))  // version
         writer.write(sequence)
-        writer.write(now.millisecondsSince1970)
+        writer.write(now.millisecondsSince1970)  // issuedAt
         writer.write(UInt32(0))  // rotations
-        writer.write(now.millisecondsSince1970)
+        writer.write(now.millisecondsSince1970)  // loggedInAt
         writer.writeLengthPrefixed(create.subject)
         writer.writeLengthPrefixed(create.ip)
         writer.writeLengthPrefixed(create.agent)
@@ -90,7 +95,7 @@ enum SessionLayout {
             BindingRecord(key: create.key.map { DeviceKey(hash: $0, provenAt: now) }),
             to: &writer
         )
-        write(nil as SessionHandle?, to: &writer)
+        write(nil as SessionHandle?, to: &writer)  // predecessor
         return writer.bytes
     }
 
@@ -123,10 +128,10 @@ enum SessionLayout {
         writer.write(rotate.successor)
         writer.write(rotate.successorDigest)
         writer.write(old[createdAt..<lastTouch])
-        writer.write(now.millisecondsSince1970)
+        writer.write(now.millisecondsSince1970)  // lastTouch
         writer.write(old[idle..<Self.sequence])
         writer.write(sequence)
-        writer.write(now.millisecondsSince1970)
+        writer.write(now.millisecondsSince1970)  // issuedAt
         writer.write(session.rotations + 1)
         writer.write((rotate.isLogin ? now : session.loggedInAt).millisecondsSince1970)
         if let client = rotate.client {

@@ -3,7 +3,9 @@
 //
 // `validate` also takes the leader's clock, `now`, which may be ahead of machine time while the
 // group is idle. `now` never affects the status, only what the caller must append to the log before
-// replying (`FollowUp`).
+// replying (`FollowUp`). If a deadline has passed by `now` alone, the leader logs the time and
+// validates again. If it reported the expiry without logging it, a later leader with a slower clock
+// could accept the id again.
 
 package import Bytes
 
@@ -19,7 +21,7 @@ extension SessionMachine {
         purpose: ValidatePurpose,
         client: ClientInfo = ClientInfo()
     ) -> Validation {
-        guard let record = session(handle, hash: hash(handle)),
+        guard let record = storedRecord(handle, hash: hash(handle)),
             let payload = visiblePayload(record),
             SessionLayout.digest(of: payload) == digest
         else { return .unknown }
@@ -44,7 +46,9 @@ extension SessionMachine {
 
     /// Returns what to log when the id of an ended session is presented.
     private func followUp(_ tombstone: TombstoneView, _ request: ValidationRequest) -> FollowUp {
+        // Only the first use after the end is logged.
         guard !tombstone.isReported else { return .answer }
+        // A rotated id in its grace period is not misused, even if its successor has ended.
         guard tombstone.isInGrace(at: time) else { return request.afterEnd }
         return tombstone.isInGrace(at: request.now) ? .answer : .logTime
     }
@@ -66,11 +70,14 @@ extension SessionMachine {
         }
     }
 
-    /// Checks a session's deadline, then the client against the policy's `Binding`.
+    /// Checks a session's deadline. Then checks that the client has the address, user agent and
+    /// device key to which the policy binds the session.
     private func validate(_ view: SessionView, _ request: ValidationRequest) -> Validation {
         guard view.deadline > time else {
-            let isGraceOver = view.deadline.advanced(by: Limits.expiredGrace) <= time
-            return isGraceOver ? .unknown : Validation(status: .expired, followUp: request.afterEnd)
+            // The timer wheel has not ended this session yet. Reply as if it had: the tombstone
+            // would last for `expiredGrace`.
+            let isForgotten = view.deadline.advanced(by: Limits.expiredGrace) <= time
+            return isForgotten ? .unknown : Validation(status: .expired, followUp: request.afterEnd)
         }
         let requiredFollowUp = followUp(view, request)
         var validation = Validation(status: .valid(view), followUp: requiredFollowUp)
@@ -80,6 +87,7 @@ extension SessionMachine {
         }
         validation.rotatesAt = policy.rotateAfter.map { view.issuedAt.advanced(by: $0) }
         let binding = policy.binding
+        // The proof of the device key has expired by the leader's clock, but not by machine time.
         if let end = binding.proofEnd(of: view), end > time, end <= request.now {
             validation.followUp = .logTime
             validation.mustBeLogged = true
@@ -89,8 +97,10 @@ extension SessionMachine {
         let report =
             view.isReportDue(at: request.now)
             ? request.misuse(.mismatch(mismatch)) : FollowUp.answer
+        // `logTime` takes precedence over the report: the validation is repeated afterwards.
         if binding.action == .warn {
             validation.toleratedMismatch = mismatch
+            // The report may replace a touch, because applying it also touches the session.
             if report != .answer, validation.followUp != .logTime { validation.followUp = report }
         } else {
             validation.status = .mismatch(view, mismatch, binding.action)
@@ -110,6 +120,7 @@ extension SessionMachine {
             let end = successor(of: link), let session = liveView(end.record)
         else { return nil }
         var validation = validate(session, request)
+        // A grace period in the chain has expired by the leader's clock, but not by machine time.
         if end.graceEndsAt <= request.now {
             validation.followUp = .logTime
             validation.mustBeLogged = true
@@ -121,7 +132,7 @@ extension SessionMachine {
     /// Returns a live session by its handle, for callers that need no secret; `nil` if there is
     /// none.
     package func session(_ handle: SessionHandle) -> SessionView? {
-        session(handle, hash: hash(handle)).flatMap { liveView($0) }
+        storedRecord(handle, hash: hash(handle)).flatMap { liveView($0) }
     }
 
     /// Returns the subject's live sessions, in the order in which their ids were issued.
@@ -217,8 +228,9 @@ package enum ValidatePurpose: Equatable, Sendable {
 package struct Validation: Sendable {
     package var status: SessionStatus
     package var followUp: FollowUp
-    /// Whether skipping the follow-up entry would make the reply wrong or end the session early. If
-    /// `false`, the entry only records an event.
+    /// Whether the reply depends on the follow-up entry: without it, an expired id could be
+    /// accepted, or the session could end early. If `false`, a leader that cannot append replies
+    /// anyway.
     package var mustBeLogged = false
     /// The login of the presented id if that id has been rotated; it caps the id's rights. The
     /// holder should be given the successor id.
@@ -231,6 +243,7 @@ package struct Validation: Sendable {
     static let unknown = Validation(status: .unknown, followUp: .answer)
 }
 
+/// The status of a presented session id.
 package enum SessionStatus: Sendable {
     case valid(SessionView)
     /// Ended by a timeout, up to `Limits.expiredGrace` ago.
@@ -239,6 +252,7 @@ package enum SessionStatus: Sendable {
     case revoked(TombstoneView)
     /// The session is alive, and the presented properties do not match its binding.
     case mismatch(SessionView, Mismatch, Binding.Action)
+    /// There is no such session, or the secret is wrong.
     case unknown
 }
 

@@ -29,7 +29,7 @@ extension SessionMachine {
         return .revoked(revoked)
     }
 
-    /// Ends all sessions of a restored group. Returns how many there were.
+    /// Ends all live sessions of a group that was restored from a backup. Returns their number.
     package mutating func revokeAllSessions(_ note: RevocationNote) -> Int {
         precondition(isStorable(note))
         var revoked = 0

@@ -1,6 +1,9 @@
-// Creates, touches and renews sessions. A session is found by its handle and authorized by the
-// digest of its secret. A wrong digest gets the same reply as an unknown handle, except that a
-// create reports the handle as taken.
+// Creates, touches and renews sessions, and looks them up for the other commands.
+//
+// A session id consists of a handle, which locates the session, and a secret. Create and renew
+// carry the digest of the secret. A wrong digest gets the same reply as an unknown handle, except
+// that a create reports the handle as taken. A touch carries only handles: the leader has checked
+// the secrets in `validate` before it logs the touch.
 
 import Bytes
 
@@ -49,7 +52,7 @@ extension SessionMachine {
 
     /// Returns the policy of a session.
     func policy(of session: SessionView) -> SessionPolicy {
-        // The policy existed when the session was created, and policies are never removed.
+        // Not `nil`: the policy existed at the login, and policies are never removed.
         policies.policy(named: session.policy) ?? .builtIn
     }
 
@@ -65,6 +68,8 @@ extension SessionMachine {
         return .touched(touched)
     }
 
+    /// Restarts a session's idle timeout, and sets new timeouts if the request has any. The policy
+    /// caps both timeouts.
     mutating func apply(_ renew: RenewSession) -> Outcome {
         withLiveSession(renew.handle, renew.digest) { $0.renew($1, renew) }
     }
@@ -94,7 +99,7 @@ extension SessionMachine {
     }
 
     /// Returns the record of `handle`, session or tombstone, even if expired.
-    func session(_ handle: SessionHandle, hash: UInt32) -> RecordID? {
+    func storedRecord(_ handle: SessionHandle, hash: UInt32) -> RecordID? {
         for entry in sessions.candidates(for: hash) where entry.hash == hash {
             if SessionLayout.hasHandle(records.payload(entry.record), handle) {
                 return entry.record
@@ -106,13 +111,14 @@ extension SessionMachine {
     /// Looks up `handle`, first expiring its record if due. Returns a live session, a tombstone or
     /// `nil`.
     mutating func unexpiredRecord(_ handle: SessionHandle, hash: UInt32) -> RecordID? {
-        guard let record = session(handle, hash: hash) else { return nil }
+        guard let record = storedRecord(handle, hash: hash) else { return nil }
+        // A pending policy change can end the session, and even free its record.
         applyPolicy(to: record)
         guard !records.isFree(record) else { return nil }
         guard isExpired(record) else { return record }
         expireIfDue(record)
         // The session is now a tombstone, or removed if the tombstone would have expired too.
-        return session(handle, hash: hash)
+        return storedRecord(handle, hash: hash)
     }
 
     /// Like `unexpiredRecord(_:hash:)`, but returns `nil` unless the secret's digest matches.

@@ -2,30 +2,32 @@
 //
 //     entry -> beginEntry(time) -> apply(command) ... apply(command)
 //
-// Pure and deterministic: the same entries produce the same state, byte for byte, on every replica,
-// whether it applied them all or started from a snapshot. Its clock, machine time, is the latest
-// time stamp of all applied entries. A record has expired if its deadline is at or before machine
-// time, whether the timer wheel has removed it or not. Every access checks the deadline
-// (`expireIfDue`), so removals can be spread over later entries, and no client can read an expired
-// record meanwhile.
+// It is deterministic: the same entries produce the same state, byte for byte, on every replica,
+// whether it applied them all or started from a snapshot. It is also a value: a copy is a snapshot,
+// and shares its pages until they are written (`PagedArray`).
 //
-// The state machine is a value: a copy is a snapshot (pages are shared until written, see
-// `PagedArray`). Commands: `SessionMachine+Values.swift`, `+Sessions.swift`, `+Fields.swift`,
-// `+Revocation.swift`, `+Policies.swift`, `Rotation.swift`, `SessionLock.swift`, `DeviceKey.swift`,
-// `Misuse.swift`, `Administration.swift`. Reads: `+Reads.swift`.
+// Its clock, machine time, is the latest time stamp of all applied entries. A record has expired if
+// its deadline is at or before machine time. Reads and commands check the deadline themselves, so
+// the timer wheel can spread the removals over later entries.
+//
+// Commands: `SessionMachine+Values.swift`, `+Sessions.swift`, `+Fields.swift`, `+Revocation.swift`,
+// `+Policies.swift`, `Rotation.swift`, `SessionLock.swift`, `DeviceKey.swift`, `Misuse.swift`,
+// `Administration.swift`. Reads: `+Reads.swift`, `+Scan.swift`.
 
 package import Bytes
 
 /// The state of one shard group.
 package struct SessionMachine: Sendable {
     package let seed: HashSeed
-    /// Determines which commands are allowed and how they are applied.
+    /// The cluster's feature version. Determines which commands are allowed and how they are
+    /// applied.
     package internal(set) var level: ClusterLevel
     /// The latest time stamp applied. Never decreases.
     package internal(set) var time = MachineTime.zero
     package internal(set) var counters = Counters()
 
     var records = RecordTable()
+    /// The plain values of the Redis-compatible commands, by key.
     var values = HashIndex()
     /// Sessions and tombstones, by handle.
     var sessions = HashIndex()
@@ -88,6 +90,7 @@ package struct SessionMachine: Sendable {
         case .delete(let keys): return delete(keys)
         case .expire(let key, let time, let condition): return expire(key, time, condition)
         case .persist(let key): return persist(key)
+        // `audited` is handled above.
         case .time, .attest, .audited: return .ok
         case .report(let events):
             report(events)
@@ -118,6 +121,7 @@ package struct SessionMachine: Sendable {
         word = DigestFunction.mix(word, sweep.map { UInt64($0) + 1 } ?? 0)
         word = DigestFunction.mix(word, events.digest)
         word = DigestFunction.mix(word, events.lastID.index)
+        // At the first level the digest must match the first release, which has no level or users.
         if level > .first {
             word = DigestFunction.mix(word, UInt64(level.rawValue))
             word = DigestFunction.mix(word, users.digest)

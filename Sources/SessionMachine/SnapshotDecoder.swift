@@ -1,8 +1,12 @@
-// Decodes a snapshot incrementally, from chunks of any size (see `SnapshotFormat`). The bytes come
-// from a disk or a peer. Every section has a checksum, and its content is checked too, so that no
-// input can produce a state machine that is inconsistent or traps later: records are well formed
-// and unique, each record number is either used or free, each deadline is the one that the record
-// implies, each timer is in its only possible slot, and the digest matches.
+// Decodes a snapshot incrementally, from chunks of any size (see `SnapshotFormat`).
+//
+// The bytes come from a disk or a peer, and an inconsistent state machine would trap later. So
+// besides the checksum of each section, the decoder checks that:
+// - records are well formed, and their keys, handles and sequence numbers are unique
+// - each record number is either used or free
+// - each session's deadline is the one that its timeouts imply
+// - each timer is in a wheel slot that fits its deadline
+// - the state digest matches
 
 package import Bytes
 
@@ -16,10 +20,11 @@ package struct SnapshotDecoder: Sendable {
     private var slots = 0
     /// Sessions decoded so far, with the sequence numbers that order them.
     private var decodedSessions: [(sequence: UInt64, record: RecordID)] = []
-    /// The sequence numbers of rotated sessions.
+    /// The sequence numbers of rotated ids, from their tombstones.
     private var rotatedSequences: [UInt64] = []
     private var slotStates: [SlotState] = []
-    /// The wheel slot whose list is being restored, and the last timer added to that list.
+    /// The wheel slot whose list is being restored (-1 before the first), and the last timer added
+    /// to that list.
     private var timerSlot = -1
     private var lastTimer: UInt32?
     /// The digest from the last section; `nil` until that section is read.
@@ -64,6 +69,7 @@ package struct SnapshotDecoder: Sendable {
         guard !slotStates.contains(.freeUnlisted) else {
             throw .invalid("a free record number is missing")
         }
+        // Rebuild the subject index, which lists sessions in the order of their sequence numbers.
         decodedSessions.sort { $0.sequence < $1.sequence }
         for (index, session) in decodedSessions.enumerated() {
             let isAscending = index == 0 || decodedSessions[index - 1].sequence < session.sequence
@@ -78,7 +84,8 @@ package struct SnapshotDecoder: Sendable {
         return machine
     }
 
-    /// Checks that all sequence numbers are unique. `decodedSessions` must be sorted.
+    /// Checks that no rotated id shares its sequence number with a session or another rotated id.
+    /// `decodedSessions` must be sorted.
     private mutating func checkSequencesAreUnique() throws(DecodeError) {
         rotatedSequences.sort()
         var position = 0
@@ -275,7 +282,7 @@ extension SessionMachine {
     ) throws(DecodeError) {
         let handle = SessionLayout.handle(of: payload)
         let hash = hash(handle)
-        guard session(handle, hash: hash) == nil else { throw .invalid("duplicate handle") }
+        guard storedRecord(handle, hash: hash) == nil else { throw .invalid("duplicate handle") }
         records.restore((payload, deadline))
         sessions.insert(record, hash: hash)
     }

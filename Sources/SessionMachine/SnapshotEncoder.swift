@@ -58,6 +58,7 @@ package struct SnapshotEncoder: Sendable {
         body.writeCount(machine.records.slots)
         body.writeVarint(machine.records.wheel.current.millisecondsSince1970)
         body.writeCount(machine.records.wheel.pendingLevel)
+        // Stored as the record number plus one; 0 if no sweep is running.
         body.writeVarint(machine.sweep.map { UInt64($0) + 1 } ?? 0)
         body.write(machine.events.lastID)
         body.write(machine.events.lastDroppedID)
@@ -72,6 +73,7 @@ package struct SnapshotEncoder: Sendable {
             let payload = machine.records.payload(id)
             body.writeLengthPrefixed(payload[...])
             if !payload.isEmpty {
+                // Stored as the deadline plus one; 0 if there is no deadline.
                 let deadline = machine.records.deadline(id)
                 body.writeVarint(deadline.map { $0.millisecondsSince1970 + 1 } ?? 0)
                 digestSum &+= DigestFunction.contribution(payload, deadline: deadline)

@@ -1,22 +1,40 @@
-// The snapshot format: framed sections in this order, some of which may repeat.
+// The format of a state machine's snapshot: a sequence of sections, each framed as
 //
-//     section   tag u8 | length of body u32 | CRC-32C of tag and body u32 | body
-//     1 header  version u8 | level u8 (not in version 4) | seed 2 x u64 | time | next sequence |
-//               counters | slots | position of the wheel | pending level |
-//               next record of the sweep + 1 (0: none) | newest event |
-//               newest event that was dropped | policies | users (not in version 4)
-//     2 records one per record number, ascending from 0: length (0: free) | bytes |
-//               deadline + 1 (0: none)
-//     3 free    the stack of free record numbers, bottom first
-//     4 timers  runs of the wheel's lists: slot | n | n record numbers, in list order
-//     5 events  chunks, oldest first
-//     6 end     digest u64
+//     tag u8 | body length u32 | CRC-32C of tag and body u32 | body
 //
-// Integers are varints unless stated otherwise. The hash tables and the subject index are not
-// stored: they are rebuilt from the records. Everything that can affect a later entry is stored:
-// record numbers, the free stack and list order decide which records expire first within an entry's
-// budget, and in what order the next snapshot lists them. So a decoded machine continues exactly
-// like the encoded one.
+// Integers with a stated width are little-endian; all others are varints. Sections appear in the
+// order of their tags, and those with tags 2 to 5 may repeat.
+//
+//     tag  section  body
+//     1    header   see below
+//     2    records  for each record number from 0: length | bytes | deadline + 1, or 0 for none;
+//                   an unused number has only the length, 0
+//     3    free     the stack of unused record numbers, bottom first
+//     4    timers   runs of the timer wheel's lists: wheel slot | n | n record numbers, in order
+//     5    events   length-prefixed chunks of the event log, oldest first
+//     6    end      state digest u64
+//
+// The header holds, in this order:
+//
+//     version u8
+//     cluster level u8                 not in version 4
+//     hash seed, 2 x u64
+//     machine time
+//     next sequence number             of session ids
+//     counters                         `Counters.words`
+//     number of record slots           used or not
+//     position of the timer wheel      `TimerWheel.current` and `pendingLevel`
+//     position of the policy sweep     next record number + 1, or 0 if no sweep is running
+//     id of the newest event
+//     id of the newest dropped event
+//     policies
+//     users                            not in version 4
+//
+// The hash tables and the subject index are not stored: they are rebuilt from the records.
+//
+// Record numbers, the free stack and the order of the timers are stored, because a decoded state
+// machine must continue exactly like the encoded one. They decide which records an entry removes if
+// it cannot remove all expired ones, and in what order the next snapshot lists the records.
 
 enum SnapshotSection: UInt8, Comparable {
     case header = 1
@@ -32,7 +50,7 @@ enum SnapshotSection: UInt8, Comparable {
 }
 
 enum SnapshotFormat {
-    /// The version of the first release, still used by groups at the first level.
+    /// The version of the first release, still used by groups at the first cluster level.
     static let firstVersion: UInt8 = 4
     static let version: UInt8 = 5
     /// Tag, length, checksum.

@@ -1,11 +1,13 @@
-// The digest of the whole state, which replicas compare through the log.
+// The digest of a group's state, which replicas compare through the log.
 //
 // Each record contributes a hash of its bytes and deadline. The sum of all contributions (mod 2^64)
 // does not depend on their order, and a write subtracts the old contribution and adds the new one.
-// The clock and the counters are mixed in when the digest is read. The digest finds bugs, and
-// memory faults that a later write copied; `RecordTable.scrub` finds other memory faults. The
-// digest does not protect against tampering: the constants are public. The hash is a folded
-// multiply (as in wyhash), 16 bytes per step: about 20 ns for 300 bytes.
+// The rest of the state, such as the clock and the counters, is mixed in when the digest is read.
+//
+// The digest finds bugs, and memory faults that a later write copied; `RecordTable.scrub` finds
+// other memory faults. It does not protect against tampering: the constants are public.
+//
+// The hash is a folded multiply (as in wyhash), 16 bytes per step: about 20 ns for 300 bytes.
 
 /// A 64-bit digest of a machine's state.
 package struct StateDigest: Hashable, Sendable {

@@ -1,7 +1,7 @@
 // Lists the sessions of each subject (the user who owns them). For each subject with a session it
 // keeps the record numbers of its sessions, in the order in which their ids were issued. The
 // subject's bytes are not stored again: they are read from the first session. A list is removed
-// with its last session, so nothing can leak.
+// with its last session.
 //
 // The index is derived from the records: a snapshot does not contain it, and the decoder rebuilds
 // it in the order of the sequence numbers.

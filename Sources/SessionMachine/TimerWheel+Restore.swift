@@ -1,6 +1,6 @@
 // Restores a timer wheel from a snapshot, which stores the list of each slot in order. The bytes
-// are untrusted: each timer must exist, be scheduled, be linked once, and be in the only slot that
-// fits its deadline.
+// are untrusted: each timer must exist, be scheduled, be linked once, and be in a slot that fits
+// its deadline.
 
 import Bytes
 

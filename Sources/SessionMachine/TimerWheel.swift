@@ -1,14 +1,17 @@
-// A hierarchical timing wheel (Varghese and Lauck, 1987) over record numbers.
+// A hierarchical timing wheel (Varghese and Lauck, 1987). Each record has one timer, whose id is
+// the record's number.
 //
-// There are eleven levels of 64 slots; a slot of level L spans 64^L ms. `current` is the first
-// millisecond not yet processed. A timer is on the level of the highest six-bit group in which its
-// deadline differs from `current`, in the slot named by that group of the deadline: its slot
-// depends only on deadline and `current`. When `current` reaches a slot of a higher level, that
-// slot's timers move down (cascade).
+// There are eleven levels of 64 slots; a slot of level L spans 64^L ms. Read a time as digits of
+// six bits, one for each level, and compare a deadline with `current`, the wheel's position:
 //
-// Timers are nodes of doubly linked lists in one array, 16 bytes each. The first node's `previous`
-// names its slot, so scheduling and cancelling change at most three nodes. One word per level marks
-// the occupied slots, so skipping years without timers costs eleven tests.
+//     level  the highest digit in which they differ
+//     slot   the value of that digit in the deadline
+//
+// When `current` reaches a slot of a higher level, that slot's timers move down (cascade).
+//
+// Each slot is a doubly linked list, with nodes of 16 bytes in one array. The first node's
+// `previous` names its slot, so scheduling and cancelling take constant time. One word per level
+// marks the occupied slots, so skipping years without timers costs eleven tests.
 //
 // Work is bounded: each removal and each move down takes a step from the budget of `due`. If the
 // budget is spent, `current` stays, and the next call continues there. Everything here is part of
@@ -38,7 +41,8 @@ package struct TimerWheel: Sendable {
     var heads = [UInt32](repeating: TimerWheel.none, count: TimerWheel.slotCount)
     /// Bit i of word L: slot i of level L has a timer.
     var occupied = [UInt64](repeating: 0, count: TimerWheel.levels)
-    /// All timers before this millisecond have been returned.
+    /// The first millisecond that is not fully processed. A timer with an earlier deadline is
+    /// placed as if it were due at this time.
     var current: MachineTime
     /// The level whose slot at `current` is being moved down, or 0. No timer is due until that is
     /// done.
@@ -84,8 +88,8 @@ package struct TimerWheel: Sendable {
         count -= 1
     }
 
-    /// Returns the slot for a deadline: on the level of the highest six-bit group that differs from
-    /// `current`, at that group's value.
+    /// Returns the slot for a deadline: on the level of the highest six-bit digit that differs from
+    /// `current`, at that digit's value.
     func slot(for deadline: MachineTime) -> Int {
         let start = current.millisecondsSince1970
         let target = max(deadline.millisecondsSince1970, start)
@@ -95,7 +99,7 @@ package struct TimerWheel: Sendable {
         return level * Self.slotsPerLevel + Self.group(level, of: target)
     }
 
-    /// Returns the six bits of `time` that belong to `level`.
+    /// Returns the six-bit digit of `time` that belongs to `level`.
     @inline(__always)
     static func group(_ level: Int, of time: UInt64) -> Int {
         Int(truncatingIfNeeded: (time >> UInt64(level * 6)) & 63)
@@ -155,7 +159,7 @@ extension TimerWheel {
                 return head
             }
             guard let next = nextOccupied(), next.start <= now else {
-                // No slot begins in between, so no timer's slot depends on the bits that change.
+                // No occupied slot begins by `now`, so every timer is still in the right slot.
                 current = now
                 return nil
             }
@@ -165,9 +169,9 @@ extension TimerWheel {
         return nil
     }
 
-    /// A lower bound on all deadlines; `nil` if no timer is scheduled. Exact if the earliest timer
-    /// is on level 0 (within 64 ms). Otherwise it is the start of that timer's slot, and the bound
-    /// tightens once the wheel reaches the slot.
+    /// When `due` next has work: a lower bound on all deadlines from `current` on; `nil` if no
+    /// timer is scheduled. Exact if the earliest timer is on level 0. Otherwise it is the start of
+    /// that timer's slot, and the bound tightens once the wheel reaches the slot.
     package var earliestDeadline: MachineTime? {
         guard count > 0 else { return nil }
         let isDueNow = heads[Self.group(0, of: current.millisecondsSince1970)] != Self.none

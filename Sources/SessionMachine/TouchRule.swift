@@ -7,8 +7,8 @@
 //     idle deadline = last logged touch + idle + g
 //
 // If the last touch is younger than g, a use is a pure read: the deadline is already later than
-// `use + idle`. Otherwise the use logs a touch first. So a session never ends before `use + idle`,
-// nor after `use + idle + g`. The rule reads only the record, so every leader makes the same
+// `use + idle`. Otherwise the use logs a touch first. So the idle deadline is always between
+// `use + idle` and `use + idle + g`. The rule reads only the record, so every leader makes the same
 // decision.
 
 package enum TouchRule {
