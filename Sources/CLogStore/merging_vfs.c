@@ -2,10 +2,14 @@
 // for each frame header in the write-ahead log. The kernel needs about half the time to write and
 // sync the same bytes if they arrive in one call.
 //
-// This is the default VFS with a write buffer for the database and one for its write-ahead log.
+// This is SQLite's own VFS with a write buffer for the database and one for its write-ahead log.
 // Every call that reads, measures, truncates or syncs a file first writes the buffer. So SQLite
 // sees the same contents, and a sync covers the same bytes. The only difference: a failed write is
 // reported by a later call, at the latest by the sync.
+//
+// It depends on two settings in Pragmas.swift. With `synchronous = FULL`, each commit ends with a
+// sync and leaves the buffer empty. With `locking_mode = EXCLUSIVE`, no other connection reads a
+// file while bytes are buffered.
 
 #include "log_store.h"
 
@@ -13,10 +17,10 @@
 #include <sqlite3.h>
 #include <string.h>
 
-// The default VFS accepts less than 128 KiB in one write.
+// SQLite's VFS accepts less than 128 KiB in one write.
 enum { BUFFER_BYTES = 124 * 1024 };
 
-// The state of one file. In memory, it follows the `sqlite3_file` of the default VFS.
+// The state of one file. In memory, it follows the `sqlite3_file` of SQLite's VFS.
 struct buffer {
     const sqlite3_io_methods *inner;
     // A copy of `inner` that points to the functions below.
@@ -30,7 +34,6 @@ struct buffer {
     char bytes[BUFFER_BYTES];
 };
 
-static const char name[] = "holdfast-merging";
 static sqlite3_vfs *inner_vfs;
 static sqlite3_vfs merging_vfs;
 
@@ -83,7 +86,8 @@ static int measure_file(sqlite3_file *file, sqlite3_int64 *size) {
     return result != SQLITE_OK ? result : inner(file)->xFileSize(file, size);
 }
 
-// VACUUM INTO does not sync its copy; its commit ends with this call instead (SQLITE_FCNTL_SYNC).
+// Some versions of SQLite do not sync the copy of a VACUUM INTO. Its commit still ends with this
+// call (SQLITE_FCNTL_SYNC).
 static int control_file(sqlite3_file *file, int operation, void *argument) {
     int result = flush(file);
     return result != SQLITE_OK ? result : inner(file)->xFileControl(file, operation, argument);
@@ -120,21 +124,21 @@ static int open_file(
     return SQLITE_OK;
 }
 
-// If this fails, opening a database fails with "no such vfs".
+// Registers the VFS as the default. Naming it in a URI would not be safe: a SQLite that was built
+// without URIs would create a database with that URI as its file name.
 static void register_vfs(void) {
     inner_vfs = sqlite3_vfs_find(NULL);
     if (!inner_vfs) return;
     const int alignment = _Alignof(struct buffer);
     int inner_bytes = (inner_vfs->szOsFile + alignment - 1) / alignment * alignment;
     merging_vfs = *inner_vfs;
-    merging_vfs.zName = name;
+    merging_vfs.zName = "holdfast-merging";
     merging_vfs.szOsFile = inner_bytes + (int)sizeof(struct buffer);
     merging_vfs.xOpen = open_file;
-    sqlite3_vfs_register(&merging_vfs, 0);
+    sqlite3_vfs_register(&merging_vfs, 1);
 }
 
-const char *log_store_merging_vfs(void) {
+void log_store_merge_writes(void) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, register_vfs);
-    return name;
 }

@@ -41,9 +41,8 @@ struct Journal {
         configuration.prepareDatabase { database in
             try Pragmas.apply(to: database)
         }
-        let vfs = String(cString: log_store_merging_vfs())
-        let uri = Self.uri(of: path, query: "vfs=\(vfs)")
-        database = try DatabaseQueue(path: uri, configuration: configuration)
+        log_store_merge_writes()
+        database = try DatabaseQueue(path: path, configuration: configuration)
         let pages = walPages.count
         try database.writeWithoutTransaction { database in
             // Install the callback after the pragmas, because one of them would replace it.
@@ -98,12 +97,15 @@ struct Journal {
     /// processes.
     private static func location(of path: String, hasWAL: Bool) -> String {
         guard access(path, W_OK) != 0, errno == EROFS else { return path }
-        return uri(of: path, query: hasWAL ? "vfs=unix-none" : "immutable=1")
-    }
-
-    private static func uri(of path: String, query: String) -> String {
-        // Escape every byte, so that no `?`, `#` or `%` in a directory's name has a meaning.
-        "file:" + path.utf8.map { String(format: "%%%02x", $0) }.joined() + "?" + query
+        var url = URLComponents()
+        url.scheme = "file"
+        url.path = URL(fileURLWithPath: path).path
+        url.queryItems = [
+            hasWAL
+                ? URLQueryItem(name: "vfs", value: "unix-none")
+                : URLQueryItem(name: "immutable", value: "1")
+        ]
+        return url.string ?? path
     }
 
     private static func isEmpty(_ path: String) -> Bool {

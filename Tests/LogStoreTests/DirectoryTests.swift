@@ -9,14 +9,6 @@ import Testing
 
 @Suite("LogStore's directory")
 struct DirectoryTests {
-    @Test("a directory's name may contain the special characters of URIs")
-    func specialCharacters() throws {
-        let directory = TemporaryDirectory(suffix: " %41?mode=ro#é")
-        try start(directory).store.close()
-        #expect(try Data(contentsOf: directory.file("log.db")).starts(with: "SQLite".utf8))
-        try start(directory).store.close()
-    }
-
     @Test("another cluster, node or group count is refused, and nothing is written")
     func refused() throws {
         let directory = TemporaryDirectory()

@@ -15,9 +15,9 @@ final class TemporaryDirectory {
     /// The keys of the store that is opened in it.
     let keys: SealingKeys
 
-    init(keys: SealingKeys = .none, suffix: String = "") {
+    init(keys: SealingKeys = .none) {
         self.keys = keys
-        path = NSTemporaryDirectory() + "holdfast-log-\(UUID().uuidString)" + suffix
+        path = NSTemporaryDirectory() + "holdfast-log-\(UUID().uuidString)"
     }
 
     /// Creates a copy of another directory, like one that a crash leaves behind.

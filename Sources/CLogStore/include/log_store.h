@@ -21,5 +21,6 @@ int log_store_write_back(int file, int64_t offset, int64_t count);
 /// exists, `EINVAL` or `ENOSYS` if the file system or the kernel lacks support.
 int log_store_rename_new(const char *old_name, const char *new_name);
 
-/// Returns the name of a SQLite VFS that merges adjacent writes, and registers it on the first call.
-const char *log_store_merging_vfs(void);
+/// Makes SQLite merge adjacent writes (see merging_vfs.c), in all databases that this process opens
+/// from now on.
+void log_store_merge_writes(void);
