@@ -4,10 +4,10 @@
 
 /// The retry safety of a call. A call is one command, sent in one or more attempts.
 package enum CallEffect: Hashable, Sendable {
-    /// Changes nothing. Always retried; a failed attempt certainly changed nothing.
+    /// Changes nothing. Retried even if a reply was lost, and a failure is reported as `notDone`.
     case read
-    /// Changes something, and executing it twice has the same result as once. Retried even if the
-    /// outcome is unknown.
+    /// Changes something, and a second execution is harmless or accepted by the caller. Retried
+    /// even if the outcome is unknown.
     case idempotent
     /// A second execution could do harm, such as overwriting what another client wrote in between.
     /// Retried only if it is certain that nothing was done.

@@ -1,6 +1,9 @@
-// Decides how a call continues after each attempt. In: replies, failures and the time. Out: finish,
-// fail or retry. It does no I/O and reads no clock. It must never report `notDone` if any attempt
-// may have taken effect, and never retry an `atMostOnce` call after such an attempt.
+// Decides after each attempt whether a call finishes, fails or is retried. It does no I/O and reads
+// no clock: the caller passes in each reply or failure, and the time.
+//
+// It must never:
+// - report the outcome `notDone` if any attempt may have taken effect;
+// - retry an `atMostOnce` call after such an attempt.
 
 import HoldfastWire
 import NIOCore
@@ -16,9 +19,9 @@ struct CallProgress {
 
     /// The next attempt.
     struct Retry: Equatable {
-        /// The node to try next; `nil` to use the slot map.
+        /// The node named by a MOVED reply; `nil` to use the slot map.
         var target: NodeAddress?
-        /// A node to skip unless it is the only known node.
+        /// The node that just failed. It is skipped unless it is the only known node.
         var avoided: NodeAddress?
         var pause: TimeAmount
     }
@@ -29,7 +32,7 @@ struct CallProgress {
     private var mayHaveTakenEffect = false
     /// Redirections since the last pause.
     private var redirections = 0
-    /// Failed attempts.
+    /// Number of failed attempts; determines the backoff.
     private var failures = 0
 
     init(effect: CallEffect, deadline: NIODeadline) {
@@ -44,7 +47,7 @@ struct CallProgress {
 
     // MARK: Events
 
-    /// Handles a server's reply. `jitter` is random, 0 to 1,023.
+    /// Handles a server's reply. `jitter` is random, 0 to 1,023, and shortens the backoff.
     mutating func handleReply(
         _ reply: RESPValue,
         by address: NodeAddress,
@@ -68,7 +71,7 @@ struct CallProgress {
         }
     }
 
-    /// Handles an attempt that got no reply. `jitter` is random, 0 to 1,023.
+    /// Handles an attempt that got no reply. `jitter` is as in `handleReply`.
     mutating func handleFailure(
         _ failure: AttemptFailure,
         at address: NodeAddress,
@@ -142,6 +145,7 @@ struct CallProgress {
         return retry(avoiding: address, reason, now: now, jitter: jitter)
     }
 
+    /// Retries after a backoff. Fails the call instead if the pause would reach its deadline.
     private mutating func retry(
         avoiding address: NodeAddress?,
         _ reason: String,

@@ -40,7 +40,8 @@ final class Connection: Sendable {
     ) {
         self.address = address
         self.loop = loop
-        // At least a second: one lost packet must not end a connection.
+        // Twice the silence timeout, and at least a second: one lost packet must not end a
+        // connection.
         let milliseconds = bounds.silence.nanoseconds / 1_000_000
         acknowledgementTimeout = Int(min(max(1_000, 2 * milliseconds), Int64(Int32.max)))
         core = NIOLoopBoundBox.makeBoxSendingValue(
@@ -148,7 +149,7 @@ final class Connection: Sendable {
         loop.execute { core.value.close(reason) }
     }
 
-    /// Closes the connection once no reply is outstanding.
+    /// Closes the connection once no request is pending.
     func retire() {
         let core = core
         loop.execute { core.value.retire() }

@@ -1,10 +1,12 @@
-// Executes the decisions of ConnectionMachine for one connection, with a socket, a parser and one
-// timer, all on one event loop. It must never choose the receiver of a reply itself, and never
-// leave a caller without a result.
+// Does the I/O of one connection: writes requests, parses replies and runs the timer, all on one
+// event loop. `ConnectionMachine` makes the decisions, such as which caller a reply belongs to.
+// Every submitted request must be completed exactly once, with a reply or a failure.
 
 import HoldfastWire
 import NIOCore
 
+/// The channel handler of a connection. It exists before the socket does, and queues requests
+/// until the server has answered HELLO.
 final class ConnectionCore: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -20,6 +22,7 @@ final class ConnectionCore: ChannelInboundHandler {
     private var timer: Scheduled<Void>?
     private var timerDeadline: NIODeadline?
     private var isFlushScheduled = false
+    /// Whether to close the connection as soon as no request is pending.
     private var isRetiring = false
     /// All sockets opened so far, one per address tried: a host name can resolve to several.
     private var sockets: [any Channel] = []
@@ -53,7 +56,7 @@ final class ConnectionCore: ChannelInboundHandler {
         guard !completion.cancellation.isCancelled else {
             return completion.complete(.failure(.cancelled(sent: false)))
         }
-        let refused = machine.submit(
+        let refusedCaller = machine.submit(
             .init(
                 id: completion.cancellation.id,
                 caller: completion,
@@ -61,9 +64,9 @@ final class ConnectionCore: ChannelInboundHandler {
                 deadline: deadline
             )
         )
-        if let refused {
+        if let refusedCaller {
             let reason = machine.phase == .closed ? "the connection is closed" : "the queue is full"
-            return refused.complete(.failure(.notSent(reason)))
+            return refusedCaller.complete(.failure(.notSent(reason)))
         }
         if let context, machine.restartHandshakeIfIdle(now: .now()) {
             writeHello(context)

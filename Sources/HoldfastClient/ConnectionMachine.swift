@@ -1,7 +1,14 @@
-// State machine of one connection: matches replies to requests. In: requests, replies and the time.
-// Out: what to send, which caller to answer, and whether to close. It does no I/O and reads no
-// clock. It must never deliver a reply to the wrong caller (replies arrive in request order), and
-// never report a request as unsent once `nextToSend` has returned its bytes.
+// State machine of one pipelined connection. It decides which request to send next, which caller a
+// reply belongs to, and when the connection has timed out. It does no I/O and reads no clock;
+// `ConnectionCore` executes its decisions.
+//
+// A request is first in `waiting`, then in `inFlight`. Replies arrive in request order, so each
+// reply belongs to the oldest request in flight.
+//
+// It must never:
+// - deliver a reply to the wrong caller;
+// - report a request as unsent once `nextToSend` has returned its bytes, because the server may
+//   have executed it.
 
 import NIOCore
 
@@ -10,14 +17,19 @@ typealias RequestID = ObjectIdentifier
 
 /// The request queues and timeouts of a connection. `Caller` is an opaque completion handler.
 struct ConnectionMachine<Caller> {
-    /// Timeouts and limits; see `HoldfastClient.Configuration`.
+    /// The timeouts and queue limits of a connection.
     struct Bounds {
+        /// Time limit for connecting and the reply to HELLO together.
         var connect: TimeAmount
+        /// How long a sent request may wait for its reply before the connection is closed.
         var attempt: TimeAmount
+        /// How long no bytes may arrive while a reply is outstanding before the node is probed.
         var silence: TimeAmount
         /// Idle time after which HELLO is sent again before the next request.
         var idle: TimeAmount
+        /// Maximum number of requests that are sent and not yet answered.
         var inFlight: Int
+        /// Maximum number of requests that are queued and not yet sent.
         var waiting: Int
     }
 
@@ -28,7 +40,7 @@ struct ConnectionMachine<Caller> {
         var deadline: NIODeadline
     }
 
-    /// A caller that gets no reply.
+    /// A caller that gets no reply, and whether its request was sent.
     struct Unanswered {
         var caller: Caller
         var sent: Bool
@@ -59,10 +71,12 @@ struct ConnectionMachine<Caller> {
     private var handshakeStartedAt: NIODeadline
     private var waiting = CircularBuffer<Request>()
     private var inFlight = CircularBuffer<InFlightRequest>()
+    /// When bytes last arrived.
     private var receivedAt: NIODeadline
     /// When `tick` last returned `suspect`; limits how often the node is probed.
     private var suspectedAt: NIODeadline
-    /// Lower bound of all deadlines; `nil` if there are none.
+    /// No waiting caller has an earlier deadline; `nil` only if no caller waits. The value may be
+    /// that of a request that has ended: only `expire` recomputes it.
     private var earliestDeadline: NIODeadline?
 
     init(bounds: Bounds, now: NIODeadline) {
@@ -77,8 +91,8 @@ struct ConnectionMachine<Caller> {
 
     // MARK: Requests
 
-    /// Queues a request for `nextToSend`. Returns the caller if the queue is full or the connection
-    /// closed.
+    /// Queues a request for `nextToSend` and returns `nil`. If the queue is full or the connection
+    /// is closed, refuses the request and returns its caller.
     mutating func submit(_ request: Request) -> Caller? {
         guard phase != .closed, waiting.count < bounds.waiting else { return request.caller }
         waiting.append(request)
@@ -86,9 +100,10 @@ struct ConnectionMachine<Caller> {
         return nil
     }
 
-    /// Restarts the handshake after a long idle time. Returns `true` if HELLO must be sent again. A
-    /// firewall may silently drop the packets of an idle connection. Requests wait for the HELLO
-    /// reply, so a dead connection loses none of them.
+    /// Restarts the handshake after a long idle time. Returns `true` if HELLO must be sent again.
+    ///
+    /// A firewall may silently drop the packets of an idle connection. Requests wait for the HELLO
+    /// reply, so if the connection is dead, they fail as unsent and are safe to retry.
     mutating func restartHandshakeIfIdle(now: NIODeadline) -> Bool {
         guard phase == .ready, inFlight.isEmpty, !waiting.isEmpty, receivedAt + bounds.idle <= now
         else { return false }
@@ -221,10 +236,12 @@ struct ConnectionMachine<Caller> {
         return next
     }
 
+    /// Returns the time from which `Bounds.silence` is counted.
     private func silenceStart(_ oldest: InFlightRequest) -> NIODeadline {
         max(oldest.sentAt, max(receivedAt, suspectedAt))
     }
 
+    /// Removes and returns the callers whose deadline has passed.
     private mutating func expire(now: NIODeadline) -> [Unanswered] {
         guard let earliest = earliestDeadline, earliest <= now else { return [] }
         var expired: [Unanswered] = []

@@ -2,15 +2,21 @@
 // as JSON. Requests that change different properties thus write different fields, and clients in
 // other languages can read them one by one.
 //
-// The members of the JSON object are copied as text; their contents are not parsed. Reading ignores
-// a field that is not exactly one JSON value, so that a field written by other code cannot inject a
-// member. If a non-optional property needs that field, decoding fails. Reading also ignores empty
-// fields, which properties leave behind when they become `nil`.
+// Decoding joins the fields into one JSON object. Fields without a usable value are read as:
 //
-// A session may lack fields: a plain login stores none, and an older application release may have
-// had fewer properties. The caller's initial value supplies the missing fields. Without an initial
-// value, only collections get a default (empty): Swift does not expose a property's default value,
-// and 0 or "" may be wrong.
+//     field                optional property             non-optional property
+//     missing              its default, or else `nil`    its default
+//     empty                `nil`                         its default
+//     not one JSON value   `nil`                         decoding fails
+//
+// - A field is missing after a plain login, or if an older release of the application had no such
+//   property.
+// - A field is empty after its property became `nil`.
+// - Text that is not one JSON value is left out, because it could inject further members.
+//
+// The default of a property comes from the caller's initial value. Without one, a non-optional
+// collection is empty, and any other non-optional property fails to decode: Swift does not expose a
+// property's declared default, and 0 or "" may be wrong.
 
 import FoundationEssentials
 

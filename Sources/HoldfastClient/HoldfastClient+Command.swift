@@ -46,7 +46,7 @@ extension HoldfastClient {
         var progress = initialProgress
         var target: NodeAddress?
         var avoided: NodeAddress?
-        router.requestMapIfMissing()
+        router.requestMapUnlessFresh()
         while true {
             let candidate = router.node(for: slot, target: target, avoided: avoided, now: .now())
             guard let node = candidate else { throw progress.shutDown() }

@@ -1,6 +1,6 @@
 // Starts, runs and shuts down the client. Any task can make calls; `command` sends them, and the
-// router owns the connections and the slot map. After shutdown a call must fail and never look as
-// if it had been sent.
+// router owns the connections and the slot map. A call that starts after shutdown sends nothing,
+// and fails with the outcome `notDone`.
 //
 // Reading order: this file, CallProgress (when to retry), Router (which node to ask), Node,
 // Connection, ConnectionMachine (which request a reply belongs to).
@@ -42,8 +42,8 @@ public import ServiceLifecycle
 /// ``Configuration/silenceTimeout`` plus ``Configuration/probeTimeout``, 1.5 s by default. If a
 /// connection stays silent for `silenceTimeout` while a reply is outstanding, the client sends a
 /// PING on a new connection. If the PING gets no reply within `probeTimeout`, all connections to
-/// the node are closed and its calls go to other nodes. A connection whose packets are dropped, for
-/// example by a firewall, is replaced in about the same time.
+/// the node are closed and its calls go to other nodes. On Linux, a connection whose packets are
+/// dropped, for example by a firewall, is replaced after about 2 s by default.
 public final class HoldfastClient: Service, Sendable {
     package let configuration: Configuration
     let router: Router

@@ -30,7 +30,7 @@ public struct HoldfastError: Error, Hashable, Sendable {
         public static let shutdown = Code(.shutdown)
         /// The client cannot read the server's reply.
         public static let protocolViolation = Code(.protocolViolation)
-        /// An argument is outside its documented range. Nothing was sent.
+        /// An argument is outside its documented range. The call changed nothing.
         public static let invalidArgument = Code(.invalidArgument)
         /// The session's fields do not decode to the requested type.
         public static let undecodable = Code(.undecodable)
@@ -57,8 +57,8 @@ public struct HoldfastError: Error, Hashable, Sendable {
         /// - Parameter rawValue: The first word of an error reply, in upper case.
         public init(rawValue: String) { self.rawValue = rawValue }
 
-        /// The id belongs to another session, or to one that has ended; or the data to change has a
-        /// newer version.
+        /// The data to change has a newer version, or a new token is already taken by a live or
+        /// ended session.
         public static let conflict = Refusal(rawValue: "CONFLICT")
         /// The subject has reached its session limit.
         public static let limit = Refusal(rawValue: "LIMIT")

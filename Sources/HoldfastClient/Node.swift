@@ -1,6 +1,10 @@
-// Manages the connections to one node, opened on first use, and tracks whether the node is
-// reachable. In: connection events. Out: a connection, or a failure. It must never queue requests
-// for a node that is known to be unresponsive.
+// Manages the connections to one node, and tracks whether the node is reachable.
+//
+// - A pooled connection is opened on first use.
+// - When a pooled connection ends, the node counts as unreachable for a backoff period. During that
+//   period `connection(now:)` fails at once, so that calls go to other nodes.
+// - When a pooled connection is silent for too long, the node is probed with a PING. If the PING
+//   gets no reply, all pooled connections are closed.
 
 import HoldfastWire
 import Logging
@@ -19,19 +23,20 @@ final class Node: Sendable {
     private let state: NIOLockedValueBox<State>
 
     private struct State {
+        /// The pool. An element is `nil` before its first use and after its connection has ended.
         var connections: [Connection?]
         /// Index of the connection that the next request uses.
         var nextIndex = 0
-        /// Connections that ended or failed to open since the last reply to HELLO.
+        /// Number of connections that ended or failed to open since the last successful HELLO.
         var failures = 0
-        /// No connection is opened before this time.
+        /// The end of the backoff. Until then, no pooled connection is opened or handed out.
         var backOffEnd: NIODeadline?
         /// The reason why the last connection ended.
-        var reason = ""
+        var closeReason = ""
         /// Indexes of the connections for which a probe is running.
         var activeProbes: Set<Int> = []
-        /// Whether the client has shut down, or has retired this node.
-        var isShutDown = false
+        /// Whether the pool is permanently closed: by the client's shutdown, or by `retire`.
+        var isClosed = false
     }
 
     init(
@@ -58,7 +63,7 @@ final class Node: Sendable {
     /// Returns whether requests may be sent to the node now.
     func isReachable(now: NIODeadline) -> Bool {
         state.withLockedValue { state in
-            guard !state.isShutDown else { return false }
+            guard !state.isClosed else { return false }
             guard let backOffEnd = state.backOffEnd else { return true }
             return backOffEnd <= now
         }
@@ -69,9 +74,9 @@ final class Node: Sendable {
     func connection(now: NIODeadline) -> Result<Connection, AttemptFailure> {
         let (connection, isNew, reason): (Connection?, Bool, String) = state.withLockedValue {
             state in
-            guard !state.isShutDown else { return (nil, false, "the client is shut down") }
+            guard !state.isClosed else { return (nil, false, "the client is shut down") }
             if let backOffEnd = state.backOffEnd, now < backOffEnd {
-                return (nil, false, state.reason)
+                return (nil, false, state.closeReason)
             }
             let index = state.nextIndex
             state.nextIndex = (index + 1) % state.connections.count
@@ -85,7 +90,8 @@ final class Node: Sendable {
         return .success(connection)
     }
 
-    /// Sends a command on a connection of its own, so that no other request can delay it.
+    /// Sends a command on a connection of its own, so that no other request can delay it. Ignores
+    /// the backoff.
     func requestSeparately(
         _ arguments: [String],
         timeout: Duration
@@ -122,13 +128,13 @@ final class Node: Sendable {
     /// Removes a closed connection. `connections[index]` still holds that connection, because a
     /// replacement is created only after this call.
     private func handleClose(_ index: Int, _ reason: String) {
-        let isShutDown = state.withLockedValue { state in
+        let isClosed = state.withLockedValue { state in
             state.connections[index] = nil
-            state.reason = reason
-            return state.isShutDown
+            state.closeReason = reason
+            return state.isClosed
         }
         logger.debug("connection ended", metadata: ["node": "\(address)", "reason": "\(reason)"])
-        guard !isShutDown else { return }
+        guard !isClosed else { return }
         backOff()
         connectionEnded()
     }
@@ -147,9 +153,10 @@ final class Node: Sendable {
 
     // MARK: Probing
 
-    /// Sends a PING on a new connection; a node that is only busy with one request answers it.
-    /// Connecting alone proves nothing, since the kernel accepts connections for a stopped process
-    /// too.
+    /// Checks whether the node is alive, after the pooled connection at `index` fell silent.
+    ///
+    /// The PING uses a new connection, where it does not queue behind a slow request. Connecting
+    /// alone proves nothing, since the kernel accepts connections for a stopped process too.
     private func probe(_ index: Int) {
         let isFirst = state.withLockedValue { $0.activeProbes.insert(index).inserted }
         guard isFirst else { return }
@@ -191,21 +198,22 @@ final class Node: Sendable {
 
     // MARK: Shutdown
 
-    /// Accepts no more requests, and closes each connection once no reply is outstanding.
+    /// Closes the pool of a node that has left the slot map. Accepts no more requests, and closes
+    /// each connection once its pending requests have ended.
     func retire() {
-        state.withLockedValue { $0.isShutDown = true }
+        state.withLockedValue { $0.isClosed = true }
         for connection in connections { connection.retire() }
     }
 
     /// Starts closing all connections and returns immediately.
     func close() {
-        state.withLockedValue { $0.isShutDown = true }
+        state.withLockedValue { $0.isClosed = true }
         for connection in connections { connection.close("the client was deallocated") }
     }
 
     /// Closes all connections permanently.
     func shutDown() async {
-        state.withLockedValue { $0.isShutDown = true }
+        state.withLockedValue { $0.isClosed = true }
         for connection in connections { await connection.closeAndWait("the client shut down") }
     }
 

@@ -29,7 +29,8 @@ public struct NodeAddress: Hashable, Sendable {
     }
 
     /// Parses the `host:port` of a `-MOVED` reply. Splits at the last colon, since IPv6 addresses
-    /// have no brackets there. A missing host defaults to the host of the node that replied.
+    /// have no brackets there. If the host is empty or `?` (unknown, in Redis Cluster), uses the
+    /// host of the node that replied.
     init?(moved text: some StringProtocol, answeredBy origin: NodeAddress) {
         guard
             let colon = text.lastIndex(of: ":"),

@@ -1,12 +1,14 @@
-// Chooses the node for a call, and keeps the slot map and the nodes. In: slots and redirections.
-// Out: a node. It must never hold its lock during I/O, and never choose an unresponsive node while
-// another node may be reachable.
+// Chooses the node for each attempt of a call, and keeps the slot map up to date.
+//
+// An attempt goes to the leader of its slot. If the leader is unknown or unreachable, the attempt
+// goes to another node, which redirects it. The router's lock must never be held during I/O.
 
 import HoldfastWire
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 
+/// Owns the slot map and one `Node` (a connection pool) for each address in use.
 final class Router: Sendable {
     private let configuration: HoldfastClient.Configuration
     private let tls: SharedTLS?
@@ -44,9 +46,18 @@ final class Router: Sendable {
 
     // MARK: Routing
 
-    /// Returns `target` if given, otherwise the slot's leader. If that node is unknown, `avoided`
-    /// or unreachable, picks a random node, preferably a reachable one; `avoided` only if no other
-    /// node is known. Returns `nil` after shutdown.
+    /// Returns the node for the next attempt; `nil` after shutdown. In order of preference:
+    ///
+    /// 1. `target`, or else the slot's leader, if it is reachable and not `avoided`.
+    /// 2. A random reachable node other than `avoided`.
+    /// 3. A random unreachable node other than `avoided`.
+    /// 4. `avoided`.
+    ///
+    /// - Parameters:
+    ///   - slot: The hash slot of the command's key; `nil` if any node can answer.
+    ///   - target: The node to which the previous attempt was redirected.
+    ///   - avoided: The node on which the previous attempt failed.
+    ///   - now: The current time. A node is unreachable during its reconnect backoff.
     func node(
         for slot: UInt16?,
         target: NodeAddress?,
@@ -100,7 +111,7 @@ final class Router: Sendable {
     // MARK: The map
 
     /// Requests a map refresh if no fetch has succeeded yet or the last fetch failed.
-    func requestMapIfMissing() {
+    func requestMapUnlessFresh() {
         if !state.withLockedValue({ $0.isMapFresh }) { requestMapRefresh() }
     }
 

@@ -1,6 +1,8 @@
-// Classifies error replies by what the client may do next. The server guarantees that nothing was
-// done for all errors except refusals and unknown outcomes.
+// Classifies error replies by what the client may do next.
+//
+// An error with an unknown prefix counts as a refusal, so the client does not retry it.
 
+/// The meaning of an error reply for the retry logic.
 enum ServerError: Equatable {
     /// Another node leads the slot.
     case moved(slot: UInt16, leader: NodeAddress)
@@ -31,6 +33,7 @@ enum ServerError: Equatable {
         case "OVERLOADED", "BUSY": self = .overloaded
         case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "ASK": self = .notDone
         case "UNAVAILABLE":
+            // The server uses this prefix for both cases; only this phrase tells them apart.
             self = message.contains("outcome is unknown") ? .unknown : .notDone
         case "ERR" where message.hasPrefix("max number of clients"): self = .notDone
         case "ERR" where message.hasPrefix("unknown command"):

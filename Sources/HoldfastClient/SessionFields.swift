@@ -56,7 +56,8 @@ public struct SessionFields: Hashable, Sendable {
         }
         for (name, value) in collisions {
             var text = Self.escaped(name)
-            // The escaped name may collide with another field's name.
+            // The escaped name may collide with another field's name. The loop ends: a name that
+            // lost a collision is not plain ASCII, so `text` has a backslash and grows each round.
             while fields[text] != nil { text = Self.escaped(Array(text.utf8)) }
             fields[text] = value
         }

@@ -1,5 +1,5 @@
 // The options of a new session, and their encoding as arguments of SESSION CREATE. The server
-// checks the sizes.
+// checks the sizes. Also defines `Arguments`, the builder that other commands use too.
 
 import HoldfastWire
 

@@ -4,9 +4,11 @@
 
 import HoldfastWire
 
-/// The entries of one map reply, by name.
+/// The entries of one map reply, by name. The `optional…` accessors return `nil` for a null entry,
+/// but throw for a missing one. Use `has` for an entry that the server may omit.
 struct ReplyMap {
     private var entries: [String: RESPValue] = [:]
+    /// The command's name, for error messages.
     private let command: String
 
     init(_ reply: RESPValue, _ command: String) throws(HoldfastError) {
@@ -74,6 +76,7 @@ struct ReplyMap {
         return items
     }
 
+    /// Returns the session's fields; empty if the reply has no `fields` entry.
     func fields() throws(HoldfastError) -> SessionFields {
         guard let value = entries["fields"] else { return SessionFields() }
         return try Self.fields(value, command)

@@ -1,5 +1,7 @@
 // The secret token and the public handle of a session. The token gives access, the handle only
 // identifies the session. A token must never appear in a description, a dump or an error.
+//
+// The server and HoldfastWire call a token a session id.
 
 import Bytes
 import HoldfastWire

@@ -1,5 +1,6 @@
-// Reads session events page by page. Each page has a cursor: a reader that stores it together with
-// the results of the page misses no event and processes none twice, even after a crash.
+// Reads session events page by page. Each page has a cursor. A reader that stores the cursor
+// atomically with the results of the page resumes after a crash without a gap or a duplicate,
+// provided that the server still retains the events after the cursor.
 
 import HoldfastWire
 

@@ -1,5 +1,6 @@
-// Reads and writes session fields. Each write has a request number, which the session remembers for
-// a while: a retry returns the first result and does not write again. A new call gets a new number.
+// Reads and writes session fields. Each call that writes sends a random request number (`REQ`).
+// A session remembers the replies to its latest requests, up to sixteen. If it finds the number of
+// a retry among them, it returns the first reply and does not write again.
 
 import HoldfastWire
 

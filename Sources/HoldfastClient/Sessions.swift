@@ -1,5 +1,5 @@
-// Builds session commands and parses their replies. All these commands are idempotent on the
-// server, so `command` may retry them. Tokens may appear only in commands, nowhere else.
+// Builds session commands and parses their replies. No command here is `atMostOnce`: each one is
+// retried even if an attempt may have been executed. A token must never reach a log or an error.
 
 import HoldfastWire
 
@@ -8,9 +8,13 @@ import HoldfastWire
 /// Methods throw ``HoldfastError`` if a call is invalid, is refused, or gets no usable reply. An
 /// ended session is a result, not an error.
 ///
-/// A call is retried until its deadline and takes effect at most once. Calling again after an error
-/// is a new request; each method documents the consequences. `deadline` limits the whole call and
-/// must be above zero; `nil` means ``HoldfastClient/Configuration/deadline``.
+/// A call is retried until its deadline. The server recognizes a retry of a creation, a rotation, a
+/// lock request or one of a session's latest field writes, and does not apply it twice. Other calls
+/// may be executed again: for example, a retried renewal restarts the timeouts again. Calling a
+/// method again after an error is a new request, not a retry.
+///
+/// `deadline` limits the whole call and must be above zero; `nil` means
+/// ``HoldfastClient/Configuration/deadline``.
 public struct Sessions: Sendable {
     let client: HoldfastClient
 

@@ -1,9 +1,9 @@
-// The leader of each slot, as far as this client knows. In: replies to CLUSTER SLOTS, and
-// redirections. Out: the address to try first. It is only a hint: a wrong entry costs a redirection
-// and never says whether a call took effect.
+// Maps each hash slot to its leader, from CLUSTER SLOTS replies and MOVED redirections. The map is
+// only a hint: it may be outdated, and then a call needs another attempt.
 
 import HoldfastWire
 
+/// The leader of each slot, as far as this client knows.
 struct SlotMap: Sendable {
     /// Every node that was named as a leader, each once. After a redirection, one may lead no slot.
     private(set) var nodes: [NodeAddress] = []
@@ -31,6 +31,7 @@ struct SlotMap: Sendable {
                 case .integer(let port) = node[1], 1...65_535 ~= port,
                 0 <= start, start <= end, end < HashSlot.count
             else { return nil }
+            // If the host is empty or `?` (unknown), use the host of the node that replied.
             let host = node[0].text ?? ""
             let address = NodeAddress(
                 host: host.isEmpty || host == "?" ? origin.host : host,
@@ -53,6 +54,8 @@ struct SlotMap: Sendable {
         leaders[Int(slot)] = index
     }
 
+    /// Returns the index of an address in `nodes`, appending it if it is new; `nil` if `nodes` is
+    /// full.
     private mutating func index(of address: NodeAddress) -> UInt16? {
         if let index = nodes.firstIndex(of: address) { return UInt16(index) }
         guard nodes.count < Limits.nodesMax else { return nil }

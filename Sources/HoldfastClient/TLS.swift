@@ -1,5 +1,5 @@
-// Encrypts the client's connections. The trusted certificates are read each time a connection is
-// opened; the TLS context is rebuilt only if they have changed.
+// Encrypts the client's connections. A file of trusted certificates is read each time a connection
+// is opened; the TLS context is rebuilt only if the certificates have changed.
 
 import NIOConcurrencyHelpers
 import NIOCore
@@ -85,6 +85,7 @@ final class SharedTLS: Sendable {
 extension NIOSSLContext {
     /// Creates the TLS handler of a connection to `host`.
     func handler(host: String) throws -> NIOSSLClientHandler {
+        // Server Name Indication allows only host names, not IP addresses.
         let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
         return try NIOSSLClientHandler(context: self, serverHostname: isAddress ? nil : host)
     }
