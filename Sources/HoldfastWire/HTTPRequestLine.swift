@@ -1,6 +1,6 @@
 // Detects HTTP requests on a RESP port. A web page can make a browser send a POST to any port that
-// its host can reach, and the lines of the body would be inline commands. Redis closes the
-// connection at `POST` and `Host:`; this also detects the request lines of all other methods.
+// the browser can reach, and the lines of the body would be executed as inline commands. Redis
+// closes the connection at `POST` and `Host:`; this also detects the other standard methods.
 
 enum HTTPRequestLine {
     private static let methods: Set<String> = [
@@ -10,6 +10,7 @@ enum HTTPRequestLine {
     /// Returns whether the arguments of an inline command are an HTTP request line, or the `Host:`
     /// header.
     static func matches(_ arguments: [[UInt8]]) -> Bool {
+        // The longest method names have seven letters.
         guard let first = arguments.first, first.count <= 7 else { return false }
         let name = String(decoding: first, as: UTF8.self).uppercased()
         if name == "POST" || name == "HOST:" { return true }

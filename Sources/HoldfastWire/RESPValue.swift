@@ -1,4 +1,4 @@
-// Represents replies as values with the types of RESP3. RESP2 has no maps, sets or separate nulls.
+// Represents replies as values with the types of RESP3. RESP2 replies use a subset of these types.
 
 /// The protocol version of a connection.
 package enum RESPVersion: Int, Sendable {

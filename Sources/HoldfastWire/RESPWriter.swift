@@ -2,8 +2,8 @@
 // a ByteBuffer checks its ownership and capacity, which costs more than writing a short element; so
 // callers reserve space once for all elements that belong together.
 //
-// Out: exactly the bytes of RESP. The reserved space must be large enough for all elements: compute
-// it with `lineBytesMax` and `bulkBytesMax`.
+// The reserved space must be large enough for all elements: compute it with `lineBytesMax` and
+// `bulkBytesMax`.
 
 import NIOCore
 
@@ -16,6 +16,7 @@ struct RESPWriter {
     static func bulkBytesMax(_ count: Int) -> Int { lineBytesMax + count + 2 }
 
     private let bytes: UnsafeMutableRawBufferPointer
+    /// The number of bytes written so far.
     fileprivate private(set) var end = 0
 
     fileprivate init(_ bytes: UnsafeMutableRawBufferPointer) { self.bytes = bytes }
@@ -23,13 +24,14 @@ struct RESPWriter {
     /// Writes a line with a type byte and a number: `*3`, `$11`, `:-1`.
     @inline(__always)
     mutating func line(_ type: Unicode.Scalar, _ number: Int64) {
-        // Release builds do not check the writes that follow.
+        // Unsafe buffers have no bounds checks in release builds, so check once here.
         precondition(bytes.count - end >= Self.lineBytesMax, "not enough reserved space")
         put(UInt8(ascii: type))
         if number < 0 { put(UInt8(ascii: "-")) }
         var rest = number.magnitude
         var digitCount = 1
-        // Goes up to 10^19, which fits in 64 bits and is greater than every magnitude.
+        // `bound` cannot overflow: it stops at 10^19, which fits in 64 bits and exceeds every
+        // magnitude.
         var bound: UInt64 = 10
         while rest >= bound {
             digitCount += 1

@@ -1,13 +1,15 @@
 // Buffers received bytes until they are parsed.
 //
-// Complete messages are returned as slices of the same storage; while a slice is in use, appending
-// to the buffer would copy everything. So after each round of parsing the remaining bytes move to
-// storage of their own. Each byte moves at most once for this reason, so parsing stays linear
-// however the stream is split. An empty buffer must not keep storage.
+// The request parser returns complete requests as slices that share this buffer's storage. While
+// such a slice is alive, appending would copy the whole storage (copy-on-write). So after each
+// round of parsing, `compact` moves the leftover bytes to storage of their own.
+//
+// The leftover bytes belong to one incomplete message, and storage is not shared again until that
+// message is complete. So copying stays linear however the stream is split.
 
 import NIOCore
 
-/// The unparsed end of a stream.
+/// The bytes of a stream that are received and not yet consumed. Indexes start at 0.
 struct ReceiveBuffer: Sendable {
     private var bytes = ByteBuffer()
     /// Number of leftover bytes that `compact` has copied; for tests.
@@ -75,16 +77,16 @@ struct ReceiveBuffer: Sendable {
         return slice
     }
 
-    /// Releases storage that is shared with earlier messages or too large. Call it when no complete
-    /// message is left.
+    /// Releases storage that is empty, too large, or possibly shared with earlier messages. Call it
+    /// when no complete message is left.
     mutating func compact() {
         guard count > 0 else {
             bytes = ByteBuffer()
             return
         }
-        let isShared = bytes.readerIndex > 0
+        let mayBeShared = bytes.readerIndex > 0
         let isOversized = bytes.storageCapacity / 4 > count + WireLimits.idleBytesMax
-        guard isShared || isOversized else { return }
+        guard mayBeShared || isOversized else { return }
         var compacted = ByteBufferAllocator().buffer(capacity: count)
         movedBytes += compacted.writeImmutableBuffer(bytes)
         bytes = compacted

@@ -1,13 +1,17 @@
-// Parses a server's replies, RESP2 and RESP3. It is incremental and keeps nested aggregates on a
-// stack of its own: no recursion, and no byte is scanned twice however the stream is split.
+// Parses a server's replies, RESP2 and RESP3. It is incremental and remembers its position, so
+// parsing takes linear time however the stream is split. Nested aggregates (arrays, maps, sets) are
+// kept on a stack, without recursion.
+//
+// The states:
 //
 //     value   -> value      after a scalar or the header of an aggregate
 //     value   -> payload    after the header of a string
 //     payload -> value      after the bytes of the string
 //     any     -> failed     after invalid bytes, or a reply over a limit
 //
-// It must never reserve memory because of a length alone, buffer more than one reply of the maximum
-// size, or continue after invalid bytes.
+// Whatever length a server declares, memory is reserved in advance for at most
+// `reservedElementsMax` elements per aggregate. Once `next()` has returned `nil`, the parser holds
+// at most one incomplete reply.
 
 package import NIOCore
 
@@ -51,6 +55,7 @@ package struct ReplyParser: Sendable {
         /// A string header was read; its payload follows.
         case stringHeader
         case value(RESPValue)
+        /// The header of an aggregate of `count` elements. A map has two for each pair.
         case open(PartialAggregate.Kind, count: Int)
     }
 
@@ -99,6 +104,7 @@ package struct ReplyParser: Sendable {
 
     private mutating func readReply() throws(ReplyError) -> RESPValue? {
         while true {
+            // `nil` for an empty attribute; see `add`.
             let value: RESPValue?
             switch try readToken() {
             case .incomplete:
@@ -132,10 +138,12 @@ package struct ReplyParser: Sendable {
 
     /// Adds a value to the innermost aggregate, and closes each aggregate that is complete. Returns
     /// the reply once it is complete.
+    ///
+    /// A `nil` value stands for a complete attribute, RESP3's metadata for the next value. It is
+    /// discarded and does not count as an element.
     private mutating func add(_ value: RESPValue?) -> RESPValue? {
         var value = value
         while let top = stack.indices.last {
-            // `nil` is an attribute: metadata of the next value, which is ignored.
             guard let element = value else { return nil }
             stack[top].elements.append(element)
             stack[top].remaining -= 1
@@ -146,6 +154,7 @@ package struct ReplyParser: Sendable {
         return value
     }
 
+    /// Returns the value of a complete aggregate; `nil` for an attribute.
     private static func value(_ kind: PartialAggregate.Kind, _ elements: [RESPValue]) -> RESPValue?
     {
         switch kind {

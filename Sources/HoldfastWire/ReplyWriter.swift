@@ -1,7 +1,7 @@
-// Encodes replies in the protocol version that the client chose. The writer has no state except its
-// buffer: after opening an aggregate, the caller must write its elements.
+// Encodes replies in the protocol version that the client chose. The writer does not track nesting:
+// after opening an aggregate, the caller must write exactly the announced number of elements.
 //
-// Status and error messages must never break the framing, so CR and LF in them become spaces.
+// CR or LF in a status or an error would break the framing, so in a `String` they become spaces.
 
 package import Bytes
 package import NIOCore
@@ -21,7 +21,7 @@ package struct ReplyWriter: Sendable {
 
     // MARK: Scalars
 
-    /// Writes a status that is known at compile time.
+    /// Writes a status that is known at compile time. It must not contain CR or LF.
     package mutating func status(_ text: StaticString) {
         buffer.writeInteger(UInt8(ascii: "+"))
         buffer.writeStaticString(text)

@@ -78,7 +78,7 @@ package struct RequestParser: Sendable {
     /// linear.
     var movedBytes: Int { input.movedBytes }
 
-    /// Moves `bytes` into the parser and leaves it empty. In the `failed` state they are dropped.
+    /// Moves the input into the parser and empties `bytes`. The `failed` state drops the input.
     package mutating func feed(_ bytes: inout ByteBuffer) {
         input.append(&bytes)
         if case .failed = state { input = ReceiveBuffer() }

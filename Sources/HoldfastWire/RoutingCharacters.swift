@@ -1,10 +1,16 @@
-// Computes a three-character suffix that makes any key without a hash tag hash to a chosen slot.
-// CRC-16 is linear: crc(prefix + suffix) = crc(prefix + three zero bytes) XOR crc(suffix). So a
-// single table from 14-bit checksums to suffixes works for every prefix. About 16 suffixes produce
-// each checksum; the table holds the first, so each prefix and slot have one canonical suffix.
+// Computes routing characters: a three-character suffix that makes a key hash to a chosen slot. The
+// key must have no hash tag. Session ids and handles end in such a suffix, so that Redis Cluster
+// clients route them to the slot of the session's subject (its user).
 //
-// Session ids end in such a suffix, so that Redis Cluster clients route them to the slot of their
-// user; see `SessionID`.
+// A key's slot is the low 14 bits of its CRC-16, and CRC-16 is linear:
+//
+//     crc(prefix + suffix) = crc(prefix + three zero bytes) XOR crc(suffix)
+//
+// So the suffix must itself hash to `slot XOR crc(prefix + three zero bytes)`, in the low 14 bits.
+// One table from slots to suffixes therefore works for every prefix.
+//
+// There are 64^3 suffixes for 16,384 slots, so about 16 suffixes fit each slot. The table holds the
+// first one, which is the canonical suffix.
 
 enum RoutingCharacters {
     static let count = 3
@@ -53,8 +59,9 @@ enum RoutingCharacters {
         return suffix == characters(after: crc, for: slot) ? slot : nil
     }
 
-    /// For each slot, the first suffix that hashes to it, packed into 18 bits. A test checks that
-    /// all 16,384 slots are covered. Computed once per process, in 262,144 steps.
+    /// For each slot, the first suffix that hashes to it, as three digit values of six bits each.
+    /// A test checks that all 16,384 slots are covered. Computed once per process, in 262,144
+    /// steps.
     static let table: [UInt32] = {
         let crcTable = CRC16.table
         var table = [UInt32](repeating: unset, count: HashSlot.count)
@@ -75,6 +82,6 @@ enum RoutingCharacters {
         return table
     }()
 
-    /// Greater than all 18-bit values.
+    /// Marks a slot of `table` that has no suffix yet. Greater than all 18-bit values.
     static let unset = UInt32.max
 }

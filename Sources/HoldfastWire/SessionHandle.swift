@@ -1,11 +1,12 @@
 // The text form of session handles, the public half of session ids: 19 random characters of
 // base64url and 3 routing characters.
 //
-// A handle identifies a session, may be shown and logged, and gives no access. Parsing is strict:
-// each handle has exactly one text form, so most mistyped handles are rejected without a lookup.
+// A handle identifies a session, may be shown and logged, and gives no access. In binary form it
+// has 19 * 6 = 114 random bits, followed by the 14-bit slot.
 //
-// The routing characters make the text hash to the session's slot; see `RoutingCharacters`. In
-// binary form a handle has 19 * 6 = 114 random bits, followed by the 14-bit slot.
+// The routing characters make the text hash to the session's slot. About 16 suffixes would do so,
+// but parsing accepts only the canonical one (see `RoutingCharacters`). So each handle has exactly
+// one text form, and most mistyped handles are rejected without a lookup.
 
 package import Bytes
 
