@@ -1,7 +1,9 @@
 // Binds the node's ports on every address that its host name has on this machine: "localhost" is
-// 127.0.0.1 and ::1, and a client may try either. The ports are bound before the data directory is
-// touched, so that a second node started by mistake writes nothing. Connections are accepted once
-// the reactors run.
+// 127.0.0.1 and ::1, and a client may try either.
+//
+// Binding and listening are separate steps. The ports are bound before the data directory is
+// touched, so that a second node started by mistake writes nothing. The HTTP port listens at once;
+// the others listen when the node has read its data.
 
 package import ClusterConfig
 import Glibc
@@ -24,7 +26,8 @@ package struct Ports {
     /// Milliseconds after which a client that does not acknowledge its replies is disconnected.
     private static let clientAckTimeout = 180_000
 
-    /// The bound sockets of each port, one for each address of the host.
+    /// The bound sockets of each port, one for each address of the host. `cluster` and `standalone`
+    /// serve RESP clients, `peer` serves the other nodes.
     private(set) var cluster: [NIOBSDSocket.Handle] = []
     private(set) var standalone: [NIOBSDSocket.Handle] = []
     private(set) var peer: [NIOBSDSocket.Handle] = []

@@ -1,6 +1,6 @@
-// Issues the certificates of a cluster's nodes. The authority's key is derived from a master key
-// (`KeyRing.authorityKeys`), so every node can issue its own certificate, and nothing expires while
-// a cluster is switched off.
+// Issues the certificates of a cluster's nodes. The authority's key is derived from a secret key
+// that all nodes share (`KeyRing.authorityKeys`). So each node issues its own certificate at
+// startup, and a cluster can start however long it was switched off.
 
 import ClusterConfig
 import Crypto

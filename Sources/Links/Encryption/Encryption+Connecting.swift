@@ -6,9 +6,12 @@ import NIOSSL
 import RaftCore
 
 extension Encryption {
-    /// Connects to a node's peer port if `portKind` is `peers`, otherwise to its cluster port.
-    /// `makeHandler` is called on `loop` when the connection is ready, after the handshake. For the
-    /// other parameters see `Dialing`.
+    /// Connects to a node's peer port if `portKind` is `peers`, otherwise to its cluster port. If
+    /// the port's mode is `both`, tries TLS first and falls back to plain text.
+    ///
+    /// `makeHandler` is called on `loop` when the connection is ready, after any handshake.
+    /// `timeout` applies separately to connecting and to the handshake. The kernel closes the
+    /// connection after `ackTimeout` milliseconds without an acknowledgement.
     package func connect(
         to node: NodeConfiguration,
         _ portKind: PortKind,

@@ -39,6 +39,7 @@ package final class Encryption: Sendable {
     let verification: PeerVerification
     /// The node that this process runs; `nil` in a client program.
     let localNode: NodeConfiguration?
+    /// The current TLS contexts, or the reason why there are none.
     private let state: Mutex<Result<TLSContexts, Failure>>
     /// The credentials with which this process logs in to nodes.
     package let login: Login
@@ -108,7 +109,7 @@ package final class Encryption: Sendable {
     }
 
     /// Creates the settings for a client program that has the cluster's configuration. If the keys
-    /// cannot be read, each TLS connection fails with the reason.
+    /// cannot be read, each connection that requires TLS fails with the reason.
     package convenience init(
         _ configuration: ClusterConfiguration,
         as user: (name: String, password: String)? = nil
@@ -145,8 +146,8 @@ package final class Encryption: Sendable {
             transport = Transport()
             transport?.clients = .tls
             do throws(Failure) {
-                let connecting = try TLSContexts.makeOutbound(trusting: file)
-                contexts = .success(TLSContexts(outbound: connecting))
+                let outbound = try TLSContexts.makeOutbound(trusting: file)
+                contexts = .success(TLSContexts(outbound: outbound))
             } catch {
                 contexts = .failure(error)
             }

@@ -1,5 +1,8 @@
-// Authenticates this process to a cluster that has users: with a name and a password, or, for nodes
-// and the operator's tool, with a proof that it knows the cluster's keys.
+// Authenticates this process to a cluster that has users. There are two ways:
+//
+// - A user sends `AUTH name password`.
+// - A node or the operator's tool proves that it knows the cluster's secret keys: it requests a
+//   nonce with `HOLDFAST NONCE`, and sends a proof for that nonce as the password.
 
 package import HoldfastWire
 import LogStore
@@ -11,6 +14,7 @@ package final class Login: Sendable {
     /// The user name for processes that prove that they know the cluster's keys.
     package static let clusterUser = "holdfast-cluster"
 
+    /// The cluster's id as text; empty if it is unknown.
     private let cluster: [UInt8]
     /// The name and the password, as arguments for AUTH.
     private let user: [String]?
@@ -35,8 +39,8 @@ package final class Login: Sendable {
     /// Whether this process can create and check proofs.
     package var hasKeys: Bool { ring != nil }
 
-    /// Returns the command that answers a reply to `HOLDFAST NONCE`; `nil` if the reply is not a
-    /// nonce.
+    /// Returns the `AUTH` command that answers a reply to `HOLDFAST NONCE`; `nil` if the reply is
+    /// not a nonce or this process has no keys.
     package func proof(after reply: RESPValue) -> [String]? {
         guard case .bulk(let nonce) = reply, let ring else { return nil }
         return ["AUTH", Self.clusterUser, ring.proof(of: nonce, cluster: cluster)]

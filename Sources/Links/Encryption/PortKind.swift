@@ -1,4 +1,4 @@
-// Names the kinds of ports, which differ in their TLS setting and their protocol.
+// Names the kinds of ports that a node listens on.
 
 /// The kind of caller that a port serves: RESP clients, other nodes, or HTTP clients.
 package enum PortKind: Sendable {

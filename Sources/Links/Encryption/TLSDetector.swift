@@ -1,7 +1,8 @@
 // Detects TLS on accepted connections, so that one port can accept both TLS and plain text.
 //
-// A TLS connection starts with the byte 0x16 (a handshake record). RESP, HTTP and the node-to-node
-// protocol start with other bytes, so the first byte is enough to distinguish them from TLS.
+// A TLS connection starts with the byte 0x16 (a handshake record). RESP and HTTP start with a
+// printable character. The node-to-node protocol has no magic number: it starts with the low byte
+// of its first frame's length, so that byte must not become 0x16.
 
 import ClusterConfig
 import NIOCore

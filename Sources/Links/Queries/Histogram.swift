@@ -1,5 +1,5 @@
-// Counts durations in buckets. A bucket's width is at most 25% of its lower bound, so percentiles
-// are accurate to 25%.
+// Counts durations in buckets. From 4 microseconds to about four minutes, a bucket's width is at
+// most 25% of its lower bound, so percentiles in that range are accurate to 25%.
 
 package struct Histogram: Hashable, Sendable {
     /// Counts by bucket; empty before the first duration is added.
@@ -28,7 +28,8 @@ package struct Histogram: Hashable, Sendable {
         sum &+= other.sum
     }
 
-    /// Returns the bucket: the highest bit selects the power of two, the next two bits the quarter.
+    /// Returns the bucket of a duration. Durations below 4 have one bucket each. Otherwise the
+    /// highest bit selects the power of two, and the next two bits select the quarter.
     static func bucket(of microseconds: UInt64) -> Int {
         guard microseconds >= 4 else { return Int(microseconds) }
         let exponent = 63 - microseconds.leadingZeroBitCount
@@ -59,6 +60,7 @@ package struct Histogram: Hashable, Sendable {
     /// Returns the upper bound, in microseconds, of the bucket that holds the quantile
     /// `thousandths` / 1000; 0 if the histogram is empty.
     package func permille(_ thousandths: UInt64) -> UInt64 {
+        // The rank is `count * thousandths / 1000`, rounded up and split to avoid overflow.
         let rank = count / 1_000 * thousandths + (count % 1_000 * thousandths + 999) / 1_000
         var cumulative: UInt64 = 0
         for (bucket, count) in counts.enumerated() where count > 0 {
@@ -68,7 +70,8 @@ package struct Histogram: Hashable, Sendable {
         return 0
     }
 
-    /// Returns what was added since `earlier`, or everything if the node has restarted meanwhile.
+    /// Returns what was added since `earlier`. If a count or the sum has decreased, the node has
+    /// restarted: then returns everything.
     package func since(_ earlier: Histogram) -> Histogram {
         guard !earlier.counts.isEmpty, !counts.isEmpty,
             zip(counts, earlier.counts).allSatisfy({ $0 >= $1 }), sum >= earlier.sum

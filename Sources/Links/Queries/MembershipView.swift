@@ -102,9 +102,10 @@ package struct MembershipView: Sendable {
         groups.compactMap { $0?[id]?.role }
     }
 
-    /// Returns whether the node counts as removed: no leader lists it as a member, and its id is
-    /// too low to be added to some group. Returns `false` if a group has no leader, because the
-    /// node may still be a member of that group.
+    /// Returns whether the node counts as removed: no leader lists it as a member, and some group
+    /// has had an id at least as high. Ids must increase, so the node cannot join that group.
+    ///
+    /// Returns `false` if a group has no leader, because the node may still be a member of it.
     package func isRemoved(_ id: NodeID) -> Bool {
         guard !groups.contains(where: { $0 == nil }) else { return false }
         return roles(of: id).isEmpty && groups.contains { ($0?.highestID ?? 0) >= id.rawValue }

@@ -1,6 +1,6 @@
-// Sends a single command to a node's cluster port: connects, sends, reads one reply and closes,
-// within a time limit. It does not retry, because operators want to see the current state. If the
-// calling task is cancelled, the call ends at once.
+// Sends a single command to a node's cluster port within a time limit: connects, sends, logs in if
+// the node requires it, reads the reply and closes. It does not retry, because operators want to
+// see the current state. If the calling task is cancelled, the call ends at once.
 
 package import ClusterConfig
 package import HoldfastWire

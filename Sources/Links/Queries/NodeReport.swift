@@ -28,7 +28,8 @@ package struct NodeReport: Sendable {
     package var repairing = 0
     /// The id of the key that encrypts the node's files, or `off`.
     package var sealingKey = ""
-    /// The ids of all keys that the node's files need; `unknown` if some files cannot be read.
+    /// The ids of all keys that the node's files need, separated by commas, with `clear` for
+    /// unencrypted files; `unknown` if some files cannot be read.
     package var sealingKeysInUse = ""
     /// Seconds until the node's certificate expires.
     package var certificateSeconds: Int64?
@@ -53,7 +54,7 @@ package struct NodeReport: Sendable {
     package var roundTrips: [UInt64: UInt64] = [:]
     /// Counts of error replies, by their first word.
     package var errors: [String: UInt64] = [:]
-    /// Counts of session events, by kind. They are the same on every node.
+    /// Counts of session events, by kind. Every node counts those of the whole cluster.
     package var events: [String: UInt64] = [:]
 
     package var groups: [Group] = []
