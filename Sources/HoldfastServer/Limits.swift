@@ -1,12 +1,15 @@
 // Resource limits and timeouts of a node.
 //
-// A turn is one pass of a reactor over its pending work: it starts client requests, advances its
-// groups, and writes replies (`Reactor+Turn`). A tick is the period of the Raft timer.
+// A reactor is an event loop with the Raft groups and connections that it runs. A turn is one pass
+// of a reactor over its pending work: it starts client requests, advances its groups, and writes
+// replies. A tick is the period of the Raft timer.
 
 import NIOCore
 import SessionMachine
 
 enum Limits {
+    // MARK: Turns
+
     /// Maximum nanoseconds per turn for parsing and starting client requests. This limit and the
     /// next two add up to a tenth of the default heartbeat interval.
     static let servingTime: UInt64 = 2_000_000
@@ -22,6 +25,9 @@ enum Limits {
     static let servingShare = 16
     /// Maximum nanoseconds for the steps of one `servingShare`. The last step may overrun.
     static let servingShareTime: UInt64 = 200_000
+
+    // MARK: Client connections
+
     /// Maximum concurrent requests per connection. Bounds the replies that can pile up while the
     /// client is not reading.
     static let runningMax = 128
@@ -50,6 +56,9 @@ enum Limits {
     static let replyBytesKept = 1024
     /// The initial buffer capacity for a single reply: enough for a typical session.
     static let replyBytesExpected = 512
+
+    // MARK: Peer connections
+
     /// Maximum unsent bytes on a peer's socket: two full windows of appends. Beyond this, messages
     /// are dropped until the peer catches up.
     static let peerOutstandingBytesMax = 16 * 1024 * 1024
@@ -63,6 +72,9 @@ enum Limits {
     static let forwardedBytesMax = 16 * 1024 * 1024
     /// The size up to which forwarded requests are combined into one write.
     static let forwardedWriteBytes = 64 * 1024
+
+    // MARK: Snapshots, disk and periodic work
+
     /// Maximum snapshots that the node sends at once, across all groups. Two saturate a disk and a
     /// gigabit link; more would slow down both the transfers and the clients.
     static let snapshotStreamsMax = 2
@@ -111,6 +123,8 @@ enum Limits {
     /// File descriptors reserved for the node's own files, peer links and HTTP.
     static let filesReserved = 768
 
+    // MARK: Refused attempts: unknown session ids ("guesses") and denied requests
+
     /// Maximum client addresses per minute for which refused attempts are counted.
     static let guessSourcesMax = 4_096
     /// Maximum addresses with refused attempts that INFO lists.
@@ -129,6 +143,8 @@ enum Limits {
     /// Maximum other events, such as key changes, that are queued for the node's next report.
     static let queuedEventsMax = 16
 
+    // MARK: Statistics
+
     /// Maximum distinct error codes (the first word of an error reply) that are counted.
     static let errorWordsMax = 64
     /// Maximum length of a counted error code.
@@ -137,6 +153,8 @@ enum Limits {
     static let slowLogThreshold: UInt64 = 10_000
     /// Maximum SLOWLOG entries; the default of Redis.
     static let slowRequestsKept = 128
+
+    // MARK: HTTP
 
     /// Maximum connections to the HTTP port: enough for several monitors and browsers.
     static let httpConnectionsMax = 128
@@ -157,6 +175,8 @@ enum Limits {
     static let gatewayRequestsMax = 128
     /// An event loop without a tick for this long counts as stuck.
     static let stuckMilliseconds: UInt64 = 10_000
+
+    // MARK: Log output
 
     /// Maximum bytes of log lines queued for standard error: a few thousand lines. The writer
     /// thread may hold the same amount again.

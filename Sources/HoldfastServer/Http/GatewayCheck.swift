@@ -1,9 +1,14 @@
 // Reports to a reverse proxy whether a request has a valid session:
 //
-//     200  valid      401  log in      403  log in at a higher level      503  retry later
+//     status  meaning
+//     200     the session is valid
+//     401     the user must log in
+//     403     the session's authentication assurance level (`aal`) is too low for the page
+//     503     the session cannot be checked now
 //
-// A proxy passes the reply's `X-Session-*` headers to the application. Every reply sets all of
-// them, so that a browser cannot forge any. Their values are percent-encoded.
+// A proxy passes the reply's `X-Session-*` headers to the application. Every reply created here
+// sets all of them, so that they overwrite any that a browser has forged. Their values are
+// percent-encoded.
 
 import Bytes
 import ClusterConfig
@@ -54,8 +59,8 @@ struct GatewayCheck {
         }
         var reply = Self.reply(.ok, "valid", answer)
         let elapsed = MonotonicClock.now().milliseconds(since: start)
-        // Rotate only if at least half of the time for the check is left. Otherwise a later request
-        // does it.
+        // The field `rotate` means that the session is due for a new id. Rotate only if at least
+        // half of the time for the check is left. Otherwise a later request does it.
         if settings.rotates, answer["rotate"] != nil, elapsed < Limits.gatewayMilliseconds / 2 {
             let remaining = Duration.milliseconds(Limits.gatewayMilliseconds - elapsed)
             if let newID = await rotate(id, within: remaining) {
@@ -144,8 +149,9 @@ extension Gateway {
         return trustedProxies.contains { $0.contains(address) }
     }
 
-    /// Returns the browser's address as the proxy reports it: the last one before the trusted
-    /// proxies. `nil` if it is unknown.
+    /// Returns the browser's address: the rightmost entry of `X-Forwarded-For` that is not a
+    /// trusted proxy. A browser can forge the entries to its left. Returns `nil` if there is no
+    /// such entry, or it is not an address.
     func clientAddress(forwarded: [String]) -> String? {
         let hops = forwarded.flatMap { $0.split(separator: ",") }.map(\.trimmed)
         guard let address = hops.last(where: { !trusts($0) }),

@@ -1,6 +1,8 @@
-// Reports the health of a node. `/livez` fails only if a restart would help: a node must not be
-// restarted because it waits for others. `/readyz` fails, with the reason, while clients would not
-// be served here.
+// Reports the health of a node.
+//
+// - `/livez` fails only if an event loop is stuck. A node that waits for other nodes counts as
+//   alive, because a restart would not help.
+// - `/readyz` fails, with the reason, while this node would not serve clients.
 
 import NIOConcurrencyHelpers
 import NIOHTTP1

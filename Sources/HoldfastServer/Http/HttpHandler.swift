@@ -41,6 +41,8 @@ final class HttpHandler: ChannelInboundHandler {
     typealias OutboundOut = HTTPServerResponsePart
 
     private let server: HttpServer
+    /// The head of the request that is being read; `nil` between requests, and while the rest of an
+    /// oversized body is discarded.
     private var head: HTTPRequestHead?
     private var body: [UInt8] = []
     private var timeout: Scheduled<Void>?

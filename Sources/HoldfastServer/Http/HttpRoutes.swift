@@ -1,6 +1,11 @@
-// Answers HTTP requests by path. Health and the dashboard's script and style sheet are public, and
-// trusted proxies may check sessions without a login. The rest needs the same rights as the
-// equivalent commands on the other ports.
+// Answers HTTP requests by path.
+//
+//     path                             required access, if the cluster has users
+//     /livez, /readyz                  none
+//     /dashboard.js, /dashboard.css    none
+//     /, /status, /cluster, /metrics   monitor; during startup anybody gets a minimal /metrics
+//     /auth/...                        checker; none for a trusted proxy
+//     /sessions/...                    admin
 
 import Bytes
 import Commands

@@ -1,6 +1,7 @@
-// Serves the HTTP port of a node: health, metrics, the dashboard, and the gateway for reverse
-// proxies. It does not share event loops with the reactors, so neither can delay the other. It
-// answers as soon as the ports are bound: while the node reads its data, and without a quorum.
+// Serves the HTTP port of a node: health, metrics, the dashboard, and session checks for reverse
+// proxies. It answers as soon as the ports are bound, even while the node reads its data or has no
+// quorum. It does not use the event loops that run Raft and serve RESP clients, so it also answers
+// while they are busy.
 
 import ClusterConfig
 import Links

@@ -12,7 +12,7 @@ final class ObservedNode: Sendable {
     let cluster: Cached<ClusterStatus>
     /// Why this node could not serve clients now; `nil` if it could.
     let notReadyReason: Cached<String?>
-    /// The connection to the node's own standalone port.
+    /// Connections to the node's own standalone port, which forwards requests to the leaders.
     let client: NodeClient
 
     init(_ context: NodeContext) {

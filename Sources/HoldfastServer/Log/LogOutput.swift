@@ -1,9 +1,8 @@
-// Writes log lines to standard error on a dedicated thread. A stalled reader causes dropped lines,
-// but never blocks a request or a tick, and delays process exit by at most
-// `Limits.logFlushTimeout`.
+// Writes log lines to standard error on a dedicated thread, so that a stalled reader cannot block a
+// request or a Raft tick. Any thread may queue a line. If the queue is full, lines are dropped, and
+// their number is logged later.
 //
-// In: lines, from any thread, which never waits. Out: the same lines, each in one `write`. It must
-// never block a thread that logs, except in `flush`, and there for a limited time.
+// Only `flush` waits for the output, by default for at most `Limits.logFlushTimeout`.
 
 import Glibc
 import LogStore
@@ -18,6 +17,7 @@ package final class LogOutput: TextOutputStream, Sendable {
 
     private struct State {
         var queue: LogQueue
+        /// Whether `work` is running or scheduled.
         var isRunning = false
         /// The total numbers of lines queued and of lines processed.
         var queued: UInt64 = 0

@@ -1,8 +1,12 @@
 // Measures the free space on a node's disk and manages the ballast: a preallocated file that is
-// removed to gain space when the disk is full. `SpaceWatch` decides what the numbers mean.
+// removed to gain space when the disk is full. `SpaceWatch` turns each measurement into a level
+// (ample, low or exhausted) and decides when to create or remove the ballast.
 //
-// In: `check`, from startup and the disk thread. Out: `level`, for any thread. It must never touch
-// a directory before it is known to be the node's, nor make a reactor wait for the disk.
+// - `waitForSpace` runs first, and changes nothing: the directory may belong to another node.
+// - `check` does the I/O. Startup calls it once the directory is known to be this node's; later the
+//   disk thread calls it.
+// - `level`, `free` and `spare` return the latest results. Any thread may read them without waiting
+//   for the disk.
 
 import ClusterConfig
 import Glibc
@@ -22,7 +26,7 @@ final class DiskSpace: Sendable {
         var reusable: UInt64 = 0
         /// `nil` before the first check that may touch the ballast.
         var hasBallast: Bool?
-        /// The problems that were logged: each is logged once.
+        /// The problems that have occurred. Each is logged once.
         var reported: Set<Problem> = []
     }
 
@@ -34,7 +38,9 @@ final class DiskSpace: Sendable {
 
     private let directory: String
     private let ballastPath: String
-    private let marks: FreeSpaceThresholds
+    /// In bytes: below `low` no new data is accepted, below `reserve` nothing is written, and
+    /// `ballast` is the size of the ballast.
+    private let thresholds: FreeSpaceThresholds
     private let logger: Logger
     private let measure: @Sendable (String) -> UInt64?
     private let state = NIOLockedValueBox(State())
@@ -48,7 +54,7 @@ final class DiskSpace: Sendable {
     ) {
         self.directory = directory
         ballastPath = directory + "/ballast"
-        self.marks = marks
+        thresholds = marks
         self.logger = logger
         self.measure = measure
     }
@@ -62,7 +68,7 @@ final class DiskSpace: Sendable {
     /// Free bytes above the reserve, as of the latest check; `.max` if they are unknown.
     var spare: Int {
         guard let free else { return .max }
-        return Int(clamping: free - min(free, marks.reserve))
+        return Int(clamping: free - min(free, thresholds.reserve))
     }
 
     /// Notes that a snapshot of `bytes` may have to be written.
@@ -100,7 +106,7 @@ final class DiskSpace: Sendable {
             if secondsWaited.isMultiple(of: 10) {
                 logger.error(
                     "the disk is full: startup waits for free space; delete or move other files",
-                    metadata: ["free": "\(free ?? 0)", "needed": "\(marks.reserve)"]
+                    metadata: ["free": "\(free ?? 0)", "needed": "\(thresholds.reserve)"]
                 )
             }
             secondsWaited += 1
@@ -120,24 +126,25 @@ final class DiskSpace: Sendable {
         }
         let free = measured + min(removable, .max - measured)
         let (before, after, step, low) = state.withLockedValue { state in
-            var marks = marks
+            var thresholds = thresholds
             // If the ballast cannot be created or removed, the node does without it.
             if state.reported.contains(.ballastNotCreated)
                 || state.reported.contains(.ballastNotRemoved)
             {
-                marks.ballast = 0
+                thresholds.ballast = 0
             }
             let before = state.watch.level
-            let hasBallast = marks.ballast == 0 || state.hasBallast == true
+            // `SpaceWatch` expects `true` if no ballast is wanted: there is none to create.
+            let hasBallast = thresholds.ballast == 0 || state.hasBallast == true
             let step = state.watch.update(
                 free: free,
                 hasBallast: hasBallast,
                 reusable: state.reusable,
                 snapshot: state.largestGroup,
-                marks
+                thresholds
             )
             state.free = free
-            let low = marks.low(reusable: state.reusable, snapshot: state.largestGroup)
+            let low = thresholds.low(reusable: state.reusable, snapshot: state.largestGroup)
             return (before, state.watch.level, step, low)
         }
         if after != before { report(after, free: free, low: low) }
@@ -146,7 +153,7 @@ final class DiskSpace: Sendable {
 
     private func report(_ level: SpaceLevel, free: UInt64, low: UInt64) {
         let numbers: Logger.Metadata = [
-            "free": "\(free)", "low": "\(low)", "reserve": "\(marks.reserve)",
+            "free": "\(free)", "low": "\(low)", "reserve": "\(thresholds.reserve)",
         ]
         switch level {
         case .ample: logger.notice("the disk has enough free space again", metadata: numbers)
@@ -180,14 +187,14 @@ final class DiskSpace: Sendable {
         guard state.withLockedValue({ $0.hasBallast == nil }) else { return }
         let size = FileStatus(ballastPath)?.size
         state.withLockedValue { $0.hasBallast = size != nil }
-        if let size, size != marks.ballast { removeBallast() }
+        if let size, size != thresholds.ballast { removeBallast() }
     }
 
     private func releaseBallast() {
         guard removeBallast() else { return }
         logger.warning(
             "the disk is full: removed the ballast, which leaves space to clean up",
-            metadata: ["free": "\(free ?? 0)", "ballast": "\(marks.ballast)"]
+            metadata: ["free": "\(free ?? 0)", "ballast": "\(thresholds.ballast)"]
         )
     }
 
@@ -211,7 +218,7 @@ final class DiskSpace: Sendable {
         guard file >= 0 else { return reportCreationFailure(lastError) }
         defer { close(file) }
         // The configuration keeps this far below the maximum of `off_t`.
-        let code = posix_fallocate(file, 0, off_t(marks.ballast))
+        let code = posix_fallocate(file, 0, off_t(thresholds.ballast))
         guard code == 0 else {
             unlink(ballastPath)
             return reportCreationFailure(String(cString: strerror(code)))

@@ -1,13 +1,15 @@
-// Runs the thread that writes batches to the log, with group commit and no timers: batches from all
-// reactors accumulate during one sync, and the next write (a "store") syncs them together. The
-// thread also cleans the log in short slices. A slice delays commits, so slices are spaced out
-// while there are writes.
+// Runs the thread that writes the Raft log of all groups.
+//
+// Reactors (the event loops that run the groups) submit batches of entries and Raft state. The
+// thread uses group commit without timers: batches accumulate during one sync, and the next write
+// syncs them together. Then it calls `stored` on each reactor. It must never report a batch before
+// the sync, or continue after an error.
+//
+// Between writes the thread cleans the log, which reclaims the space of obsolete entries. It cleans
+// in short slices. A slice delays commits, so slices are spaced out while there are writes.
 //
 // While the disk is full, the batches wait and nothing is acknowledged: a write that fails for lack
 // of space would be fatal.
-//
-// In: `submit`, from any reactor. Out: the reactor's `stored`, on its own loop, after the sync. It
-// must never report a batch before the sync, or continue after an error.
 
 import Links
 import LogStore
@@ -28,14 +30,16 @@ struct DiskBatch: Sendable {
 final class DiskThread: @unchecked Sendable {
     private struct State {
         var waiting: [DiskBatch] = []
+        /// Whether `work` is running or scheduled.
         var isRunning = false
+        /// Whether `close` was called: batches are still written, but cleaning stops.
         var isClosing = false
         /// Whether the store is closed: later batches are not written.
         var isClosed = false
         /// Whether there may be something to clean.
         var needsCleaning = true
-        /// Counts the stores and slices of cleaning that the thread starts.
-        var stores: UInt64 = 0
+        /// The number of units of `Work` started. `DiskWatch` detects a stall if it stops growing.
+        var workCount: UInt64 = 0
     }
 
     private let store: LogStore
@@ -43,8 +47,9 @@ final class DiskThread: @unchecked Sendable {
     private let keys: NodeKeys
     private let pool: NIOThreadPool
     private let state = NIOLockedValueBox(State())
-    /// How long the stores took, each with its sync.
+    /// The durations of the writes, each with its sync.
     private let times = NIOLockedValueBox(Histogram())
+    /// When the latest write and the latest slice of cleaning ended.
     private var lastStore = Instant.zero
     private var lastSlice = Instant.zero
     private var nextSpaceCheck = Instant.zero
@@ -61,6 +66,7 @@ final class DiskThread: @unchecked Sendable {
         pool.start()
     }
 
+    /// Queues batches, and wakes the thread even if there are none.
     func submit(_ batches: [DiskBatch]) {
         let mustStart = state.withLockedValue { state in
             state.waiting += batches
@@ -89,7 +95,7 @@ final class DiskThread: @unchecked Sendable {
 
     /// What the thread is doing now, for `DiskWatch`.
     var position: DiskWatch.Position {
-        state.withLockedValue { DiskWatch.Position(store: $0.stores, isBusy: $0.isRunning) }
+        state.withLockedValue { DiskWatch.Position(store: $0.workCount, isBusy: $0.isRunning) }
     }
 
     /// The thread's next unit of work.
@@ -132,7 +138,7 @@ final class DiskThread: @unchecked Sendable {
                 state.isRunning = false
                 return nil
             }
-            state.stores += 1
+            state.workCount += 1
             let batches = Self.takeFirst(of: &state.waiting)
             // A write may create more to clean, and a slice that is not due yet is still needed.
             // `clean` sets the flag again if its slice leaves work.
@@ -150,12 +156,14 @@ final class DiskThread: @unchecked Sendable {
             || now >= lastSlice.advanced(by: Limits.cleaningInterval) || store.isCleaningUrgent
     }
 
-    /// Returns whether there is space to store. Checks the disk if the last check was long ago.
+    /// Returns whether there is space to write. Checks the disk at most once per
+    /// `Limits.spaceCheckInterval`.
     private func hasFreeSpace() throws(LogStoreError) -> Bool {
         let now = MonotonicClock.now()
         guard now >= nextSpaceCheck else { return space.level != .exhausted }
         nextSpaceCheck = now.advanced(by: Limits.spaceCheckInterval)
-        // Asking the database takes far longer than asking the disk.
+        // Counting the unused bytes in the log takes far longer than checking the disk, so do it
+        // less often while space is ample.
         if now >= nextReusableCount || space.level != .ample {
             nextReusableCount = now.advanced(by: Limits.reusableCountInterval)
             reusable = try store.reusableBytes()

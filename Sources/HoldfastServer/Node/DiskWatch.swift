@@ -1,11 +1,12 @@
-// Detects when the disk thread is stuck in one write. It counts ticks of a reactor, not time: if
-// the process was paused, the disk is not to blame.
+// Detects when the disk thread is stuck in one write. It counts ticks of the Raft timer, not time:
+// if the process was paused, the disk is not to blame.
 //
-//     fine -> stalled      after `stallTicks`: leaders step down (RaftCore), and the node reports
-//                          that it is unhealthy
-//     stalled -> fine      the write has completed
-//     stalled -> dead      after `stopTicks`: the node has to stop. A disk that hangs for so long
-//                          rarely recovers, and a supervisor can do more than the node
+//     change      when                     effect
+//     stalled     stuck for `stallTicks`   leaders step down; the node reports the stall
+//     recovered   the write completes      the node continues
+//     dead        stuck for `stopTicks`    the node exits
+//
+// A disk that hangs for `stopTicks` rarely recovers, and a supervisor can do more than the node.
 
 import LogStore
 
@@ -18,7 +19,7 @@ struct DiskWatch {
 
     /// What the disk thread is doing.
     struct Position: Hashable {
-        /// The sequence number of the current write, counted from startup.
+        /// The sequence number of the current write or slice of log cleaning.
         var store: UInt64
         /// Whether the thread is working; `false` if it waits for work.
         var isBusy: Bool
@@ -27,6 +28,7 @@ struct DiskWatch {
     private let stallTicks: Int
     private let stopTicks: Int
     private var last = Position(store: 0, isBusy: false)
+    /// Consecutive ticks for which the thread was busy at the same position.
     private var ticks = 0
     private(set) var isStalled = false
 

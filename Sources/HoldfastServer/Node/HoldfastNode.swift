@@ -1,13 +1,19 @@
-// Starts and stops a node. The order of the steps matters:
+// Starts and stops a node. The order of the steps matters.
 //
-//   start   configuration -> keys -> ports bound -> space on the disk -> the directory's identity
-//           -> recovery (NodeRecovery) -> reactors run
-//   reload  the keys and certificates, while the node runs
-//   stop    no new connections -> leaderships transferred -> running requests answered ->
-//           connections closed -> the disk drained and closed
+// Startup checks everything in steps 1 to 3 before it changes data or contacts another node:
 //
-// The configuration, the keys, the ports and the directory's identity are checked before the node
-// changes its data or contacts another node.
+//     1. Check the configuration, and read the keys.
+//     2. Bind the ports, and start serving HTTP.
+//     3. Wait for free disk space, and check that the directory belongs to this node.
+//     4. Recover the groups from the directory (`NodeRecovery`).
+//     5. Start the reactors (one per event loop), and accept clients and peers.
+//
+// Shutdown:
+//
+//     1. Stop accepting clients and peers.
+//     2. Transfer this node's leaderships.
+//     3. Answer the running requests, and close the connections.
+//     4. Stop the reactors, finish the queued writes, and close the log.
 
 package import ClusterConfig
 import Links
@@ -212,7 +218,7 @@ package struct HoldfastNode: Service {
         for listener in listeners { listener.close(promise: nil) }
         await reporter.value
         await EventReporter(context: context, reactors: reactors).sendRemaining()
-        await drain()
+        await transferLeaderships()
         // Close the port so that proxies fail over immediately. A 503 would reach their users.
         http.close()
         await finishRequests()
@@ -247,7 +253,7 @@ package struct HoldfastNode: Service {
 
     /// Transfers this node's leaderships, and waits until it leads no group, at most for
     /// `timing.handover`.
-    private func drain() async {
+    private func transferLeaderships() async {
         let timing = context.configuration.timing
         for _ in 0..<max(1, timing.handover / timing.tick) {
             var led = 0

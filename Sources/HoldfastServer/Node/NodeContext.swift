@@ -12,16 +12,20 @@ final class NodeContext: Sendable {
     let configuration: ClusterConfiguration
     let localNode: NodeConfiguration
     let reactorCount: Int
+    /// The latest status of each group, and counts of client connections.
     let board: StatusBoard
+    /// The cluster's members and their addresses.
     let members: MemberDirectory
+    /// Decides which peers may connect, and records their incarnations (disk identities).
     let admissions: PeerAdmissions
-    /// `nil` if the cluster is not new.
+    /// Tracks which nodes have agreed that the cluster is new; `nil` if the node need not wait.
     let bootstrap: BootstrapAgreement?
     let returnPaths = ReturnPaths()
     /// Requests with unknown session ids.
     let guesses: GuessWatch
     /// Wrong passwords, and commands without permission.
     let denials: GuessWatch
+    /// Events, such as refused logins, that wait to be recorded in the Raft log.
     let reports = EventReports()
     let users: UserDirectory
     /// One for each reactor.
@@ -32,7 +36,7 @@ final class NodeContext: Sendable {
     let disk: DiskThread
     let space: DiskSpace
     let snapshots: SnapshotThread
-    private let identity: Hello
+    private let initialHello: Hello
     let logger: Logger
     let startedAt = WallClock.now()
 
@@ -56,7 +60,7 @@ final class NodeContext: Sendable {
         meters = (0..<reactorCount).map { _ in
             ReactorMeter(commandCount: CommandTable.names.count)
         }
-        identity = hello
+        initialHello = hello
         self.admissions = admissions
         self.bootstrap = bootstrap
         self.keys = keys
@@ -87,7 +91,7 @@ final class NodeContext: Sendable {
     /// The first frame on each peer connection. Its `DataOrigin` can change, because a new member
     /// gets its data from other nodes.
     var hello: Hello {
-        var hello = identity
+        var hello = initialHello
         hello.origin = admissions.origin
         return hello
     }

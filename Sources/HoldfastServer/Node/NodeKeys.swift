@@ -1,9 +1,8 @@
-// Manages the keys with which a node's files are sealed (encrypted at rest): their source, and
-// which of them are still in use.
+// Manages the keys with which a node's files are sealed (encrypted at rest).
 //
-// In: the configuration, an operator's request to read the keys again, and reports of the disk and
-// snapshot threads about their files. Out: the keys for both. It must never drop a key with which
-// something is still sealed.
+// The keys form a ring: the active key encrypts new data, and the others decrypt older files. The
+// disk and snapshot threads report which keys their files use. An operator can reload the keys; the
+// reload is refused if it would drop a key that is still in use.
 
 import ClusterConfig
 import LogStore
@@ -41,8 +40,8 @@ final class NodeKeys: Sendable {
 
     // MARK: Swap
 
-    /// Keeps the keys out of swap, and warns if sessions can get there: swap is the only place on
-    /// the disk that could contain them unencrypted.
+    /// Keeps the keys out of swap. If files are encrypted, warns if sessions can reach the disk
+    /// unencrypted through swap.
     func keepOutOfSwap(_ logger: Logger) {
         guard let ring = keys.ring else { return }
         lockInMemory(ring, logger)

@@ -71,8 +71,8 @@ final class ReactorMeter: Sendable {
     /// request or to a connection above the client limit.
     func refused(_ error: String) { counts.withLockedValue { Self.count(error, in: &$0) } }
 
-    /// Counts an error by its first word. The limit is rarely reached, because clients cannot
-    /// choose that word.
+    /// Counts an error by its first word, for up to `Limits.errorWordsMax` distinct words. Clients
+    /// cannot choose that word, so the limit is rarely reached.
     private static func count(_ error: String, in counts: inout Counts) {
         guard counts.errors[error] != nil || counts.errors.count < Limits.errorWordsMax else {
             return

@@ -1,17 +1,24 @@
-// Creates the replicas from a data directory: for each group the state machine of its newest
-// snapshot, and the log after it. A new directory gets its first snapshots here, which are empty
-// and contain the initial members:
+// Creates the replicas from a data directory. Each group gets the state machine of its newest
+// usable snapshot, and the log after it.
 //
-//     bootstrap   all nodes of the configuration: the cluster is new, once they agree
-//                 (`BootstrapAgreement`)
-//     join        none: the node waits until it is added to a running cluster
+// A new directory first gets an empty snapshot for each group, which holds the initial members.
+// They depend on `FirstStart`:
+//
+//     first start   initial members
+//     bootstrap     all nodes of the configuration; they must agree that the cluster is new
+//     join          none; the node waits until it is added to a running cluster
 //
 // After that the members come from the disk alone: editing the configuration adds or removes none.
 //
-// Damaged data is fetched from the other nodes, if there are any. A damaged log is set aside: all
-// groups continue from their snapshots, or without data. If the log is intact, but a group has no
-// usable snapshot, only that group starts without data. These groups repair their logs and do not
-// vote until the other nodes have sent the missing entries (RaftCore).
+// If the configuration has other nodes, the node recovers from damage:
+//
+//     damage                           recovery
+//     the log is damaged               the log is set aside; each group continues from its
+//                                      snapshot, or without data
+//     a group has no usable snapshot   only that group starts without data
+//
+// The affected groups are "repairing": this node does not vote in them until the other nodes have
+// sent the missing entries.
 
 import Bytes
 import ClusterConfig
@@ -68,7 +75,13 @@ struct NodeRecovery {
         }
     }
 
-    /// Reads the directory. Damaged data is set aside only after a second attempt.
+    /// Reads the directory, in up to three attempts:
+    ///
+    /// - The first gives up no data, because a read error may be temporary.
+    /// - The second resets the groups that have no usable snapshot.
+    /// - The third does the same after the damaged log is set aside.
+    ///
+    /// Throws at once if other nodes cannot repair the damage.
     private func readOrRepair(
         _ directory: String,
         _ logger: Logger
@@ -156,8 +169,8 @@ struct NodeRecovery {
         }
     }
 
-    /// Sets the log aside. Throws `damage` if the node's votes are unknown: then it must not vote
-    /// again.
+    /// Sets the log aside. Throws `damage` instead if the node's votes cannot be recovered: without
+    /// them it could vote twice in a term.
     private func setAside(
         _ directory: String,
         because damage: Damage,
@@ -200,24 +213,26 @@ struct NodeRecovery {
             incarnation: contents.store.incarnation
         )
         for group in contents.groups { reportLosses(of: group, logger) }
-        // A first startup that was interrupted may have created some of the snapshots.
+        // The directory is new if any group lacks its first snapshot: an interrupted first startup
+        // may have created the others. A repairing group had a snapshot and lost it.
         let isNew = contents.groups.contains { $0.snapshot == nil && !$0.hardState.isRepairing }
         let admissions = try PeerAdmissions(directory: directory, own: hello, isNew: isNew)
-        let founders = try founders(directory, contents.groups)
+        let initialMembers = try loadInitialMembers(directory, contents.groups)
         let bootstrap = BootstrapAgreement(
             directory: directory,
             incarnation: hello.incarnation,
             others: configuration.nodes.map(\.id).filter { $0 != localNode.id }
         )
-        // The cluster counts as new only if this process created the directory. The bootstrap mark
-        // is not enough: an earlier release may have left it while the other nodes continued.
-        let isNewCluster = isNew && !founders.members.isEmpty
+        // The cluster counts as new only if this process creates first snapshots with members. The
+        // bootstrap mark is not enough: an earlier release may have left it while the other nodes
+        // continued.
+        let isNewCluster = isNew && !initialMembers.members.isEmpty
         var replicas: [Replica] = []
         for group in contents.groups {
-            var replica = try replica(
+            var replica = try makeReplica(
                 group,
                 contents.machines[group.group],
-                founders,
+                initialMembers,
                 contents.store.snapshots
             )
             replica.isNewCluster = isNewCluster
@@ -233,7 +248,7 @@ struct NodeRecovery {
         }
         admissions.setJoining(replicas.allSatisfy { $0.raft.membership.members.isEmpty })
         if let restored = admissions.restored { report(restored, logger) }
-        checkAddress(replicas, logger)
+        reportChangedAddress(replicas, logger)
         return RecoveredNode(
             store: contents.store,
             keys: keys,
@@ -283,7 +298,7 @@ struct NodeRecovery {
     /// Logs a changed address. The log contains the address with which this node became a member;
     /// the other nodes can see a new host when this node connects, but learn new ports only from
     /// their configurations.
-    private func checkAddress(_ replicas: [Replica], _ logger: Logger) {
+    private func reportChangedAddress(_ replicas: [Replica], _ logger: Logger) {
         for replica in replicas {
             guard let member = replica.raft.membership[localNode.id],
                 let known = NodeConfiguration(localNode.id, contact: member.contact),
@@ -299,29 +314,32 @@ struct NodeRecovery {
         }
     }
 
-    /// Returns the members for the first snapshots; unused if every group has one. A directory
-    /// whose first startup was interrupted keeps the members that it was given.
-    private func founders(
+    /// Returns the members for the first snapshots, or none if every group has a snapshot. A new
+    /// directory stores them in a file first, so that they stay the same if startup is interrupted.
+    private func loadInitialMembers(
         _ directory: String,
         _ groups: [RecoveredGroup]
     ) throws(StartError) -> Membership {
         guard groups.contains(where: { $0.snapshot == nil }) else { return .none }
         let file = InitialMembersFile(directory: directory)
-        if let founders = try file.read() { return founders }
+        if let stored = try file.read() { return stored }
+        // The file is written before any snapshot, so only an unused directory may lack it.
         guard groups.allSatisfy({ $0.snapshot == nil && !$0.hardState.isRepairing }) else {
             throw file.unusable("missing")
         }
-        let founders: Membership
+        let initialMembers: Membership
         switch first {
         case .bootstrap:
-            founders = Membership(bootstrap: configuration.nodes)
+            initialMembers = Membership(bootstrap: configuration.nodes)
             if configuration.nodes.count > 1 { try markBootstrap(in: directory) }
-        case .join: founders = .none
+        case .join: initialMembers = .none
         }
-        try file.write(founders)
-        return founders
+        try file.write(initialMembers)
+        return initialMembers
     }
 
+    /// Creates the bootstrap mark: a file that makes this node wait until all nodes agree that the
+    /// cluster is new.
     private func markBootstrap(in directory: String) throws(StartError) {
         do {
             try BootstrapMark(directory: directory).make()
@@ -331,10 +349,10 @@ struct NodeRecovery {
     }
 
     /// Creates a group's replica. If the group has no snapshot, stores an empty one first.
-    private func replica(
+    private func makeReplica(
         _ group: RecoveredGroup,
         _ loaded: SessionMachine?,
-        _ founders: Membership,
+        _ initialMembers: Membership,
         _ files: SnapshotFiles
     ) throws -> Replica {
         let mark: SnapshotMark
@@ -344,7 +362,7 @@ struct NodeRecovery {
             mark = stored
             machine = loaded
         case (nil, nil):
-            mark = SnapshotMark(position: .origin, membership: founders)
+            mark = SnapshotMark(position: .origin, membership: initialMembers)
             machine = SessionMachine(seed: seed(of: group.group))
             try machine.store(with: files.writer(of: group.group, at: mark))
         case (_?, nil), (nil, _?):

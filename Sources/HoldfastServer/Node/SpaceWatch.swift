@@ -1,19 +1,22 @@
 // Derives a node's `SpaceLevel` from its free disk space, and decides when to create or remove the
-// ballast: a preallocated file that is deleted to gain space. `DiskSpace` does the I/O. The
-// thresholds `low` and `reserve` come from `FreeSpaceThresholds`.
+// ballast: a preallocated file that is deleted to gain space. `DiskSpace` does the I/O.
 //
-//     ample       until less than `low` is free
-//     low         requests that add data are refused, and other nodes should lead. Below `reserve`
-//                 the ballast is removed first: freeing space, by a snapshot or by deleting log
-//                 rows, needs space itself
-//     exhausted   less than `reserve` is free, and there is no ballast: nothing is stored
+// There are two thresholds of free space, `low` and the smaller `reserve`:
 //
-// The log file never shrinks, but the log can reuse its free pages. Their size is subtracted from
-// `low`.
+//     level       entered when                          effect
+//     ample       see below                             none
+//     low         free < low                            requests that add data are refused, and
+//                                                       other nodes should lead
+//     exhausted   free < reserve, and no ballast left   nothing is stored
 //
-// Hysteresis prevents flapping: leaving `exhausted` takes an eighth more free space than `reserve`.
-// Returning to `ample` takes a margin above `low` (an eighth, or the size of a snapshot if that is
-// more), and the ballast must have been recreated.
+// Below `reserve` the ballast is removed first, because freeing space, by a snapshot or by deleting
+// log rows, needs space itself.
+//
+// Hysteresis prevents flapping:
+//
+// - Leaving `exhausted` takes an eighth more free space than `reserve`.
+// - Returning to `ample` takes a margin above `low`: an eighth of the configured `low`, or the size
+//   of a snapshot if that is more. The ballast must also exist again.
 
 import ClusterConfig
 import Replica
@@ -27,24 +30,29 @@ struct SpaceWatch {
 
     private(set) var level = SpaceLevel.ample
 
-    /// Updates the level and returns what to do about the ballast. `free` bytes are left on the
-    /// disk besides the ballast. If no ballast is configured, `hasBallast` is true. For the other
-    /// arguments see `FreeSpaceThresholds.low`.
+    /// Updates the level and returns what to do about the ballast. All sizes are in bytes.
+    ///
+    /// - `free`: the space left on the disk, not counting the ballast.
+    /// - `hasBallast`: whether the ballast exists; `true` if none is configured.
+    /// - `reusable`: the free pages in the log file, which the log can reuse. They lower `low`.
+    /// - `snapshot`: the size of the largest snapshot that may be written. `low` is at least this.
     mutating func update(
         free: UInt64,
         hasBallast: Bool,
         reusable: UInt64 = 0,
         snapshot: UInt64 = 0,
-        _ marks: FreeSpaceThresholds
+        _ thresholds: FreeSpaceThresholds
     ) -> Step? {
-        let low = marks.low(reusable: reusable, snapshot: snapshot)
-        let recoveryThreshold = Self.saturatingSum(low, max(marks.low / 8, snapshot))
-        if free < marks.reserve {
-            let canRelease = hasBallast && marks.ballast > 0
+        let low = thresholds.low(reusable: reusable, snapshot: snapshot)
+        let recoveryThreshold = Self.saturatingSum(low, max(thresholds.low / 8, snapshot))
+        if free < thresholds.reserve {
+            let canRelease = hasBallast && thresholds.ballast > 0
             level = canRelease ? .low : .exhausted
             return canRelease ? .releaseBallast : nil
         }
-        if level == .exhausted, free < Self.saturatingSum(marks.reserve, marks.reserve / 8) {
+        if level == .exhausted,
+            free < Self.saturatingSum(thresholds.reserve, thresholds.reserve / 8)
+        {
             return nil
         }
         guard free >= (level == .ample ? low : recoveryThreshold) else {
@@ -53,7 +61,8 @@ struct SpaceWatch {
         }
         guard hasBallast else {
             if level != .ample { level = .low }
-            let canCreate = free >= Self.saturatingSum(recoveryThreshold, marks.ballast)
+            // Create the ballast only if the space that remains is still ample.
+            let canCreate = free >= Self.saturatingSum(recoveryThreshold, thresholds.ballast)
             return canCreate ? .makeBallast : nil
         }
         level = .ample

@@ -1,6 +1,6 @@
-// Holds the state of this node's groups for the rest of the node. Every reactor publishes its
-// groups several times a second and at each change of leadership. INFO, CLUSTER, DBSIZE and SCAN
-// read it; requests for a key never wait for it.
+// Shares the state of this node's groups between threads. Each reactor (event loop) publishes the
+// groups that it runs, several times a second and at each change of leadership. Readers, such as
+// INFO and CLUSTER, get a copy that may be slightly out of date.
 
 import Bytes
 import NIOConcurrencyHelpers
@@ -42,13 +42,15 @@ struct MemberProgress: Sendable {
     var snapshotBytes: UInt64?
 }
 
-/// The groups of this node, and a few counts.
+/// The status of each group, the counts of client connections, and whether the disk is stalled.
 final class StatusBoard: Sendable {
     private let groups: NIOLockedValueBox<[GroupStatus]>
     private let counts = NIOLockedValueBox(Counts())
 
     struct Counts: Sendable {
+        /// Client connections that are open now.
         var clients = 0
+        /// Client connections accepted and refused since startup.
         var accepted = 0
         var refused = 0
         var isDiskStalled = false

@@ -1,11 +1,17 @@
-// Receives the snapshots that leaders send to this node's groups, one for each group. Chunks arrive
-// in order and go to a file. When all have arrived, the whole file is checked, loaded as a state
-// machine, and made durable.
+// Receives the snapshots that leaders send to this node, at most one at a time for each group. Used
+// only on the snapshot thread.
 //
-// In: chunks, from the snapshot thread, which is the only user. Out: the results, to the group's
-// reactor. A snapshot that cannot be stored is requested again, by reporting `snapshotDamaged`
-// whatever the cause: at once if the bytes were damaged, after a pause if the disk is full or a key
-// is missing. It must never report a snapshot as received before it is durable.
+// Chunks arrive in order and go to a file. After the last one, the whole file is checked, loaded as
+// a state machine, and made durable. Only then is the group's reactor notified.
+//
+// After a failure the group is sent `snapshotDamaged`, which requests the snapshot again even if
+// its bytes were intact:
+//
+//     failure                                            reaction
+//     invalid bytes                                      request it again at once
+//     full disk, I/O error, missing key                  request it again after a pause
+//     the directory cannot be synced                     the node exits
+//     the snapshot needs a newer release than this one   the node exits
 
 import Bytes
 import LogStore
@@ -40,7 +46,8 @@ struct SnapshotIntake {
 
     mutating func removeAll() { transfers = [:] }
 
-    /// Stores a chunk, and reports `chunkStored`. Returns `true` if the last chunk is now stored.
+    /// Stores a chunk, and reports `chunkStored`. Returns `true` if it was the last chunk: then
+    /// call `finish`.
     mutating func store(
         _ chunk: ReceivedChunk,
         of group: GroupID,

@@ -1,13 +1,14 @@
-// Runs blocking work that must not delay commits: creating ("cutting") snapshots, reading them for
-// followers, receiving them from leaders, re-encrypting ("resealing") them with new keys, and
-// persisting new peers.
+// Runs blocking work that must not delay commits, on one low-priority thread:
 //
-//     cuts           one at a time, in sections, with other jobs between them
-//     resealing      one file at a time, in sections too, while no snapshot is created
-//     other jobs     in the order of their arrival
+//     work        what it does                                   scheduling
+//     writes      store a snapshot of a local state machine      one at a time, in sections
+//     resealing   re-encrypts a snapshot with the active key     one file at a time, in sections;
+//                                                                pauses during writes
+//     jobs        read chunks for followers and backups, store   in order of arrival, between
+//                 chunks from leaders, persist new peers         sections
 //
-// In: jobs, from any reactor. Out: their results, to the reactor that asked, on its loop. It must
-// never report a snapshot as stored or received before it is durable.
+// Any reactor (the event loop that runs a group) may queue work, and gets the result on its own
+// loop. A snapshot must never be reported as stored or received before it is durable.
 
 import Bytes
 import Glibc
@@ -31,13 +32,14 @@ final class SnapshotThread: @unchecked Sendable {
 
     private struct WriteJob: Sendable {
         var group: GroupID
-        var cut: SnapshotCapture
+        var capture: SnapshotCapture
         var reactor: Reactor
     }
 
     private struct State {
         var jobs: [@Sendable () -> Void] = []
-        var cuts: [WriteJob] = []
+        var writes: [WriteJob] = []
+        /// Whether `work` is running or scheduled.
         var isRunning = false
         var isClosed = false
     }
@@ -51,18 +53,21 @@ final class SnapshotThread: @unchecked Sendable {
 
     private var activeWrite: ActiveWrite?
     private var resealing: SnapshotResealing?
+    /// Limits how many snapshots are sent at once.
     private var gate = StreamGate(
         limit: Limits.snapshotStreamsMax,
         timeout: Limits.snapshotStreamTimeout
     )
+    /// The open files of the snapshots that are being sent to each group's followers.
     private var streams: [GroupID: SnapshotStreams] = [:]
     private var intake: SnapshotIntake
     /// Whether some snapshots may have to be sealed with another key now, or the reported keys in
     /// use may be outdated.
     private var mayNeedResealing = true
-    /// Files whose resealing failed since the last sweep, and files whose failure was logged.
-    private var failedSeals: Set<String> = []
-    private var reportedSeals: Set<String> = []
+    /// Files whose resealing has failed since the last `sweep`; skipped until the next one.
+    private var failedFiles: Set<String> = []
+    /// Files whose failure was logged.
+    private var loggedFiles: Set<String> = []
 
     init(files: SnapshotFiles, space: DiskSpace, keys: NodeKeys, logger: Logger) {
         self.files = files
@@ -85,11 +90,12 @@ final class SnapshotThread: @unchecked Sendable {
     func perform(_ job: @escaping @Sendable () -> Void) { enqueue { $0.jobs.append(job) } }
 
     /// Stores the snapshot of a group's replica; reports `snapshotStored` or `snapshotAbandoned`.
-    func store(_ cut: SnapshotCapture, of group: GroupID, for reactor: Reactor) {
-        enqueue { $0.cuts.append(WriteJob(group: group, cut: cut, reactor: reactor)) }
+    func store(_ capture: SnapshotCapture, of group: GroupID, for reactor: Reactor) {
+        enqueue { $0.writes.append(WriteJob(group: group, capture: capture, reactor: reactor)) }
     }
 
-    /// Reads a chunk for a follower; reports `fetched`, or nothing if too many streams are open.
+    /// Reads a chunk for a follower and reports `fetched`. Reports nothing if too many snapshots
+    /// are being sent; Raft asks again later.
     func read(_ fetch: SnapshotFetch, of group: GroupID, for reactor: Reactor) {
         perform { self.readForFollower(fetch, group, reactor) }
     }
@@ -186,7 +192,7 @@ final class SnapshotThread: @unchecked Sendable {
         state.withLockedValue {
             $0.isClosed = true
             $0.jobs = []
-            $0.cuts = []
+            $0.writes = []
         }
         try await pool.runIfActive {
             self.activeWrite = nil
@@ -205,7 +211,7 @@ final class SnapshotThread: @unchecked Sendable {
             let (jobs, next) = state.withLockedValue {
                 state -> ([@Sendable () -> Void], WriteJob?) in
                 defer { state.jobs = [] }
-                let next = isWriting || state.cuts.isEmpty ? nil : state.cuts.removeFirst()
+                let next = isWriting || state.writes.isEmpty ? nil : state.writes.removeFirst()
                 let isBusy = isWriting || isResealing
                 let hasWork = !state.jobs.isEmpty || next != nil || isBusy
                 if !hasWork || state.isClosed { state.isRunning = false }
@@ -223,16 +229,16 @@ final class SnapshotThread: @unchecked Sendable {
         }
     }
 
-    // MARK: Cuts
+    // MARK: Writing
 
     private func begin(_ job: WriteJob) {
         guard space.level != .exhausted else { return abandon(job, Self.diskFull) }
         do {
-            let writer = try files.writer(of: job.group, at: job.cut.mark)
+            let writer = try files.writer(of: job.group, at: job.capture.mark)
             activeWrite = ActiveWrite(
                 job: job,
                 writer: writer,
-                encoder: SnapshotEncoder(job.cut.machine)
+                encoder: SnapshotEncoder(job.capture.machine)
             )
         } catch {
             abandonOrExit(job, error)
@@ -250,10 +256,11 @@ final class SnapshotThread: @unchecked Sendable {
                 activeWrite = current
                 return
             }
+            // The state no longer matches its checksum, so it must not be stored.
             guard current.encoder.isIntact else {
                 fatal(.diverged("\(StopReason.memoryCorrupted(current.job.group))"))
             }
-            try current.writer.finish(level: current.job.cut.machine.level)
+            try current.writer.finish(level: current.job.capture.machine.level)
         } catch {
             return abandonOrExit(current.job, error)
         }
@@ -264,10 +271,10 @@ final class SnapshotThread: @unchecked Sendable {
             "snapshot stored",
             metadata: [
                 "group": "\(job.group.rawValue)",
-                "entry": "\(job.cut.mark.position.index.rawValue)",
+                "entry": "\(job.capture.mark.position.index.rawValue)",
             ]
         )
-        job.reactor.snapshotStored(job.cut.mark, of: job.group)
+        job.reactor.snapshotStored(job.capture.mark, of: job.group)
     }
 
     /// The reason given when no snapshot is stored because the remaining space is reserved for the
@@ -301,7 +308,7 @@ final class SnapshotThread: @unchecked Sendable {
             self.closeStalledStreams(at: MonotonicClock.now())
             self.abandonStalledReceives(at: MonotonicClock.now())
             // Files that failed may succeed by now.
-            self.failedSeals = []
+            self.failedFiles = []
             if self.mayNeedResealing, self.resealing == nil { self.resealNext() }
         }
     }
@@ -325,7 +332,7 @@ final class SnapshotThread: @unchecked Sendable {
     func reseal() {
         perform {
             self.mayNeedResealing = true
-            self.failedSeals = []
+            self.failedFiles = []
             if self.resealing == nil { self.resealNext() }
         }
     }
@@ -335,12 +342,12 @@ final class SnapshotThread: @unchecked Sendable {
         // Resealing needs space for a copy of the file.
         if space.level == .ample {
             do {
-                let next = try files.nextToReseal(skipping: failedSeals)
+                let next = try files.nextToReseal(skipping: failedFiles)
                 for failure in next.failures { resealFailed(failure) }
                 resealing = next.resealing
-                if resealing == nil, failedSeals.isEmpty {
+                if resealing == nil, failedFiles.isEmpty {
                     mayNeedResealing = false
-                    reportedSeals = []
+                    loggedFiles = []
                 }
             } catch {
                 logger.error("the snapshots cannot be read", metadata: ["reason": "\(error)"])
@@ -368,8 +375,8 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Records a failure, and logs it once per file.
     private func resealFailed(_ failure: SnapshotFiles.Failure) {
-        failedSeals.insert(failure.file)
-        guard reportedSeals.insert(failure.file).inserted else { return }
+        failedFiles.insert(failure.file)
+        guard loggedFiles.insert(failure.file).inserted else { return }
         logger.error(
             "cannot encrypt a snapshot with the new key; the node will try again",
             metadata: ["file": "\(failure.file)", "reason": "\(failure.error)"]

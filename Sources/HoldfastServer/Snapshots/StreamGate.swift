@@ -3,9 +3,11 @@
 // starve clients of disk and network bandwidth.
 //
 // A stream that is not admitted gets no answer: RaftCore asks again a few heartbeats later. The
-// stream that has waited longest comes first. A transfer that stalls or restarts moves to the back
-// of the queue; otherwise a few followers that cannot store a snapshot would block all others
-// forever.
+// stream that has waited longest comes first.
+//
+// A stream moves to the back of the queue if it switches to another snapshot midway, or if its
+// highest offset does not grow within the timeout. Otherwise a few followers that cannot store a
+// snapshot would block all others forever.
 
 import RaftCore
 

@@ -1,6 +1,9 @@
 // Checks whether a client may run a request, by its identity and the node's `LoginRule`. Only the
 // node that a client is connected to checks permissions; other nodes trust the requests that it
 // forwards.
+//
+// "The cluster's keys" are the secret keys that all nodes share. A client that has proven that it
+// has them, such as a node or the operator's tool, passes all checks here.
 
 import ClusterConfig
 import Commands
@@ -10,8 +13,7 @@ import RaftCore
 import SessionMachine
 
 extension ClientConnection {
-    /// Returns the error reply if the request may not run, otherwise `nil`. Records refusals for
-    /// the audit trail.
+    /// Returns the error reply if the request may not run, otherwise `nil`.
     func authorize(_ request: Received) -> String? {
         if request.access == .anyone || hasClusterKeys { return nil }
         let error =
@@ -22,8 +24,9 @@ extension ClientConnection {
         return error
     }
 
-    /// Whether the request is one that only nodes send. A node without keys cannot distinguish
-    /// nodes from clients, so it applies the login rule instead, except to changes of the users.
+    /// Whether the request needs the cluster's keys, because only nodes may send it. A node without
+    /// keys cannot tell nodes from clients, so it applies the login rule instead. It still refuses
+    /// such a request if it changes the users.
     private func requiresClusterKeys(_ request: Received) -> Bool {
         request.access == .node && (reactor.node.encryption.login.hasKeys || request.changesUsers)
     }
@@ -58,9 +61,10 @@ extension ClientConnection {
         return "NOPERM User \(name) has no permissions to run the '\(command)' command"
     }
 
-    /// Checks a request to a removed node, whose list of users may be outdated. Allows requests for
-    /// keys on the cluster port, which are only redirected, and commands that the node answers
-    /// itself. If there are users, the commands of operators need the cluster's keys.
+    /// Checks a request to a removed node, whose list of users may be outdated. Allows only:
+    ///
+    /// - requests for one group on the cluster port, which the node just redirects;
+    /// - commands that the node answers itself, except those for operators if there are users.
     private func authorizeOnRemovedNode(_ request: Received) -> String? {
         let isForOperators = request.access.requiresClusterPort
         switch request.operation {
@@ -71,8 +75,8 @@ extension ClientConnection {
         }
     }
 
-    /// Whether a request has to wait until this node has the current users. It waits at most as
-    /// long as a request waits for a leader.
+    /// Whether a request has to wait, given that this node's list of users may be outdated. It
+    /// waits at most as long as a request waits for a leader (`parkingTicks`).
     func mustWaitForUsers(_ request: Received) -> Bool {
         if hasClusterKeys { return false }
         return request.needsUsers

@@ -1,6 +1,6 @@
-// Collects events that are not changes to a group: refused attempts, and new keys. The first Raft
-// group (group 0) records them. The node sends them there at most once a minute, so that
-// unauthenticated clients cannot cause a flood of writes or events (decisions/0021).
+// Collects the events that no replicated command causes: refused attempts, and new encryption keys.
+// The first Raft group (group 0) records them. A running node sends it at most one report a minute,
+// so that unauthenticated clients cannot cause a flood of writes or events.
 
 import Bytes
 import ClusterConfig
@@ -19,6 +19,7 @@ final class EventReports: Sendable {
     /// The report that `deliver` could not send before its task was cancelled.
     private let unsent = NIOLockedValueBox([SessionEvent]())
 
+    /// Counts `count` refused attempts.
     func record(
         _ kind: SessionEvent.Kind,
         by user: some Collection<UInt8> = [],
@@ -29,13 +30,15 @@ final class EventReports: Sendable {
         state.withLockedValue { $0.refusals.record(kind, by: user, from: address, count: count) }
     }
 
+    /// Queues an event that is not a refused attempt.
     func add(_ event: SessionEvent) {
         state.withLockedValue { state in
-            // Only the newest are kept: they say which keys are in use.
+            // Keep the newest events, because they show which keys are in use.
             state.events = state.events.suffix(Limits.queuedEventsMax - 1) + [event]
         }
     }
 
+    /// Removes and returns the waiting events. `node` is the name of this node.
     func take(of node: String) -> [SessionEvent] {
         state.withLockedValue { state in
             defer { state.events = [] }
@@ -84,6 +87,7 @@ extension NodeContext {
     }
 }
 
+/// The task that sends the waiting events to the first group's leader.
 struct EventReporter {
     let context: NodeContext
     let reactors: [Reactor]
@@ -98,7 +102,8 @@ struct EventReporter {
     func run() async {
         while (try? await Task.sleep(for: Self.retryInterval)) != nil {
             let events = context.reports.take(of: context.localNode.name)
-            // Drop the events at the first cluster level, which cannot record them.
+            // At the first cluster level (feature level) the log has no command for these events,
+            // so they are dropped.
             guard !events.isEmpty, firstGroup.level > .first else { continue }
             // If the leader fails after writing the events, the retry records them twice.
             let isSent = await context.reports.deliver(events, retryingAfter: Self.retryInterval) {

@@ -17,6 +17,7 @@ enum LoginRule {
     case notNeeded
     /// There are no users yet, and only clients on this host are served.
     case neededUnlessLocal
+    /// There are users, so clients must log in.
     case needed
     /// The node was removed from the cluster, so its list of users is no longer updated.
     case removed

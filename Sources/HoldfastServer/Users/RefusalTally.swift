@@ -21,6 +21,7 @@ struct RefusalTally {
         count: UInt64 = 1
     ) {
         var source = Source(kind: kind, user: user, address: address)
+        // If there are too many sources, count new ones together, without user and address.
         if counts[source] == nil, counts.count >= Limits.guessSourcesMax {
             source = Source(kind: kind, user: [], address: [])
         }

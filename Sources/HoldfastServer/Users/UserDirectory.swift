@@ -43,7 +43,7 @@ final class UserDirectory: Sendable {
         set { state.withLockedValue { $0.areKnown = newValue } }
     }
 
-    /// How to treat clients without a login, also while this node cannot know the users.
+    /// Whether clients must log in, as last decided by the reactor of group 0.
     var rule: LoginRule {
         get { state.withLockedValue { $0.rule } }
         set { state.withLockedValue { $0.rule = newValue } }
@@ -87,11 +87,13 @@ final class UserDirectory: Sendable {
     }
 
     /// Checks a client's name and password without blocking the event loop.
+    ///
+    /// If any user has a slow verifier, a wrong name or password is refused only after about the
+    /// time of a slow check. Otherwise timing would reveal which names exist.
     func check(_ name: [UInt8], _ password: [UInt8], on loop: any EventLoop) -> PasswordCheck {
         let user = user(named: name).flatMap { $0.isEnabled ? $0 : nil }
-        // If any user has a slow verifier, every refusal must be equally slow; otherwise timing
-        // would reveal which names exist. So the password for an unknown or disabled user is
-        // checked against another user's slow verifier, and refused whatever the result.
+        // For an unknown or disabled user, check against another user's slow verifier. `user` is
+        // `nil`, so the login is refused whatever the result.
         guard let verifier = user.map({ PasswordVerifier($0.verifier) }) ?? slowVerifier else {
             return .checked(nil)
         }
@@ -102,6 +104,8 @@ final class UserDirectory: Sendable {
         }
         let limit = user == nil ? Limits.unknownUserChecksMax : Limits.passwordChecksMax
         guard let match = startSlowCheck(password, verifier, on: loop, limit) else {
+            // Too many checks wait. If only the lower limit for unknown users is reached, imitate a
+            // check: `tooMany` would reveal that the name does not exist.
             let checks = state.withLockedValue { $0.checks.count }
             guard user == nil, checks < Limits.passwordChecksMax else { return .tooMany }
             return refuseLater(on: loop)
