@@ -1,8 +1,12 @@
-// Sends a request to every Raft group and combines the replies. This serves changes to session
-// policies and to the cluster level (feature version), which every group stores, and reads of the
-// groups' event logs. Requests about users take the same path, but only to group 0. If another node
-// leads a group, the request is forwarded, on either port: it has no key by which a client could be
-// redirected.
+// Serves the commands that address Raft groups instead of keys:
+//
+//     session policies                   all groups: each stores its own copy
+//     cluster level (feature version)    all groups: each stores its own copy
+//     events                             all groups: each has its own event log
+//     users                              group 0
+//
+// Each group gets one part of the request, and `Join` combines the replies. If another node leads a
+// group, its part is forwarded, even on the cluster port: there is no key for a MOVED reply.
 
 import Bytes
 import ClusterConfig

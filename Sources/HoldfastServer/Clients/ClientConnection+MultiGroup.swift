@@ -1,6 +1,8 @@
-// Serves requests that span several groups: each group gets its part, and `Join` combines the
-// replies. Such a request waits for all earlier requests, so a connection runs only one at a time.
-// It is atomic per key, not across keys (as documented for MGET and DEL).
+// Serves requests that span several groups, such as MGET, DEL, DBSIZE and SCAN: the request is
+// split into parts, each for one group, and `Join` combines the replies. The parts are independent,
+// so the request as a whole is not atomic.
+//
+// Such a request starts only when all earlier ones are answered, so a connection needs one `Join`.
 //
 // Even the reply of a local group is rendered as RESP and parsed again: replies from other nodes
 // and reactors arrive as RESP, so all parts take one path.
@@ -14,6 +16,7 @@ import SessionMachine
 
 /// The parts of a request, and the replies so far.
 struct Join {
+    /// How the replies to the parts are combined.
     enum Kind {
         /// DEL, EXISTS.
         case sum
@@ -21,7 +24,7 @@ struct Join {
         case count
         /// MGET: for each part, the positions of its values among all keys.
         case positions([[Int]])
-        /// SCAN of one group; the next cursor is computed from this one.
+        /// One page of SCAN, which began at this cursor.
         case scan(ScanCursor)
         /// A write to each group that returns no value.
         case done
@@ -42,11 +45,12 @@ struct Join {
 
     var kind: Kind
     var parts: [Part]
+    /// The reply to each part; `nil` until it arrives.
     var values: [RESPValue?]
     var pendingCount: Int
     /// Size of the parts' replies. Above the limit, replies are dropped as they arrive.
-    private var bytes = 0
-    var isTooLarge: Bool { bytes > RequestBounds.replyBytesMax }
+    private var replyBytes = 0
+    var isTooLarge: Bool { replyBytes > RequestBounds.replyBytesMax }
 
     /// Whether the parts are writes. If one of them fails, others may still have taken effect.
     var isWrite: Bool { parts.first?.isWrite == true }
@@ -54,7 +58,7 @@ struct Join {
     /// Stores a part's reply. Returns `false` if there already is one.
     mutating func record(_ value: RESPValue, _ byteCount: Int, at index: Int) -> Bool {
         guard index < values.count, values[index] == nil else { return false }
-        bytes += byteCount
+        replyBytes += byteCount
         pendingCount -= 1
         values[index] = value
         if isTooLarge {
@@ -131,6 +135,7 @@ extension ClientConnection {
         )
     }
 
+    /// Submits the parts of the request at the front of the pipeline.
     func begin(_ kind: Join.Kind, _ parts: [Part]) {
         join = Join(kind: kind, parts: parts)
         let sequence = pipeline.front
@@ -195,6 +200,7 @@ extension ClientConnection {
             }
         }
         var arguments = (0..<frame.count).map { frame.bytes($0) }
+        // If the part is forwarded, the other node must not continue with its next group.
         let single = ScanCursor(
             group: cursor.group,
             position: cursor.position,
@@ -252,8 +258,8 @@ extension ClientConnection {
                 case .bulk(let next) = page[0], case .array(let keys) = page[1],
                 let raw = UInt64(String(decoding: next, as: UTF8.self))
             else { return fail("ERR unexpected reply to a part of SCAN") }
-            // If another node scanned the group, it returns a cursor; a local group returns a
-            // position.
+            // Another node returns a whole cursor, a local group only a position. Both parse as a
+            // cursor, and only the position is used.
             let position = ScanCursor(rawValue: raw)?.position ?? 0
             finish(scan: keys, next: self.next(after: cursor, position: position))
         }

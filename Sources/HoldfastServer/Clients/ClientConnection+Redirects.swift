@@ -1,6 +1,12 @@
-// Handles requests whose group another node leads: the cluster port replies MOVED, and the
-// standalone port forwards the request to the leader's cluster port, once per attempt. Requests to
-// all groups are forwarded on both ports.
+// Handles requests whose group another node leads:
+//
+//     cluster port       replies MOVED; forwards only commands without a key, such as policies
+//     standalone port    forwards the request to the leader's cluster port
+//
+// A forwarded request that was certainly not executed is postponed and submitted again at the next
+// tick (period of the Raft timer), until the parking timeout: the time that a request may wait for
+// a leader. If the connection to the leader breaks, a read is retried in the same way. A write
+// fails, because the leader may have executed it.
 
 import ClusterConfig
 import Commands
@@ -94,9 +100,8 @@ extension ClientConnection {
         }
     }
 
-    /// Submits the request again at the next tick: by then this node may know the new leader; if
-    /// there is none yet, the replica holds (parks) the request. Fails the request instead if it is
-    /// older than the parking timeout; `isBusy` selects the error.
+    /// Postpones the request to the next tick, when this node may know the new leader. Fails the
+    /// request instead if it is older than the parking timeout; `isBusy` selects the error.
     func retry(_ target: ReplyTarget, isBusy: Bool = false) {
         guard let request = pipeline.running(target.sequence) else { return }
         let limit = reactor.node.configuration.timing.parkingTicks
@@ -108,7 +113,8 @@ extension ClientConnection {
         complete(target) { $0.error("\(problem); nothing was done") }
     }
 
-    /// Submits postponed requests again until they time out. Called each tick.
+    /// Submits postponed requests again, keeping the order of writes to each slot. Called each
+    /// tick.
     func tick() {
         // A request that waits for the list of users must be checked again, too.
         if reactor.loginRule == .unknown { serveLater() }
@@ -125,7 +131,7 @@ extension ClientConnection {
             if mustWait {
                 retry(target)
             } else if hasLaterWrite(target, excluding: sequences, isRunning: false) {
-                // Executing this write now would undo the later one.
+                // A later write has been answered. Executing this one now could undo it.
                 complete(target) {
                     $0.error("UNAVAILABLE a later write was executed first; nothing was done")
                 }

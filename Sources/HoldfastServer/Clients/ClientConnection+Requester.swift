@@ -1,6 +1,6 @@
-// Attaches the requester to an administrative change. Only the node that the client is connected to
-// knows the requester, so it sends the change and the requester to the first Raft group (group 0),
-// which records them as one event.
+// Attaches the requester (user and client address) to an administrative change. Only the node that
+// the client is connected to knows the requester, so that node wraps the change before it submits
+// or forwards it. Group 0 then records the change and its requester as one event.
 
 import Bytes
 import Commands
@@ -44,8 +44,9 @@ extension ClientConnection {
         }
         let attributed = Command.audited(change, by: requester(arguments: arguments))
         part.action = .write(attributed, reply)
-        // If the part is forwarded, send the requester with it. At the first cluster level, keep
-        // the original command: the leader may run the first release, which records no event.
+        // If the part is forwarded, the requester must travel with it: `HOLDFAST LOG` carries the
+        // wrapped change. At cluster level 1, forward the original command instead, because the
+        // leader may run the first release, which records no such events.
         if max(reactor.node.board.snapshot()[0].level, change.level) > .first {
             let arguments = ["HOLDFAST", "LOG", attributed.text]
             part.frame = RequestFrame(arguments: arguments.map { Array($0.utf8) })

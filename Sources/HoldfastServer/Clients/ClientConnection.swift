@@ -1,6 +1,9 @@
-// Serves one client's connection: parses requests, passes them to groups, and writes the replies in
-// the order of the requests. It belongs to one reactor, which serves its connections in rotation.
-// `RequestPipeline` decides which request may start and when to stop reading.
+// Serves one client's connection: parses requests, passes them to Raft groups, and writes the
+// replies in the order of the requests. A connection belongs to one `Reactor` (event loop), which
+// serves its connections in rotation.
+//
+// `RequestPipeline` holds the unanswered requests and decides which may start. The oldest one is
+// the request "in front". Its reply goes directly into the output; later replies are buffered.
 //
 // This file: serving, replies, closing. `+MultiGroup`: requests that several groups answer.
 // `+Redirects`: groups that other nodes lead. `+Login`, `+Permissions`: access control.
@@ -20,14 +23,17 @@ enum ClientPort: Sendable {
 }
 
 final class ClientConnection {
-    /// The kind of connection, which limits the commands that it may send.
+    /// The kind of connection. Beyond the client limit, only operators and other nodes are served
+    /// (`ConnectionReserve`).
     enum Category {
+        /// Opened within the client limit.
         case client
-        /// Opened above the limit of clients, and not identified yet.
+        /// Opened beyond the client limit. Its next request, other than a login, must identify it
+        /// as an operator's or a node's.
         case onTrial
-        /// Reserved for commands of operators.
+        /// Beyond the client limit; may send only operators' commands and INFO.
         case operators
-        /// Reserved for requests that another node forwards.
+        /// Beyond the client limit; carries the requests that another node forwards.
         case node
     }
 
@@ -37,6 +43,7 @@ final class ClientConnection {
     let channel: any Channel
     private var parser: RequestParser
     var writer: ReplyWriter
+    /// The name from CLIENT SETNAME or HELLO.
     var name: [UInt8] = []
 
     var pipeline: RequestPipeline<Received>
@@ -58,6 +65,7 @@ final class ClientConnection {
     var nonce: [UInt8] = []
     /// Whether a password is being checked.
     var isLoggingIn = false
+    /// MULTI is not supported; this refuses the commands between it and EXEC.
     private var transaction = RefusedTransaction()
     /// Where the reply to the request in front begins in the output.
     private var replyStart = 0
@@ -144,7 +152,8 @@ final class ClientConnection {
         }
         guard remaining > 0 else { return true }
         isQueued = false
-        // All input has been read.
+        // After the end of the input, close unless a pause or a full pipeline has left requests
+        // unparsed.
         if hasInputEnded, !isClosing, !isPaused, pipeline.hasCapacity { closeWhenDone() }
         readIfNeeded()
         return false
@@ -158,7 +167,7 @@ final class ClientConnection {
         return mustWaitForUsers(next)
     }
 
-    /// Starts a request, or reads one.
+    /// Starts a request, or parses one. Returns `false` if neither is possible now.
     private func step() -> Bool {
         guard !isPaused else { return false }
         // A client that does not read its replies gets no new ones.
@@ -203,7 +212,8 @@ final class ClientConnection {
         }
     }
 
-    /// Returns whether the connection may send this request. Reserves the connection if needed.
+    /// Returns whether the connection's `category` allows this request. A connection on trial gets
+    /// a reservation if the request is an operator's or a node's.
     private func maySend(_ operation: Operation, _ access: Access) -> Bool {
         // A login does not identify the kind of connection, so the connection stays on trial.
         if access == .anyone, !operation.isNodeHello { return true }
@@ -219,7 +229,7 @@ final class ClientConnection {
         }
     }
 
-    /// Withdraws the reservation of a connection that has no right to it.
+    /// Puts a connection with a reservation back on trial.
     func withdrawReservation() {
         guard category == .operators || category == .node else { return }
         reactor.reserve.withdraw(id, at: reactor.ticks)
@@ -313,8 +323,9 @@ final class ClientConnection {
 
     // MARK: Replies
 
-    /// Writes the reply to a request, or to one part of it, with `body`. If `validUntil` has passed
-    /// when the reply is complete, drops the reply, and the request stays running.
+    /// Writes the reply to a request, or to one part of it, with `body`. `validUntil` is the end of
+    /// the leader's lease, for a read that depends on it. If the lease has ended when the reply is
+    /// complete, drops the reply, and the request stays running.
     @discardableResult
     func complete(
         _ target: ReplyTarget,
@@ -391,6 +402,7 @@ final class ClientConnection {
         reactor.flushAtEnd(self)
     }
 
+    /// Sends the written replies. If the connection is closing, closes it after the last reply.
     func flush() {
         isFlushPending = false
         if writer.buffer.readableBytes > 0 {

@@ -1,6 +1,6 @@
-// Connects a client's channel to its `ClientConnection`. Reads only when the connection can accept
-// more requests: if a client sends without reading, its own socket fills up, not the memory of this
-// node.
+// Connects a client's channel to its `ClientConnection`, and registers the connection with the
+// reactor. The channel is read only while the connection can accept more requests: if a client
+// sends without reading, its own socket fills up, not the memory of this node.
 
 import ClusterConfig
 import Logging
@@ -75,7 +75,8 @@ extension Reactor {
         return connection
     }
 
-    /// Closes each connection once its requests are answered. Returns the number still open.
+    /// At shutdown, closes each connection once its requests are answered. Returns the number still
+    /// open.
     func finishConnections() -> Int {
         for connection in connections.values { connection.inputEnded() }
         return connections.count

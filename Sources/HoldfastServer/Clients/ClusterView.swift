@@ -1,10 +1,10 @@
-// Describes the cluster to Redis Cluster clients: one shard for each node that leads a group, and
-// no replicas. Clients send reads and writes to shards only, and only the leader of a group can
-// serve reads.
+// Describes the cluster to Redis Cluster clients. Each node that leads a group appears as one
+// master with the slots of all groups that it leads. No replicas are listed, because only the
+// leader of a group serves reads.
 //
 // Every slot has a node, because some clients crash on a map with gaps. During an election, a slot
-// is assigned to the previous leader or, if this node has seen none since it started, this node,
-// which holds requests until there is a leader.
+// stays with the previous leader. If this node has seen no leader since it started, it names
+// itself, and holds requests until there is one.
 
 import ClusterConfig
 import HoldfastWire

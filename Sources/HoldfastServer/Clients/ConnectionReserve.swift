@@ -2,8 +2,9 @@
 // that leaks connections must not lock them out. A connection is "on trial" for a short time, until
 // a request identifies it. A login alone does not.
 //
-//     on trial -> admitted, by a request of a node or an operator
-//              -> closed: by any other request, a timeout, or too many newer connections
+//     on trial -> admitted    by a request of a node or an operator, if a reservation is free
+//     on trial -> closed      by any other request, a timeout, or too many newer connections
+//     admitted -> on trial    by a request that access control refuses
 
 import NIOCore
 

@@ -82,6 +82,8 @@ final class GuessWatch: Sendable {
         self.logger = logger
     }
 
+    /// Counts an attempt. `address` is empty if unknown. Repeated unknown session ids from one
+    /// address are also reported as an event.
     func record(_ address: ArraySlice<UInt8>, at now: MachineTime) {
         let name = Self.name(of: address)
         let (shouldWarn, count) = tally.withLockedValue { tally in

@@ -9,7 +9,9 @@
 //     write for the reads;
 //   - a request that several groups or the node itself answer waits for everything before it.
 //
-// It must never exceed its bounds, even if the client floods it or stops reading.
+// Memory stays bounded even if the client floods the connection or stops reading. A byte limit is
+// checked before a request is added or started, so the last request, or the replies to those that
+// are running, may exceed it.
 
 import NIOCore
 
@@ -32,13 +34,15 @@ struct RequestPipeline<Request> {
         var replyBytesMax: Int
     }
 
-    private struct Slot {
+    /// One request and its state.
+    private struct Entry {
         enum State {
             case waiting
             case running
             case answered(ByteBuffer)
         }
 
+        /// `nil` if the request was answered without being started.
         var request: Request?
         var rule: Rule
         var byteCount: Int
@@ -46,10 +50,10 @@ struct RequestPipeline<Request> {
     }
 
     private let bounds: Bounds
-    private var slots = CircularBuffer<Slot>()
+    private var entries = CircularBuffer<Entry>()
     /// The sequence number of the request in front: each request has one, counted from 0.
     private(set) var front: UInt64 = 0
-    /// The offset of the first slot that may still have to start.
+    /// The offset of the first entry that may be waiting: all before it have started.
     private var next = 0
     private var runningReads = 0
     private var runningWrites = 0
@@ -60,20 +64,20 @@ struct RequestPipeline<Request> {
 
     init(bounds: Bounds) { self.bounds = bounds }
 
-    var isEmpty: Bool { slots.isEmpty }
+    var isEmpty: Bool { entries.isEmpty }
 
     /// Whether the pipeline can accept another request.
     var hasCapacity: Bool {
-        slots.count < bounds.requestsMax && requestBytes < bounds.requestBytesMax
+        entries.count < bounds.requestsMax && requestBytes < bounds.requestBytesMax
     }
 
     /// Whether a request is waiting to start.
-    var hasWaiting: Bool { next < slots.count }
+    var hasWaiting: Bool { next < entries.count }
 
     /// The next request, if it is waiting to start.
     var nextWaiting: Request? {
-        guard next < slots.count, case .waiting = slots[offset: next].state else { return nil }
-        return slots[offset: next].request
+        guard next < entries.count, case .waiting = entries[offset: next].state else { return nil }
+        return entries[offset: next].request
     }
 
     // MARK: Requests
@@ -81,29 +85,29 @@ struct RequestPipeline<Request> {
     /// Adds a request of `byteCount` bytes at the end.
     mutating func append(_ request: Request, _ rule: Rule, byteCount: Int) {
         requestBytes += byteCount
-        slots.append(Slot(request: request, rule: rule, byteCount: byteCount))
+        entries.append(Entry(request: request, rule: rule, byteCount: byteCount))
     }
 
     /// Adds a request that is already answered. Its reply is sent in request order.
     mutating func append(answered reply: ByteBuffer) {
         replyBytes += reply.readableBytes
         let rule = Rule(isWrite: false, isExclusive: false)
-        slots.append(Slot(request: nil, rule: rule, byteCount: 0, state: .answered(reply)))
+        entries.append(Entry(request: nil, rule: rule, byteCount: 0, state: .answered(reply)))
     }
 
     /// Starts the next request if it may run now. `unsentBytes` is the size of the written replies
     /// that wait for the socket.
     mutating func startNext(unsentBytes: Int) -> (sequence: UInt64, request: Request)? {
-        while next < slots.count, case .answered = slots[offset: next].state { next += 1 }
-        guard next < slots.count, let request = slots[offset: next].request,
-            mayRun(slots[offset: next].rule),
+        while next < entries.count, case .answered = entries[offset: next].state { next += 1 }
+        guard next < entries.count, let request = entries[offset: next].request,
+            mayRun(entries[offset: next].rule),
             runningReads + runningWrites < bounds.runningMax,
             // Buffered replies must not block the front request: they cannot be sent before its
             // reply.
             (next == 0 ? 0 : replyBytes) + unsentBytes < bounds.replyBytesMax
         else { return nil }
-        if slots[offset: next].rule.isWrite { runningWrites += 1 } else { runningReads += 1 }
-        slots[offset: next].state = .running
+        if entries[offset: next].rule.isWrite { runningWrites += 1 } else { runningReads += 1 }
+        entries[offset: next].state = .running
         next += 1
         return (front + UInt64(next - 1), request)
     }
@@ -116,10 +120,11 @@ struct RequestPipeline<Request> {
 
     /// The request with this number; `nil` unless it is running.
     func running(_ sequence: UInt64) -> Request? {
-        guard let offset = offset(of: sequence), case .running = slots[offset: offset].state else {
+        guard let offset = offset(of: sequence), case .running = entries[offset: offset].state
+        else {
             return nil
         }
-        return slots[offset: offset].request
+        return entries[offset: offset].request
     }
 
     /// Whether a later write for which `predicate` returns true has been started.
@@ -127,26 +132,26 @@ struct RequestPipeline<Request> {
     {
         guard let offset = offset(of: sequence) else { return false }
         return (offset + 1..<max(offset + 1, next)).contains { later in
-            guard slots[offset: later].rule.isWrite, let request = slots[offset: later].request
+            guard entries[offset: later].rule.isWrite, let request = entries[offset: later].request
             else { return false }
             return predicate(front + UInt64(later), request)
         }
     }
 
     private func offset(of sequence: UInt64) -> Int? {
-        guard sequence >= front, sequence - front < UInt64(slots.count) else { return nil }
+        guard sequence >= front, sequence - front < UInt64(entries.count) else { return nil }
         return Int(sequence - front)
     }
 
     /// Drops the requests that have not started.
     mutating func dropWaiting() {
-        while slots.count > next { remove(slots.removeLast()) }
+        while entries.count > next { remove(entries.removeLast()) }
     }
 
     /// Keeps a running request for `takePostponed`. Until then no further write starts.
     mutating func postpone(_ target: ReplyTarget) { postponed.append(target) }
 
-    /// Returns the requests that were postponed, in their order.
+    /// Removes and returns the postponed requests, in the order in which they were postponed.
     mutating func takePostponed() -> [ReplyTarget] {
         defer { postponed.removeAll() }
         return postponed
@@ -157,36 +162,37 @@ struct RequestPipeline<Request> {
     /// Removes the request in front, whose reply is written already. Returns it if it was running.
     @discardableResult
     mutating func removeFront() -> Request? {
-        let slot = slots.removeFirst()
-        remove(slot)
+        let entry = entries.removeFirst()
+        remove(entry)
         front += 1
         next = max(0, next - 1)
-        if case .running = slot.state { return slot.request }
+        if case .running = entry.state { return entry.request }
         return nil
     }
 
     /// Buffers the reply to a running request until the request reaches the front.
     mutating func finish(_ sequence: UInt64, with reply: ByteBuffer) {
-        guard let offset = offset(of: sequence), case .running = slots[offset: offset].state else {
+        guard let offset = offset(of: sequence), case .running = entries[offset: offset].state
+        else {
             return
         }
-        endRunning(slots[offset: offset].rule)
+        endRunning(entries[offset: offset].rule)
         replyBytes += reply.readableBytes
-        slots[offset: offset].state = .answered(reply)
+        entries[offset: offset].state = .answered(reply)
     }
 
     /// Removes the request in front if its reply is ready, and returns the reply.
     mutating func popReply() -> ByteBuffer? {
-        guard let first = slots.first, case .answered(let reply) = first.state else { return nil }
+        guard let first = entries.first, case .answered(let reply) = first.state else { return nil }
         removeFront()
         return reply
     }
 
-    private mutating func remove(_ slot: Slot) {
-        requestBytes -= slot.byteCount
-        switch slot.state {
+    private mutating func remove(_ entry: Entry) {
+        requestBytes -= entry.byteCount
+        switch entry.state {
         case .waiting: break
-        case .running: endRunning(slot.rule)
+        case .running: endRunning(entry.rule)
         case .answered(let reply): replyBytes -= reply.readableBytes
         }
     }

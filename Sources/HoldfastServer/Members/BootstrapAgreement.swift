@@ -1,16 +1,19 @@
-// Starts a new cluster only when all its nodes agree that it is new. A node that starts on an empty
-// directory cannot know whether the cluster is new or the node's disk was lost. So it takes part in
-// no election until each other node of the configuration has reported which incarnation (disk
-// identity) it has recorded for this node. Otherwise, two of three nodes that have lost their disks
-// would be a majority, and would start again without the data of the third one.
+// Starts a new cluster only when all its nodes agree that it is new.
 //
-//     file `founding`    the node waits. The file is created before the initial members are stored,
-//                        and removed, durably, once all nodes have agreed
+// A node with an empty directory cannot know whether the cluster is new or its own disk was lost.
+// If two of three nodes lost their disks, they would form a majority and start again without the
+// data of the third. So such a node takes part in no election until every other configured node has
+// agreed.
 //
-// A peer agrees by sending a notice after it accepts this node's hello. The notice contains the
-// incarnation recorded for this node's id. A peer that has recorded a different incarnation rejects
-// the hello, and sends either no notice or a notice with that incarnation. In both cases this node
-// must never proceed.
+// Each disk has an identity, the incarnation, and each node records the incarnations of its
+// peers at their first hello. A peer's `Notice` contains the one recorded for this node:
+//
+//     this node's incarnation    the peer agrees
+//     another incarnation        this node has lost its disk, and must not start
+//     no notice                  this node keeps waiting; the peer may have refused the hello
+//
+// The file `founding` makes the wait survive a restart. It is created before the initial members
+// are stored, and removed, durably, once all nodes have agreed.
 
 import LogStore
 import NIOConcurrencyHelpers

@@ -1,13 +1,13 @@
-// Keeps the addresses of all nodes. A link tries these in turn, and uses the first that works:
+// Keeps the addresses of all nodes, for all reactors (event loops) of this node. A link to a peer
+// tries up to three addresses, in this order:
 //
-//     configured    the address in this node's configuration; works even if all nodes have moved
-//     added         the address with which the node became a member, which its groups store
-//     seen          the host from which the node connects: it may have moved, and this node's
-//                   configuration may be outdated
+//     configured    from this node's configuration, so that an operator can move all nodes
+//     added         the address with which the peer became a member, which its groups store
+//     seen          the host from which the peer connects, in case the other two are outdated
 //
-// In: memberships and the addresses at which links have connected, from every reactor; the caller
-// notifies all reactors of a change. Nodes that are in no group are looked up in the configuration:
-// a node that waits to be added finds the others there.
+// Everything else, such as a redirect, uses one address per member: the one a link has reached,
+// otherwise the configured one, otherwise the added one. A node that is in no group is looked up in
+// the configuration. That is how a node that waits to be added finds the others.
 
 import ClusterConfig
 import NIOConcurrencyHelpers
@@ -38,14 +38,14 @@ final class MemberDirectory: Sendable {
         state = NIOLockedValueBox(State(memberships: none))
     }
 
+    /// The result of an update. After `changed`, the caller must notify all reactors.
     enum Update: Hashable, Sendable {
         /// The set of members across all groups, or a member's address, has changed.
         case changed
         case same
     }
 
-    /// Replaces the membership of a group. Read the resulting members only when you use them, since
-    /// other groups may change them meanwhile.
+    /// Replaces the membership of a group.
     func update(_ group: GroupID, _ membership: Membership) -> Update {
         update { $0.memberships[Int(group.rawValue)] = membership }
     }

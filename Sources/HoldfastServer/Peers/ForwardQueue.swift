@@ -1,5 +1,5 @@
 // Orders the client requests that this node forwards to a peer. The peer replies in the order in
-// which it receives them. The queue does no I/O; `Forwarder` owns the peer connection.
+// which it receives the requests. The queue does no I/O; `Forwarder` owns the peer connection.
 //
 // All clients share the peer connection, and one client may queue hundreds of requests. So the
 // number of requests in flight is limited, and clients take turns, one request each. A client that

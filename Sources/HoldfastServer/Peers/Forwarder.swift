@@ -65,6 +65,7 @@ final class Forwarder {
         reactor.scheduleTurn()
     }
 
+    /// Sends the queued requests, combining small ones into one write.
     func flush() {
         guard case .open(let channel) = state, queue.hasWaiting else { return }
         while channel.isWritable, var bytes = queue.takeNextToSend() {
@@ -78,15 +79,16 @@ final class Forwarder {
         channel.flush()
     }
 
-    /// Gives up on unsent requests that have waited too long. Closes the connection if no reply
-    /// arrives: after an election timeout if the peer seems down or has not answered HELLO,
-    /// otherwise after the longest time that the peer may take for a request.
+    /// Returns the unsent requests that have waited too long, and closes the connection if the peer
+    /// has stopped replying.
     func tick() {
         let timing = reactor.node.configuration.timing
         let expired = queue.expire(before: reactor.ticks - timing.parkingTicks)
         let isOpen = if case .open = state { true } else { false }
         complete(expired, isOpen ? .busy : .notDone)
         guard let channel, !queue.isEmpty else { return }
+        // Allow an election timeout. A live peer also gets the longest time that a request may take
+        // there: waiting for a leader, and then for the commit.
         var limit = timing.electionTicks
         if isOpen, reactor.peers[peer.id]?.isAlive(at: reactor.ticks) == true {
             limit += timing.parkingTicks + timing.commitTicks

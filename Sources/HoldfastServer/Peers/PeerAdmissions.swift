@@ -1,9 +1,11 @@
-// Decides which peers may connect to this node, and which protocol version it uses for them, by the
-// rules of PeerWire. The known peers are in the file `peers` of the data directory: a peer that
-// returns with another disk must be detected after a restart too.
+// Decides which peers may connect to this node, from their hellos (the first frame of a peer
+// connection). `KnownPeers` has the rules; this class adds locking and storage.
 //
-// In: hellos (the first frame of a peer connection), from any reactor. Out: admissions. A new peer
-// is admitted only after it is persisted.
+// The file `peers` of the data directory records each admitted peer's incarnation (disk identity),
+// so that a peer that returns with another disk is detected even after this node restarts. A new
+// peer is admitted only after the file is written.
+//
+// The class also tracks what each connected peer supports, and limits repeated log messages.
 
 import Bytes
 import LogStore
@@ -18,10 +20,11 @@ final class PeerAdmissions: Sendable {
         /// `nil` if the node's data is not from a backup.
         var restored: RestoreRecord?
         var versions: PeerVersions
+        /// The events that were logged recently, the oldest first.
         var reports: [(kind: Report, node: NodeID?, at: Instant)] = []
     }
 
-    /// Events that may repeat often, and are logged at most once a minute.
+    /// Events that may repeat often. Each is logged about once a minute per peer.
     enum Report: Hashable, Sendable {
         /// The peer's connection was refused; this repeats with each attempt.
         case refusal
@@ -69,7 +72,8 @@ final class PeerAdmissions: Sendable {
     /// The backup from which the node was restored; `nil` if its data is not from a backup.
     var restored: RestoreRecord? { state.withLockedValue { $0.restored } }
 
-    /// The origin of the node's data, for its hello.
+    /// The origin of the node's data, for its hello: a new cluster, a backup, or none yet because
+    /// the node waits to be added.
     var origin: DataOrigin { state.withLockedValue { $0.known.origin } }
 
     /// Notes whether the node waits to be added. A restored node keeps its origin.
@@ -93,7 +97,8 @@ final class PeerAdmissions: Sendable {
         let admission = next.admit(hello)
         if case .refused = admission { return admission }
         guard next != known else { return .known }
-        // Persist the origin of the data before the known peers.
+        // A node that joins a restored cluster adopts its origin. Persist that origin before the
+        // known peers.
         let record = restored ?? RestoreRecord(addedTo: next.origin)
         if restored == nil, let record { try record.write(in: directory) }
         try file.write(next)

@@ -1,12 +1,18 @@
-// Receives a peer's frames and passes their messages to the reactors. Closes the connection if the
-// first frame is not a hello from an admitted node, or if a frame cannot be decoded. A peer that
-// does not know this node's address answers on a connection that this node opened (`ReturnPaths`).
-// Such a connection is still needed for sending, so it stays open after invalid input, and all
-// further input is ignored.
+// Receives a peer's frames and passes their messages to the reactors (the node's event loops). The
+// first frame must be a hello from a node that `PeerAdmissions` accepts.
 //
-//   waiting -> open                     a known peer
-//   waiting -> admitting -> open        a new peer: nothing is read until it is stored on the disk
-//   waiting, admitting -> refused       the connection closes
+// There are two kinds of connection, which differ after a refused hello or an invalid frame:
+//
+//   - One that the peer has opened carries the peer's messages. It is closed.
+//   - One that this node has opened carries input only if the peer has no link of its own to this
+//     node (`ReturnPaths`). It is needed for sending, so it stays open, and its input is ignored.
+//
+// States:
+//
+//     awaitingHello -> open         the hello is from a known peer
+//     awaitingHello -> admitting    the peer is new: reading pauses until it is recorded on disk
+//     admitting     -> open         the peer is recorded
+//     any state     -> refused      a refused hello, an invalid frame, or a closed connection
 
 import Bytes
 import ClusterConfig
@@ -23,7 +29,7 @@ final class PeerHandler: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     private enum State {
-        case waiting
+        case awaitingHello
         case admitting
         case open(NodeID)
         /// The connection was refused or has closed: input is ignored.
@@ -39,7 +45,7 @@ final class PeerHandler: ChannelInboundHandler {
     private let opener: Opener
     private var decoder: FrameDecoder
     private var buffer = ByteBuffer()
-    private var state = State.waiting
+    private var state = State.awaitingHello
     /// Set on an open connection that the peer has opened.
     private var returnPath: ReturnPath?
     /// The node that the peer's certificate names; `nil` without TLS.
@@ -84,7 +90,7 @@ final class PeerHandler: ChannelInboundHandler {
 
     private var mayRead: Bool {
         switch state {
-        case .waiting, .open: true
+        case .awaitingHello, .open: true
         case .admitting, .refused: false
         }
     }
@@ -106,7 +112,7 @@ final class PeerHandler: ChannelInboundHandler {
 
     private func process(_ frame: Frame, _ context: ChannelHandlerContext) {
         switch (frame, state) {
-        case (.hello(let hello), .waiting):
+        case (.hello(let hello), .awaitingHello):
             handleHello(hello, context)
         case (.message(let group, let message), .open(let peer)):
             // Without a link to the peer, the answer is sent on this connection.
@@ -161,7 +167,7 @@ final class PeerHandler: ChannelInboundHandler {
     private func open(_ hello: Hello, _ context: ChannelHandlerContext) {
         state = .open(hello.node)
         reactor.node.admissions.opened(by: hello)
-        versionChanged(of: hello.node)
+        applyCapabilities(of: hello.node)
         guard case .peer = opener else { return }
         if let host = context.remoteAddress?.host {
             reactor.node.members.recordConnection(hello.node, at: host)
@@ -175,10 +181,10 @@ final class PeerHandler: ChannelInboundHandler {
         if let path = returnPath { reactor.node.returnPaths.closed(path) }
         returnPath = nil
         reactor.node.admissions.closed(by: peer)
-        versionChanged(of: peer)
+        applyCapabilities(of: peer)
     }
 
-    /// Stores a new peer, and reads nothing until that is done.
+    /// Records a new peer on disk, and reads no further frame until that is done.
     private func admit(_ hello: Hello, _ context: ChannelHandlerContext) {
         state = .admitting
         let handler = NIOLoopBound(self, eventLoop: context.eventLoop)
@@ -188,6 +194,7 @@ final class PeerHandler: ChannelInboundHandler {
         }
         let loop = context.eventLoop
         let admissions = reactor.node.admissions
+        // The write blocks, so it runs on the snapshot thread.
         reactor.node.snapshots.perform {
             let admission: Admission?
             do throws(LogStoreError) {
@@ -219,9 +226,10 @@ final class PeerHandler: ChannelInboundHandler {
         }
     }
 
-    /// Applies the peer's version on all reactors, since each has its own link to the peer. Each
-    /// looks it up itself: a value from here could arrive after a newer one from another reactor.
-    private func versionChanged(of peer: NodeID) {
+    /// Applies the peer's codec version and cluster level on all reactors, since each has its own
+    /// link to the peer. Each reactor reads the current values when it runs: values passed from
+    /// here could arrive after newer ones from another reactor.
+    private func applyCapabilities(of peer: NodeID) {
         // At shutdown, connections close after the other loops have ended.
         guard !reactor.isStopped else { return }
         let admissions = reactor.node.admissions

@@ -1,7 +1,8 @@
 // Sends the messages of a reactor's groups to one peer, and reconnects whenever the connection
 // breaks. The peer answers on its own link, unless it has no address for this node (`ReturnPaths`).
 //
-//   idle -> connecting -> open -> idle (broken; the next attempt waits)
+//   idle -> connecting -> open -> idle    after a failure, the next attempt waits a few ticks
+//   any state -> closed                   final
 //
 // A peer may have several addresses (`MemberDirectory`): an attempt tries each of them in turn.
 //
@@ -28,7 +29,8 @@ final class PeerLink {
     }
 
     /// Ticks between connection attempts: a restarted peer is connected again within an election
-    /// timeout.
+    /// timeout. Also the period of `closeIfUnresponsive`, and the time within which a closed
+    /// connection counts as refused.
     private static let retryTicks = 4
     /// The number of consecutive, immediately closed connections that triggers a log message.
     private static let refusalsToReport = 5
@@ -55,7 +57,7 @@ final class PeerLink {
     var isMember = false
     /// Whether the peer's disk is nearly full, according to its latest notice.
     var isLowOnSpace = false
-    /// The state of this node's disk that was last sent on this connection.
+    /// The `isLowOnSpace` of the last notice on this connection; `nil` if none was sent.
     private var sentLowOnSpace: Bool?
     /// The tick of the last notice to the peer.
     private var noticeSentAt = 0
@@ -80,7 +82,7 @@ final class PeerLink {
 
     var isOpen: Bool { if case .open = state { true } else { false } }
 
-    /// Whether the link has been idle long enough to be closed.
+    /// Whether nothing was sent for ten election timeouts. Then a link to a non-member is closed.
     var isUnused: Bool { reactor.ticks - lastUsed > 10 * silenceTicks }
 
     // MARK: Liveness
@@ -128,8 +130,9 @@ final class PeerLink {
         }
     }
 
-    /// Sends a notice to the peer when a connection opens, at each change, and regularly: whether
-    /// this node's disk is nearly full, and the time of this host, which may have been corrected.
+    /// Sends a notice, which carries this host's time and whether this node's disk is nearly full.
+    /// A notice is due on a new connection, when `isLowOnSpace` changes, and periodically, because
+    /// the clock may have been corrected.
     func sendNotice(isLowOnSpace: Bool) {
         guard case .open = state else { return }
         let isNew = sentLowOnSpace != isLowOnSpace

@@ -1,14 +1,12 @@
-// Sends answers to peers whose addresses this node does not know, on the connections that those
-// peers have opened.
+// Sends answers on the connections that peers have opened, if this node has no usable link of its
+// own to such a peer.
 //
-// A node may get requests from a node that is not in its own log yet. If that node has the data
-// that a group needs, the answer decides whether the group ever has a leader again, so it must not
-// depend on an address. The first frame on such a connection is this node's hello, as on any other;
-// the hello is sent only with the first answer. If a peer has several connections, the one with its
-// latest request is used.
+// A node may get requests, such as for its vote, from a member that its own log does not list yet.
+// If that member has the data that the group needs, the group cannot elect a leader without the
+// answer. So the answer must not depend on knowing the member's address.
 //
-// In: open connections, from their loops; answers, from any reactor. Out: frames. Like a link, it
-// drops messages that cannot be sent.
+// This node sends its hello on such a connection only with the first answer. Like `PeerLink`, it
+// drops messages that cannot be sent. Any reactor (event loop) may send.
 
 import ClusterConfig
 import NIOConcurrencyHelpers
@@ -17,11 +15,11 @@ import PeerWire
 import RaftCore
 
 final class ReturnPaths: Sendable {
-    /// The connections of each peer, which has one for each of its reactors. The one with the
-    /// latest request is last.
+    /// The connections of each peer, which has one for each of its reactors. Answers use the last:
+    /// the one that was opened, or carried a request, most recently.
     private let paths = NIOLockedValueBox<[NodeID: [NIOLoopBound<ReturnPath>]]>([:])
 
-    /// Call `opened`, `recordRequest` and `closed` on the loop of the path.
+    /// Adds a connection. Call `opened`, `recordRequest` and `closed` on the loop of the path.
     func opened(_ path: ReturnPath) {
         let bound = NIOLoopBound(path, eventLoop: path.loop)
         paths.withLockedValue { $0[path.peer, default: []].append(bound) }
@@ -54,7 +52,7 @@ final class ReturnPaths: Sendable {
     }
 }
 
-/// One connection, used on its loop.
+/// The sending side of a connection that a peer has opened. Used on its event loop only.
 final class ReturnPath {
     let peer: NodeID
     private let channel: any Channel

@@ -1,7 +1,7 @@
-// Decides in which order connections are served when there is more work than one turn (a pass of
-// the event loop, see `Reactor+Turn`) allows: each gets a share of the turn and moves behind the
-// others. A connection without running requests (a newcomer) comes before those in the middle of a
-// pipeline, so that long pipelines delay no other client.
+// Decides in which order connections are served if there is more work than can be done at once.
+// There are two first-in, first-out queues: "newcomers" have no running requests, and "busy"
+// connections are in the middle of a pipeline. Newcomers go first, so that a single request does
+// not wait behind long pipelines.
 
 import NIOCore
 

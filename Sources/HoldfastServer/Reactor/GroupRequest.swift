@@ -9,6 +9,7 @@ import Replica
 
 /// The request, or the part of one, to which a reply belongs.
 struct ReplyTarget: Hashable, Sendable {
+    /// The index of the reactor (event loop) that owns the client's connection.
     var reactor: Int
     /// The connection's id on that reactor.
     var connection: UInt64

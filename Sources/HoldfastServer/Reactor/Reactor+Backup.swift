@@ -2,8 +2,8 @@
 // and reads its file in chunks.
 //
 // The request is treated as a read, so only a leader with a quorum answers, after applying all
-// acknowledged entries. The caller waits until a snapshot of those entries is durable. Backups do
-// not pin snapshots: if the file is replaced during the copy, the caller starts again.
+// acknowledged entries. The reply waits until a snapshot of those entries is durable. Backups do
+// not pin snapshots: if the file is replaced during the copy, the client starts again.
 
 import HoldfastWire
 import LogStore
@@ -15,7 +15,7 @@ import Replica
 struct BackupWaiter {
     var target: ReplyTarget
     var through: LogIndex
-    /// Whether the present snapshot is damaged, so that only a later one can be used.
+    /// Whether the current snapshot is damaged, so that only a later one can be used.
     var needsNewSnapshot = false
 }
 
@@ -67,7 +67,7 @@ extension Reactor {
         }
     }
 
-    /// Refuses the waiting backups: there will be no snapshot soon. The callers may try again.
+    /// Refuses the waiting backups: there will be no snapshot soon. The clients may try again.
     func refuseBackups(_ group: LocalGroup) {
         let waiting = group.backups
         group.backups = []

@@ -1,8 +1,13 @@
 // Reports leadership changes and balances leaders across nodes. Each group has a preferred leader,
-// assigned round-robin over the voters. Any other leader transfers the group to it once the
-// preferred leader is steadily connected, has the whole log, and has free disk space. A leader
-// whose own disk is nearly full transfers its groups to any such voter. Balancing pauses during
-// membership changes.
+// assigned round-robin over the voters. A leader transfers its group:
+//
+//     when                       to
+//     normally                   the preferred leader, if it is eligible
+//     its disk is nearly full    any eligible voter
+//     at shutdown                a live voter, if possible the preferred leader
+//
+// A voter is eligible if it has been alive for a few seconds, has nearly the whole log, and has
+// free disk space. Except at shutdown, no transfer starts during joint consensus.
 
 import Bytes
 import ClusterConfig
@@ -21,13 +26,13 @@ struct LeaderBalance {
 
     /// Ticks until the next check.
     var ticksUntilCheck = 2 * LeaderBalance.checkTicks
-    /// Set at shutdown: all groups are transferred, and none is kept.
+    /// Set at shutdown: the reactor tries to transfer all groups that it leads.
     var isDraining = false
 }
 
 extension Reactor {
-    /// How long a peer must have been connected without a gap before leaderships move to it: longer
-    /// than an unstable node stays up.
+    /// How long a peer must have been alive without a gap before it is made leader: three seconds,
+    /// so that a node that keeps crashing gets no groups.
     private var steadyTicks: Int { 3_000 / node.configuration.timing.tick }
 
     func report(_ leadership: Leadership, _ group: LocalGroup) {
@@ -93,7 +98,7 @@ extension Reactor {
         )
     }
 
-    /// Publishes the groups and balances their leaders. Called each tick.
+    /// Periodically publishes the groups' state and balances their leaders. Called each tick.
     func balanceLeaders() {
         if ticks.isMultiple(of: LeaderBalance.publishTicks) {
             for case let group? in groups {
@@ -131,7 +136,7 @@ extension Reactor {
             ? nil : eligible[Int(group.id.rawValue) / raft.progress.count % eligible.count].id
     }
 
-    /// Whether another node could lead the group from now on.
+    /// Whether the peer is a voter that is fit to take over as leader.
     private func isEligible(_ progress: Progress, _ raft: RaftNode) -> Bool {
         guard progress.id != node.id, raft.membership.isVoter(progress.id),
             let peer = peers[progress.id], !peer.isLowOnSpace,

@@ -1,9 +1,9 @@
-// Keeps the links to the members of this node's groups, and passes an operator's changes of members
-// to the groups.
+// Keeps the links to other nodes, handles their notices, and passes an operator's membership
+// changes to the groups. How a message is sent depends on its recipient:
 //
-// Links to members of any group are permanent. A link to another node whose address is configured,
-// such as a removed node, is created when there is a message for it, and closed when no more are
-// sent. A node without a known address is answered on its own connection.
+//     a member of any group      a permanent link
+//     another configured node    a temporary link; while that is not open, as in the next row
+//     no known address           the connection that the other node has opened (`ReturnPaths`)
 
 import ClusterConfig
 import HoldfastWire
@@ -79,7 +79,9 @@ extension Reactor {
         }
     }
 
-    /// Passes a peer's notice, which only one reactor receives, to all reactors.
+    /// Handles a peer's periodic notice. Passes the peer's time and disk state to all reactors,
+    /// since only one receives the notice. Exits if the notice shows that this node has lost its
+    /// disk.
     func receivedNotice(_ notice: Notice) {
         let time = MachineTime(millisecondsSince1970: notice.time)
         let now = MonotonicClock.now()
@@ -92,9 +94,9 @@ extension Reactor {
         if isBootstrapping, let agreement = node.bootstrap {
             return checkAgreement(notice, agreement)
         }
-        // If the peer has recorded another incarnation (disk identity) for this node, exit only if
-        // this node is joining and so has no data. A node with data may have run on another disk
-        // when the peer first saw it, and had its original disk restored since.
+        // The peer may have recorded another incarnation (disk identity) for this node. That proves
+        // a lost disk only if this node has no data, as while it waits to be added. A node with
+        // data may be back on its original disk, after the peer first saw it with another one.
         let isJoining = node.members.byID.isEmpty
         if isJoining, let recorded = notice.recordedIncarnation, recorded != node.hello.incarnation
         {
@@ -185,10 +187,9 @@ extension Reactor {
         for id in members.keys { _ = link(to: id) }
     }
 
-    /// Reports this node's removal from a group once it is applied: a membership is in force as
-    /// soon as it is in the log, but until it is committed another leader may undo it. (Most
-    /// removed nodes never apply it: while another node leads, they receive nothing more from the
-    /// group; see `RemovalWatch`.)
+    /// Reports this node's removal from a group once the entry is applied. Until it is committed,
+    /// another leader may undo it. Most removed nodes never apply the entry, because the leader
+    /// stops sending to them; `RemovalWatch` covers those.
     func checkRemoval(from group: LocalGroup) {
         guard group.memberState == .leaving else { return }
         let applied = group.replica.raft.membership(at: group.replica.applied)

@@ -1,7 +1,8 @@
 // Turns the answers of a group's replica into RESP, for this reactor or another one.
 //
-// A read that depends on a lease is written first, and then the clock is checked: if the lease has
-// ended by then, the reply is removed and the read is submitted again.
+// A leader may answer a read without a quorum while its lease lasts. The process can be paused at
+// any point, so the lease is checked after the reply is written. If the lease has ended by then,
+// the reply is removed and the read is submitted again.
 
 import ClusterConfig
 import Commands

@@ -6,10 +6,10 @@ import RaftCore
 import Replica
 
 extension Reactor {
-    /// Submits the group's pending work: a new snapshot ("cut"), and chunks to read or to store.
+    /// Submits the group's pending work: a snapshot to write, and chunks to read or to store.
     func startSnapshotJobs(_ group: LocalGroup) {
-        if let cut = group.effects.snapshotToWrite {
-            node.snapshots.store(cut, of: group.id, for: self)
+        if let snapshot = group.effects.snapshotToWrite {
+            node.snapshots.store(snapshot, of: group.id, for: self)
         }
         for fetch in group.effects.fetch {
             node.snapshots.read(fetch, of: group.id, for: self)
@@ -23,6 +23,7 @@ extension Reactor {
     func snapshotStored(_ mark: SnapshotMark, of group: GroupID) {
         loop.execute {
             let local = self.localGroup(group)
+            // The new snapshot replaces a damaged one, so the waiting backups may use it.
             for index in local.backups.indices { local.backups[index].needsNewSnapshot = false }
         }
         notify(group) { $0.snapshotStored(mark) }

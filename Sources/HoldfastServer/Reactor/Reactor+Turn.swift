@@ -1,8 +1,13 @@
-// Runs a reactor's turns. Each phase of a turn has a time limit; leftover work waits for the next
-// turn. Between turns the loop polls its sockets and runs ticks, so heartbeats are sent on time
-// under any client load.
+// Runs a reactor's turns. A turn is one pass over the pending work:
 //
-//     connections in rotation -> groups -> peers and disk -> answers -> clients
+//     1. Connections parse and start requests, in rotation.
+//     2. Groups process their input.
+//     3. The groups' messages go to peers, and their log writes to the disk thread.
+//     4. The groups' answers are rendered as replies.
+//     5. Replies go to clients and to other reactors.
+//
+// Steps 1, 2 and 4 have time limits, and leftover work waits for the next turn. Between turns the
+// loop polls its sockets and runs the Raft timer, so busy clients do not hold back heartbeats.
 //
 // While groups or answers have a backlog, each turn serves only one connection. This finishes
 // started requests first and bounds memory use.
@@ -63,7 +68,8 @@ extension Reactor {
 
     // MARK: Groups
 
-    /// Calls `endTurn` on the groups that received input. Returns `false` if time ran out first.
+    /// Lets the groups that received input process it (`Replica.endTurn`), and executes their
+    /// effects. Returns `false` if time ran out first.
     private func endTurns(at now: MachineTime) -> Bool {
         // An unfinished group is marked again while this runs: it waits for the next turn.
         let count = dirtyGroups.count
@@ -76,6 +82,8 @@ extension Reactor {
             let group = dirtyGroups[processed]
             processed += 1
             group.isDirty = false
+            // A leader writes the clock's time into its log, so from now on the clock must not
+            // jump.
             if !clock.isSteady, group.replica.isLeader { clock.markSteady() }
             group.replica.endTurn(wallTime: now, monotonicTime: clockNow, into: &group.effects)
             clock.catchUp(to: group.replica.machine.time)
@@ -113,7 +121,7 @@ extension Reactor {
 
     // MARK: Answers
 
-    /// Prefetches the values for the GETs that the group has just allowed.
+    /// Prefetches into the CPU cache the values for the GETs that the group may now answer.
     private func prefetchValues(of group: LocalGroup) {
         guard group.effects.answers.count >= SessionMachine.prefetchCountMin else { return }
         let keys: [Key] = group.effects.answers.compactMap { token, answer in

@@ -1,5 +1,6 @@
-// One event loop with the shard groups and the client connections that it owns. All of a node's
-// work happens in the turns of its reactors; a turn processes everything that the loop found ready:
+// A reactor is one event loop with the Raft groups and the client connections that it owns. A node
+// has several; group `n` belongs to reactor `n % reactors.count`. Inputs are collected as they
+// arrive, and then processed together in a "turn". A "tick" is one period of the Raft timer.
 //
 //     bytes from clients -> requests  ┐                      ┌ replies to clients
 //     frames from peers  -> messages  ├> groups, `endTurn` ->├ messages to peers
@@ -12,8 +13,7 @@
 // Confinement makes it Sendable: every stored property that is not constant is used on `loop` only.
 // Other threads use `loop.execute`.
 //
-// It must never block or wait, or reply that a group's request succeeded before the group's effects
-// contain that answer.
+// It must never block, or report that a request succeeded before its group has answered it.
 
 import ClusterConfig
 import Commands
@@ -34,13 +34,14 @@ final class LocalGroup {
     var effects = ReplicaEffects()
     /// Whether the replica has received input since its last turn.
     var isDirty = false
-    /// The node to which its replica redirected requests when its last turn ended.
+    /// The leader to which the replica redirects all requests, as of its last turn; `nil` if the
+    /// replica must see each request.
     var redirectTarget: NodeID?
     /// The reply targets of pending membership changes.
     var changes: [ChangeToken: ReplyTarget] = [:]
     var lastChangeToken: UInt64 = 0
     var memberState = MemberState.unknown
-    /// Whether a part of its log was missing at the last check.
+    /// Whether the replica was fetching lost log entries from other nodes at the last check.
     var wasRepairing = false
     /// Reads whose lease ended before the reply was complete; they are submitted again.
     var lateReads: [GroupRequest] = []
@@ -91,12 +92,14 @@ final class Reactor: @unchecked Sendable {
     var reactors: [Reactor] = []
     /// Ticks since start.
     var ticks = 0
-    /// The tick of the last request that went to the slow log.
+    /// The tick of the last request that went to the slow log; -1 before the first.
     var lastSlowTick = -1
     var balance = LeaderBalance()
     /// Used by the first reactor, which watches the disk for all.
     private var diskWatch: DiskWatch
+    /// The time of day that the groups led here write into their logs.
     var clock = SteadyClock(startingAt: WallClock.now(), MonotonicClock.now())
+    /// Whether `clock` differed from the host's clock at the last check.
     var isClockSkewed = false
 
     /// Whether clients must log in; `unknown` until this node has the latest users (`UserWatch`).
@@ -305,8 +308,8 @@ final class Reactor: @unchecked Sendable {
             return
         }
         // Redirect without waiting for the group's turn, unless that could overtake an earlier
-        // request. Parts of a multi-group request always wait: all parts must be submitted before
-        // any result arrives.
+        // request. A part of a multi-group request takes the normal path, so that its result does
+        // not arrive while the other parts are being submitted.
         if let leader = local.redirectTarget, !local.isDirty, answers.isEmpty,
             request.target.part == nil, !request.action.isBackup
         {
@@ -316,7 +319,7 @@ final class Reactor: @unchecked Sendable {
         local.replica.submit(
             Self.replicaRequest(request.action),
             token,
-            // Time spent queued behind other requests is capped at the parking timeout.
+            // The time already spent counts against the wait for a leader, up to that timeout.
             waited: min(request.waited, node.configuration.timing.parkingTicks),
             into: &local.effects
         )
