@@ -1,15 +1,17 @@
-// The origin of a node's data. Two nodes that were restored from different backups, or with
-// different lists of ended sessions, hold different states at the same log index. Raft cannot
-// detect that, and clients would get replies that depend on the leader. So the handshake (`Hello`)
-// of a node contains the state from which it was restored, and nodes that do not match refuse each
-// other (`KnownPeers`).
+// Identifies the state from which a node's data started: empty, or restored from a backup.
 //
-//     number 0     the cluster started empty, or the release does not send the origin
-//     number 1     the node waits to be added and has no data yet
-//     above        the fingerprint of the restored state
+// Two nodes that were restored differently (from other backups, or with other lists of sessions to
+// end) hold different states at the same log index. Raft cannot detect that, and clients would get
+// replies that depend on the leader. So each node sends its origin in its handshake (`Hello`), and
+// nodes with incompatible origins refuse each other (`KnownPeers`).
 //
-// The number is sent in the hello's supplement (Hello.swift), in the bits above the version. An
-// older release reads it as an unknown future version and falls back to its own latest version.
+//     number sent   meaning
+//     0             the cluster started empty, or the sender's release is too old to send an origin
+//     1             the node waits to be added and has no data yet
+//     2 or more     the fingerprint (hash) of the restored state
+//
+// The number shares a field of the handshake with the codec version (Hello.swift). An older release
+// reads the whole field as an unknown future version, and falls back to its own latest version.
 
 /// The origin of a node's data.
 package enum DataOrigin: Hashable, Sendable {
@@ -17,10 +19,12 @@ package enum DataOrigin: Hashable, Sendable {
     case bootstrapped
     /// The node has no data yet: it waits to be added, and then gets the data of the others.
     case joining
-    /// A backup. `state` is the fingerprint of the whole restored state.
+    /// The data was restored from a backup. `state` is the fingerprint of the whole restored state,
+    /// shortened by `state(of:)`.
     case restored(state: UInt64)
 
-    /// The number of bits sent: with the eight bits of the version they fit in a log index.
+    /// The number of fingerprint bits that are sent. The field is a log index of 62 bits, of which
+    /// the codec version and the cluster level take eight.
     private static let fingerprintBits: UInt64 = 54
 
     /// Shortens a fingerprint of 64 bits to the bits that are sent. The result is at least 2,
@@ -46,11 +50,13 @@ package enum DataOrigin: Hashable, Sendable {
         }
     }
 
-    /// Whether nodes with these origins can be in one cluster. A peer that `isKnown` was checked
-    /// when it first connected, and may now run an older release that does not send its origin.
+    /// Whether nodes with these origins can be in one cluster. `isKnown` means that this node has
+    /// admitted the peer before.
     func isCompatible(with peer: DataOrigin, isKnown: Bool) -> Bool {
         switch (self, peer) {
         case (.restored(let own), .restored(let other)): own == other
+        // A known peer was checked when it first connected. It may now run an older release that
+        // does not send its origin.
         case (.restored, .bootstrapped), (.bootstrapped, .restored): isKnown
         case (.joining, _), (_, .joining), (.bootstrapped, .bootstrapped): true
         }

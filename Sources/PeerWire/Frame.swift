@@ -1,10 +1,11 @@
-// The frames between two nodes of a cluster.
+// Defines the frames between two nodes of a cluster. Fixed-width integers are little-endian.
 //
 //      4 bytes   length of what follows the checksum
 //      4 bytes   CRC-32C of what follows
-//      1 byte    format version: 1 or 2
+//      1 byte    codec version: 1 or 2
 //      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (version 2)
-//      ...       body
+//     16 bytes   cluster id
+//      ...       body, depending on the kind (FrameEncoder.swift)
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
 // node ids, so a node can detect a misdirected frame. A message frame is for one group, a

@@ -66,14 +66,14 @@ package struct FrameDecoder: Sendable {
         guard let kind = FrameKind(rawValue: tag), kind.isKnown(in: version) else {
             throw .unknownTag(tag)
         }
-        let sender = try reader.readClusterID()
-        guard sender == cluster || kind == .hello else {
+        let senderCluster = try reader.readClusterID()
+        guard senderCluster == cluster || kind == .hello else {
             throw .invalid("frame of another cluster")
         }
         let frame: Frame
         switch kind {
         case .hello:
-            frame = .hello(try readHello(&reader, sender))
+            frame = .hello(try readHello(&reader, senderCluster))
         case .message:
             let group = GroupID(try reader.readUInt16())
             frame = .message(group, try reader.readMessage(version))
@@ -94,13 +94,14 @@ package struct FrameDecoder: Sendable {
         return frame
     }
 
+    /// Reads a hello frame. The supplement, if one follows, sets the other fields of the hello.
     private func readHello(
         _ reader: inout ByteReader,
-        _ sender: ClusterID
+        _ senderCluster: ClusterID
     ) throws(DecodeError) -> Hello {
         let node = NodeID(try reader.readUInt64())
         return Hello(
-            cluster: sender,
+            cluster: senderCluster,
             node: node,
             groupCount: try reader.readUInt16(),
             version: .v1,

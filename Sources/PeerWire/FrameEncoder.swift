@@ -36,6 +36,7 @@ package struct FrameEncoder: Sendable {
     private let cluster: ClusterID
     /// Reused for all frames, so that encoding does not allocate once it has grown.
     private var scratch = ByteWriter(capacity: 4_096)
+    /// The heartbeats and responses that wait for `finishTurn`. The first one sets the node ids.
     private var deferred = Heartbeats(from: NodeID(0), to: NodeID(0))
 
     package init(cluster: ClusterID, version: CodecVersion) {

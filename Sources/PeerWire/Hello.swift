@@ -1,19 +1,24 @@
-// Defines the handshake that opens a link: the sender's cluster, id, incarnation and versions.
+// Defines the hello, with which a node identifies itself at the start of a connection to a peer.
 //
-// A build that only supports version 1 closes the connection on any other hello format. So newer
-// fields follow in a second frame, the supplement, which such a build decodes and ignores. The
-// supplement is encoded as an append response for group 0 in term 0. No leader has term 0, so it
-// cannot be mistaken for a real response.
+// A hello is sent in up to two frames:
 //
-//     append response, rejected     previous index   bits 0...2: the highest supported version;
-//                                                    3...7: the highest cluster level minus 1;
-//                                                    above: the origin of the data
-//                                                    (DataOrigin.swift)
-//                                   hint's term      the incarnation's upper 32 bits
-//                                   hint's index     its lower 32 bits; 0 and 0: none
+//     frame         content
+//     hello frame   cluster id, node id, number of groups
+//     supplement    codec version, cluster level, origin of the data, incarnation
 //
-// A decoder of a later version waits for the frame after the hello before it returns the hello. A
-// version 1 node sends no supplement, so its hello is returned when its first message arrives.
+// The hello frame cannot grow: a node that supports only codec version 1 would close the
+// connection. So the supplement is encoded as a message that such a node decodes and ignores: a
+// rejected append for group 0 in term 0. No leader has term 0, so no real rejection looks like it.
+//
+//     field of the rejection   bits     content
+//     previous                 0...2    highest supported codec version
+//                              3...7    highest supported cluster level, minus 1
+//                              8...61   origin of the data (`DataOrigin.number`)
+//     hint.term                0...31   upper half of the incarnation
+//     hint.index               0...31   lower half; both halves are 0 if there is no incarnation
+//
+// The hello frame does not show whether a supplement follows. So `FrameDecoder` holds a hello back
+// until the next frame arrives. From a version 1 node, that is its first ordinary message.
 
 package import Bytes
 package import RaftCore
@@ -32,17 +37,26 @@ package struct Incarnation: RawRepresentable, Hashable, Sendable {
 
 /// The handshake with which a node identifies itself to a peer.
 package struct Hello: Hashable, Sendable {
+    // Sent in the hello frame.
+
+    /// The sender's cluster.
     package var cluster: ClusterID
+    /// The sender's id.
     package var node: NodeID
-    /// Both sides must distribute the slots over the same number of groups.
+    /// The number of Raft groups. Both sides must distribute the hash slots over the same number.
     package var groupCount: UInt16
-    /// The highest version that the sender supports. The decoder replaces a version unknown to this
-    /// build by the latest known one.
+
+    // Sent in the supplement.
+
+    /// The highest codec version that the sender supports; `.v1` if it sends no supplement. A
+    /// version that this node does not know is decoded as `.latest`.
     package var version: CodecVersion
-    /// The highest cluster level that the sender supports; `.first` if its release sends no level.
+    /// The highest cluster level (generation of stored formats and rules) that the sender supports;
+    /// `.first` if the sender's release is too old to send it.
     package var level: ClusterLevel
-    /// `nil` if the release does not send it.
+    /// The identity of the sender's data directory; `nil` if its release is too old to send it.
     package var incarnation: Incarnation?
+    /// Whether the sender's data started empty, came from a backup, or is still to be received.
     package var origin: DataOrigin
 
     package init(
@@ -65,27 +79,33 @@ package struct Hello: Hashable, Sendable {
 }
 
 extension Hello {
-    /// The incarnation is sent as two 32-bit words.
+    /// The incarnation is sent as two 32-bit words, because decoders reject terms and indexes above
+    /// 2^62.
     private static let upperWordShift: UInt64 = 32
     private static let wordMask = UInt64(UInt32.max)
-    private static let codecBits: UInt64 = 3
-    /// The bits of version and level together.
-    private static let versionBits: UInt64 = 8
 
-    /// Whether any field cannot be expressed in a version 1 hello.
+    // The layout of `previous`, from its lowest bit: version, level, origin.
+    private static let versionBits: UInt64 = 3
+    private static let levelBits: UInt64 = 5
+    private static let originShift: UInt64 = versionBits + levelBits
+
+    /// Whether a field of the supplement differs from the value that a receiver assumes without
+    /// one.
     var needsSupplement: Bool {
         version > .v1 || level > .first || incarnation != nil || origin != .bootstrapped
     }
 
-    /// Returns the message that follows the hello to `peer`.
+    /// Encodes the supplement as a message to `peer`.
     func supplement(to peer: NodeID) -> Message {
         let bits = incarnation?.rawValue ?? 0
         let hint = LogPosition(
             term: Term(bits >> Self.upperWordShift),
             index: LogIndex(bits & Self.wordMask)
         )
-        let versions = UInt64(level.rawValue - 1) << Self.codecBits | UInt64(version.rawValue)
-        let previous = LogIndex(origin.number << Self.versionBits | versions)
+        // Minus 1, so that the zero bits from a release that sends no level mean level 1.
+        let levelField = UInt64(level.rawValue - 1)
+        let versionAndLevel = levelField << Self.versionBits | UInt64(version.rawValue)
+        let previous = LogIndex(origin.number << Self.originShift | versionAndLevel)
         return Message(
             from: node,
             to: peer,
@@ -94,17 +114,18 @@ extension Hello {
         )
     }
 
-    /// Reads the supplement from the frame after the hello. Returns `false` if that frame is not a
-    /// supplement.
+    /// Completes this hello from `message`, the frame after the hello frame. Returns `false` and
+    /// changes nothing if `message` is not a supplement. Throws if the supplement is from another
+    /// node, has version 0, or has a half of the incarnation that exceeds 32 bits.
     mutating func readSupplement(_ message: Message) throws(DecodeError) -> Bool {
         guard message.term == .zero,
             case .appendResponse(.rejected(let previous, let hint)) = message.body
         else { return false }
-        let versions = previous.rawValue % (1 << Self.versionBits)
-        origin = DataOrigin(number: previous.rawValue >> Self.versionBits)
-        level = ClusterLevel(rawValue: UInt8(versions >> Self.codecBits) + 1)
-        let codec = versions % (1 << Self.codecBits)
-        guard message.from == node, let version = CodecVersion(negotiatedWith: codec),
+        let versionAndLevel = previous.rawValue % (1 << Self.originShift)
+        origin = DataOrigin(number: previous.rawValue >> Self.originShift)
+        level = ClusterLevel(rawValue: UInt8(versionAndLevel >> Self.versionBits) + 1)
+        let versionField = versionAndLevel % (1 << Self.versionBits)
+        guard message.from == node, let version = CodecVersion(negotiatedWith: versionField),
             hint.term.rawValue <= Self.wordMask, hint.index.rawValue <= Self.wordMask
         else { throw .invalid("supplement does not match its hello") }
         self.version = version

@@ -1,5 +1,5 @@
-// Records the incarnation of every peer that has ever connected, and decides which peers to admit.
-// An incarnation is the random id of a node's data directory, sent in its handshake (`Hello`).
+// Records the incarnation of each admitted peer, and decides which peers to admit. An incarnation
+// is the random id of a node's data directory, sent in its handshake (`Hello`).
 //
 // A node's votes and log entries are on its disk. If a node loses its disk and returns under its
 // old id, it can contradict both, and a group could elect two leaders in one term or lose
@@ -7,8 +7,8 @@
 // every node that knows the old incarnation refuses the peer, which must rejoin under a new id.
 // Peers whose data has a different origin are also refused (DataOrigin.swift).
 //
-// In: hellos. Out: which peers are allowed. The owner stores `encoded` in its data directory, and
-// calls `admit` on a copy, because a peer must not count as known until its record is durable:
+// The owner stores `encoded` in its data directory. It calls `admit` on a copy, because a peer must
+// not count as known until its record is durable:
 //
 //     var next = known
 //     switch next.admit(hello) {
@@ -28,8 +28,8 @@ package import RaftCore
 
 /// Whether a peer is allowed.
 package enum Admission: Hashable, Sendable {
-    /// The peer is allowed, and nothing needs to be stored: its incarnation matches the record, or
-    /// it has never sent one.
+    /// The peer is allowed: its incarnation matches the record, or it has never sent one. The
+    /// records are unchanged, but a joining node may have adopted an `origin` that it must store.
     case known
     /// The peer is allowed as soon as the change that `admit` made is durable. Until then, no
     /// message of the peer may be processed.
@@ -54,7 +54,7 @@ package enum Admission: Hashable, Sendable {
     }
 }
 
-/// The incarnations of all peers that have ever sent one.
+/// The incarnations of all admitted peers that have sent one.
 package struct KnownPeers: Hashable, Sendable {
     private struct Peer: Hashable, Sendable {
         var id: NodeID
@@ -98,8 +98,9 @@ package struct KnownPeers: Hashable, Sendable {
         guard origin.isCompatible(with: hello.origin, isKnown: self[hello.node] != nil) else {
             return .refused(.otherOrigin(hello.node, peer: hello.origin, own: origin))
         }
-        // Later releases stop when they receive a level that they do not support. The first release
-        // would request the same snapshot forever.
+        // Refuse a peer of the first release once the groups are at a higher level: it could not
+        // load their snapshots, and would request them forever. Later releases need no such check,
+        // because they stop when they receive a level that they do not support.
         guard hello.level > .first || level == .first else {
             return .refused(.firstLevelOnly(hello.node, groups: level))
         }

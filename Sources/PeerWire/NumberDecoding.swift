@@ -21,6 +21,7 @@ extension ByteReader {
         return ClusterID(high: high, low: try readUInt64())
     }
 
+    /// Reads a group id: a varint of at most 16 bits.
     mutating func readGroupID() throws(DecodeError) -> GroupID {
         GroupID(UInt16(try readCount(limit: Int(UInt16.max))))
     }
