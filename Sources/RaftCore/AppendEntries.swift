@@ -10,12 +10,14 @@ extension RaftNode {
     ) {
         guard isWellFormed(request) else { return }
         if request.previous.index <= commit, !log.contains(request.previous) {
-            // The leader has every entry that is committed here. If the previous entry is
-            // compacted, the probe is outdated: report the commit index so the leader skips ahead.
+            // Every leader has the entries that are committed here, so a conflict with one of them
+            // is a safety violation.
             if request.previous.index >= log.base.index {
                 effects.violation = .committedEntryReplaced(request.previous)
                 return
             }
+            // The previous entry is compacted, so the request is outdated. Report the commit index,
+            // so that the leader skips ahead.
             recordLeaderMatch(through: commit)
             sendWhenDurable(envelope(to: sender, .appendResponse(.accepted(match: commit))))
             return

@@ -1,10 +1,13 @@
 // Holds back messages until the disk has what they depend on. Votes and acknowledgements may only
-// be sent once their term, vote and entries are durable. So these messages wait here, and the
-// driver (the caller of `RaftNode`) does not see them before `.persisted`.
+// be sent once their term, vote and entries are durable. Until then they wait here, and the driver
+// (the caller of `RaftNode`, which does all I/O) does not see them.
 //
 // At most one batch is written at a time. Changes that arrive meanwhile form the next batch and
-// share one sync (group commit without timers). A held message is released when the next batch is
-// durable, or with the batch in flight if there are no further changes.
+// share one sync (group commit without timers). A held message is released:
+//
+//   - when the next batch is durable, if there are changes that are in no batch yet;
+//   - otherwise when the batch in flight is durable;
+//   - by the next `flush`, if there is nothing to write and no batch in flight.
 
 /// Tracks the state that is not durable yet, and the messages that wait for it.
 struct Durability: Sendable {
@@ -20,7 +23,7 @@ struct Durability: Sendable {
     var inFlight: InFlight?
     /// Messages that wait for the next batch.
     var held: [Message] = []
-    /// The start of the log, if the disk does not have it yet.
+    /// The new start of the log after a compaction or a snapshot; `nil` once a batch includes it.
     var base: LogPosition?
     /// Whether the disk needs `base` before the next vote or acknowledgement: an installed snapshot
     /// has replaced entries.
@@ -76,6 +79,8 @@ extension RaftNode {
     /// Forms the next batch if the disk is free and there are changes. Releases messages that have
     /// nothing to wait for.
     mutating func submitBatch(_ effects: inout Effects) {
+        // Releasing a candidate's own vote can make it the leader, which appends an entry. So check
+        // for changes again after each release.
         while true {
             guard durability.inFlight == nil else {
                 if !isDirty {

@@ -49,7 +49,7 @@ package struct ReceivedChunk: Hashable, Sendable {
     package var isLast: Bool
 }
 
-/// A confirmed read barrier.
+/// A confirmed read barrier: the index at which the waiting reads are linearizable.
 package struct Readable: Hashable, Sendable {
     package var token: ReadToken
     /// The read can be served as soon as all entries up to here are applied.
@@ -187,8 +187,8 @@ package struct Effects: Sendable {
 }
 
 extension Array {
-    /// Removes all elements and keeps the storage. Most lists of a turn are empty, and `removeAll`
-    /// calls the runtime even then.
+    /// Removes all elements and keeps the storage. Faster than `removeAll` for an empty array,
+    /// where that still calls the Swift runtime; most arrays in `Effects` are usually empty.
     @inlinable
     package mutating func clear() {
         if !isEmpty { removeAll(keepingCapacity: true) }

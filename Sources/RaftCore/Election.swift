@@ -29,6 +29,7 @@ extension RaftNode {
             if role != .follower, !canCampaign { becomeFollower(term: term, leader: nil) }
             return
         }
+        // The previous campaign timed out. If no majority answered it, this node is cut off.
         if role != .follower { isPartitioned = !isAnsweredByMajority }
         startPreVote(&effects)
     }
@@ -59,6 +60,7 @@ extension RaftNode {
         if electionElapsed >= configuration.electionTicks {
             electionElapsed = 0
             leaderState.lastIndexAtQuorumCheck = log.last.index
+            // A leadership transfer that is still pending has timed out.
             leaderState.transfer = nil
             guard checkQuorum() else {
                 isPartitioned = true
@@ -246,6 +248,7 @@ extension RaftNode {
         // The new term may have reached this node while it still withholds its votes for an earlier
         // leader.
         let canVote = !isRepairing && (request.isTransfer || !isWithholdingVotes)
+        // A node that already knows the leader of this term gives no new vote in it.
         let isVoteAvailable = vote == candidate || (vote == nil && leader == nil)
         let granted = isVoteAvailable && canVote && request.last.isAtLeastAsUpToDate(as: log.last)
         if granted {

@@ -27,7 +27,7 @@ package struct Entry: Hashable, Sendable {
 
     package var position: LogPosition { LogPosition(term: term, index: index) }
 
-    /// The size of the payload; all byte limits count this.
+    /// The size of the payload; the byte limits on entries count this.
     package var payloadBytes: Int {
         switch content {
         case .noop: 0

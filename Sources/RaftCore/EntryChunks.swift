@@ -1,16 +1,15 @@
-// Stores the entries of a log in memory: a queue in chunks, so that no operation blocks the event
-// loop, even with millions of entries.
+// Stores the entries of a log in memory, as a queue of fixed-size chunks.
 //
-//     [ chunk | chunk | chunk | chunk ... ]       grows by a chunk; full chunks never move
-//       dropped ^ first                           and is freed a few chunks at a time
+// A flat array would block the event loop on a long log. It would move all entries when it grows,
+// and free all entries that a snapshot covers in one step: 0.2 s for a million entries. Instead:
 //
-// A flat array would move all entries when it grows, and free all entries that a snapshot covers at
-// once when the snapshot becomes durable: 0.2 s for a million entries. Each call may only touch the
-// entries that it was asked for, plus a few chunks.
+//   - The queue grows by one chunk at a time, so full chunks never move.
+//   - Chunks that are removed from the front are set aside. `releaseSome` frees a few at a time.
 
 /// A queue of entries, in the order of their indexes, accessed by their offset from the first one.
 struct EntryChunks: Sendable {
-    /// All chunks except the last are full, counting the `head` removed entries.
+    /// Each chunk has `Limits.chunkEntries` entries, except that the first lacks the `head` removed
+    /// ones and the last may not be full yet.
     private var chunks: [[Entry]] = []
     /// The number of entries removed from the first chunk.
     private var head = 0
@@ -29,7 +28,8 @@ struct EntryChunks: Sendable {
         return chunks[chunk][index]
     }
 
-    /// The position of the entry at `offset`, or of the next entry to append.
+    /// Returns the chunk of the entry at `offset`, and its index in that chunk. An offset of
+    /// `count` locates the next entry to append.
     private func locate(_ offset: Int) -> (chunk: Int, index: Int) {
         let position = offset + head
         let chunk = position / Limits.chunkEntries

@@ -45,6 +45,7 @@ extension RaftNode {
         let confirmed = quorum.reached(
             by: leaderState.progress.lazy.map { $0.id == ownID ? now : $0.confirmedAt }
         )
+        // `.zero` means that no majority has responded to a heartbeat yet.
         guard let confirmed, confirmed > .zero else { return nil }
         return confirmed.advanced(
             by: Self.leaseLength(configuration.votesWithheldFor, driftPermille: drift)

@@ -1,5 +1,4 @@
-// The configuration of a Raft node, and its limits, each with its reason. Everything that can queue
-// up is limited here.
+// The configuration of a Raft node, and its limits, each with its reason.
 
 /// The limits of one group's queues, windows and messages.
 package struct Limits: Sendable {
@@ -91,8 +90,9 @@ package struct RaftConfiguration: Sendable {
     package var electionTicks: Int
     /// Ticks between a leader's heartbeats; well below `electionTicks`.
     package var heartbeatTicks: Int
-    /// The seed of the election timeouts. It must differ between nodes and groups, or elections
-    /// tie.
+    /// The seed of election timeouts and request tokens. It must differ between nodes and groups,
+    /// or elections tie. It must also differ after a restart, or the node could accept a response
+    /// to a request of the previous process (`LogRepair.swift`).
     package var seed: UInt64
     /// How long this node withholds its votes after startup and after each message from a leader,
     /// in nanoseconds. Leases depend on this period, which must be the same on all nodes.

@@ -1,33 +1,36 @@
-// Repairs the log of a node that has detected data loss. Entries that the node acknowledged may be
-// missing. Its term and vote are stored separately and are intact (otherwise it would have to
-// rejoin as a new node). See "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et
-// al., FAST 2018).
+// Detects and repairs the loss of log entries that a node has acknowledged. See "Protocol-Aware
+// Recovery for Consensus-Based Storage" (Alagappan et al., FAST 2018).
 //
-// A repairing node neither votes nor campaigns, but stores and acknowledges entries like any other
-// follower. The repair ends when the node has recovered every entry that it could have
-// acknowledged:
+// Log repair (a known loss)
 //
-//     repairing              repeatedly asks the leader for its last index (the target)
-//     repairing, has target  replicates and persists the leader's log up to the target
-//     repaired               votes again
+// The node's term and vote are stored separately from its log and are intact; otherwise it would
+// have to rejoin as a new node. A repairing node neither votes nor campaigns, but stores and
+// acknowledges entries like any other follower:
+//
+//   1. It asks the leader for the leader's last index, the target.
+//   2. It replicates the leader's log until its disk has the entries up to the target.
+//   3. The repair is complete, and the node votes again.
 //
 // Why this is enough: let e be an entry that the node had acknowledged in term t. The leader that
-// responds has a term of at least t, because the node remembers its term. If it is t, the leader
-// already had e when it received the request. If it is later and e is or will be committed, the
-// leader has e by Leader Completeness (Raft figure 3): every majority that elected a leader since
-// then contains a voter that has e and is not repairing, which is why repairing nodes do not vote.
-// Entries that the node acknowledges during the repair are on its disk as usual.
+// responds has a term of at least t, because the node remembers its term.
 //
-// Only the process that sent a request accepts the response: a response to an earlier process
-// predates the latest loss.
+//   - If the leader's term is t, the leader already had e when it received the request.
+//   - If its term is later and e is or will be committed, it has e by Leader Completeness (Raft
+//     figure 3): every majority that has elected a leader since contains a voter that has e. This
+//     holds because repairing nodes do not vote.
 //
-// A node may also have lost entries without knowing it: somebody restored an outdated disk copy, or
-// a disk reported a completed sync and then lost the data. So a follower asks each new leader for
-// the match index that the leader has recorded (the loss check), and starts a repair if entries are
-// missing. Until the leader responds, a heartbeat only commits entries that are known to match in
-// both logs. If no leader remembers the acknowledgements, the loss goes undetected. Such a node may
-// also have forgotten terms, so the proof above does not apply: the loss check makes most losses
-// harmless, but not all.
+// Loss check (an unknown loss)
+//
+// A node can also lose entries without knowing it: an outdated disk copy was restored, or a disk
+// lost data after a completed sync. So a follower asks each new leader for the match index that the
+// leader has recorded, and starts a repair if entries are missing.
+//
+// The check makes most such losses harmless, but not all. If no leader remembers the
+// acknowledgements, the loss goes undetected. And the node may also have forgotten terms, in which
+// case the argument above does not apply.
+//
+// Both kinds of request carry a token that differs after a restart. A response to an earlier
+// process is ignored, because it may predate the latest loss.
 
 /// The loss check of a node that is not repairing.
 struct LossCheck: Hashable, Sendable {
@@ -70,14 +73,15 @@ extension RaftNode {
     /// Records that this log matches the leader's up to `index`.
     mutating func recordLeaderMatch(through index: LogIndex) { agreed = max(agreed, index) }
 
-    /// The highest index that a heartbeat may commit. Until the loss check completes, entries after
-    /// `agreed` may be stale entries from an outdated disk copy.
+    /// The highest index that a heartbeat may commit. During a repair, and until the loss check
+    /// completes, this is `agreed`, the last index known to match the leader's log: later entries
+    /// may be stale entries from an outdated disk copy.
     var heartbeatCommitLimit: LogIndex {
         if let lossCheck, lossCheck.isAnswered { return log.last.index }
         return agreed
     }
 
-    // MARK: Undetected losses
+    // MARK: Loss check
 
     /// Sends the loss check until the leader responds. Called each tick.
     mutating func checkForLoss(_ effects: inout Effects) {
@@ -107,8 +111,8 @@ extension RaftNode {
         effects.send.append(envelope(to: follower, .lossCheckResponse(response)))
     }
 
-    /// Compares the response with this log. Only entries that an earlier process acknowledged can
-    /// be missing.
+    /// Starts a repair if this node's disk lacks the entry that the leader reports as acknowledged.
+    /// Only entries that an earlier process acknowledged can be missing.
     mutating func handleLossCheckResponse(
         _ response: LossCheckResponse,
         from sender: NodeID,
@@ -135,7 +139,7 @@ extension RaftNode {
         return isCompacted || log.contains(position)
     }
 
-    // MARK: Known losses
+    // MARK: Log repair
 
     /// Requests the leader's last index. Called each tick. The request makes the leader forget that
     /// the lost entries were acknowledged, so it is only sent once `isRepairing` is durable.

@@ -1,10 +1,15 @@
-// The part of a group's log that is in memory: all entries after `base`, and how many of them are
-// durable.
+// Holds the part of a group's log that is in memory, and tracks how much of it is on the disk.
 //
-// Indexes: base.index <= durable <= last.index, and base.index <= submitted <= last.index, where
-// (durable, submitted] is what the batch in flight writes. Truncating the log at i lowers both
-// below i. So a write that completes after a truncation cannot mark the replacement entries as
-// durable (the ABA race of overlapping appends).
+// Invariant: base.index <= durable <= submitted <= last.index.
+//
+//     entries                   state
+//     ...base.index             compacted: covered by a snapshot, not in memory
+//     (base.index, durable]     on the disk
+//     (durable, submitted]      in the batch that is being written
+//     (submitted, last.index]   waiting for the next batch
+//
+// Truncating the log at index i lowers `durable` and `submitted` below i. So a write that completes
+// after the truncation cannot mark the replacement entries as durable.
 
 /// A group's log in memory.
 package struct LogWindow: Sendable {
@@ -49,8 +54,8 @@ package struct LogWindow: Sendable {
         return entries[offset(of: index)]
     }
 
-    /// Returns the entries in `(start, end]`, limited to `countMax` entries and `bytesMax` bytes,
-    /// but at least one.
+    /// Returns the entries in `(start, end]`, limited to `countMax` entries and `bytesMax` bytes.
+    /// The first entry is included even if it exceeds `bytesMax`.
     package func slice(
         after start: LogIndex,
         through end: LogIndex,
@@ -138,8 +143,9 @@ package struct LogWindow: Sendable {
     /// Marks the entries of the batch in flight as durable, except any that were truncated since.
     package mutating func markDurable() { durable = max(durable, submitted) }
 
-    /// Returns the last position at or before `index` with a term of at most `term`. If two logs
-    /// conflict at `index`, this is the highest position at which they can match.
+    /// Returns the last position at or before `index` with a term of at most `term`, or `base` if
+    /// no entry in memory qualifies. If two logs conflict at `index`, this is the highest position
+    /// at which they can match.
     package func lastPosition(atOrBefore index: LogIndex, termAtMost term: Term) -> LogPosition {
         var candidate = min(index, last.index)
         while candidate > base.index {
@@ -155,8 +161,7 @@ package struct LogWindow: Sendable {
         (offset(of: start.next), min(offset(of: min(end, last.index)) + 1, entries.count))
     }
 
-    /// The offset of the entry at `index`. It may be -1 or one past the end: callers check it
-    /// first.
+    /// The offset of the entry at `index` in `entries`. Not checked against the bounds.
     private func offset(of index: LogIndex) -> Int {
         Int(index.rawValue) - Int(base.index.rawValue) - 1
     }

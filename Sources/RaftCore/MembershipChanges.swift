@@ -4,11 +4,14 @@
 //     promote, remove a voter    a joint entry; when it is committed, the leader appends the entry
 //                                that ends the joint phase (section 4.3)
 //
-// One change at a time: a change starts only after the previous one is committed, whatever its
-// term, and after this leader has committed an entry of its own term (the July 2015 fix for
-// single-server changes, applied to all changes here). A leader that is no longer a voter, or not
-// yet one, steps down once the membership and an entry of its own term are committed. It transfers
-// leadership to the most up-to-date reachable voter (section 4.2.2).
+// A change starts only when both of these are committed:
+//
+//   - The previous change, whatever its term: one change at a time.
+//   - An entry of this leader's own term. Until then, an uncommitted change of an earlier leader
+//     may still win. (This is the July 2015 fix for single-server changes, applied to all changes.)
+//
+// A leader that is not a voter steps down once the membership and an entry of its own term are
+// committed. It transfers leadership to the most up-to-date reachable voter (section 4.2.2).
 
 extension RaftNode {
     /// Appends the first entry of `change`, or refuses it. Reports either in `effects.changes`.

@@ -25,6 +25,7 @@ package struct Message: Hashable, Sendable {
         case appendResponse(AppendResponse)
         case heartbeat(Heartbeat)
         case heartbeatResponse(HeartbeatResponse)
+        /// Asks the receiver to start an election at once (Raft dissertation section 3.10).
         case timeoutNow
         case snapshotChunk(SnapshotChunk)
         case snapshotResponse(SnapshotResponse)
@@ -104,7 +105,7 @@ package enum AppendResponse: Hashable, Sendable {
     /// position in its log at or before that index with a term of at most `previous.term`: the
     /// leader can skip the positions between.
     case rejected(previous: LogIndex, hint: LogPosition)
-    /// The sender's term is outdated; the term of this message is the current one.
+    /// The request's term is outdated; the term of this response is the current one.
     case stale
 }
 

@@ -1,14 +1,17 @@
 // Tracks the progress of one follower, as its leader knows it.
 //
-//   probe      The leader does not know where the logs agree. It sends one append at a time, and
-//              waits for a response to it or to a heartbeat. -> replicate when an append is
-//              accepted. -> snapshot when the follower needs compacted entries.
-//   replicate  The leader sends appends without waiting for responses, within a window of messages
-//              and bytes. -> probe when one is rejected (a message was lost, or the follower
-//              restarted), or when the follower reports that it lost entries.
-//              -> snapshot as above.
-//   snapshot   A snapshot is being sent, chunk by chunk (`SnapshotTransfer.swift`). -> replicate
-//              when the follower has acknowledged enough to continue with the log.
+//     state       what the leader does
+//     probe       Searches for the point where the logs agree. Sends one append at a time, and
+//                 waits for a response to it or to a heartbeat.
+//     replicate   Sends appends without waiting for responses, within a window of messages and
+//                 bytes.
+//     snapshot    Sends a snapshot, chunk by chunk (`SnapshotTransfer.swift`).
+//
+//     transition                     cause
+//     probe -> replicate             an append is accepted
+//     replicate -> probe             an append is rejected, or the follower reports lost entries
+//     probe, replicate -> snapshot   the follower needs compacted entries
+//     snapshot -> replicate          the follower has acknowledged enough to continue with the log
 //
 // Invariant: match < next. Acknowledged entries are on the follower's disk, so match only decreases
 // when the follower reports a loss.
@@ -38,11 +41,13 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var isActive: Bool
     /// The value of `isActive` at the last quorum check.
     var wasActive = false
-    /// The newest round of heartbeats that the follower confirmed, and the time at which it was
-    /// sent.
+    /// The newest round of heartbeats that the follower has responded to.
     package internal(set) var round: ReadRound
+    /// The time at which the leader sent the newest confirmed round whose send time it still knew;
+    /// `.zero` if there is none. The leader's lease is measured from this time.
     package internal(set) var confirmedAt: Instant
-    /// Whether this member was in the first majority to confirm the latest reads.
+    /// Whether this member was in the first majority to confirm the latest reads. To save messages,
+    /// the leader asks only these members to confirm the next reads.
     var isInReadQuorum = false
     /// `match` at the leader's last heartbeat. If it has not changed since, a message may be lost.
     package internal(set) var matchAtHeartbeat: LogIndex
@@ -83,7 +88,7 @@ package struct Progress: Hashable, Sendable {
         case .probe:
             state = .probe(.waiting)
         case .replicate(var window):
-            // Temporary state: leaves the window with a single reference, so that it is not copied.
+            // Drop the reference in `state`, so that copy-on-write does not copy the window.
             state = .probe(.waiting)
             window.add(through: last, bytes: bytes)
             state = .replicate(window)
@@ -108,7 +113,7 @@ package struct Progress: Hashable, Sendable {
             state = .replicate(InflightWindow())
             next = match.next
         case .replicate(var window):
-            // Temporary state: leaves the window with a single reference, so that it is not copied.
+            // Drop the reference in `state`, so that copy-on-write does not copy the window.
             state = .probe(.waiting)
             window.release(through: index)
             state = .replicate(window)
@@ -117,7 +122,7 @@ package struct Progress: Hashable, Sendable {
 
     /// Handles a rejected append: the follower has no matching entry at `previous`. `agreement` is
     /// the highest index at which the two logs can still match.
-    mutating func rejected(previous: LogIndex, retryAfter agreement: LogIndex) {
+    mutating func rejected(previous: LogIndex, agreement: LogIndex) {
         switch state {
         case .replicate:
             // A late response: the follower has acknowledged later entries since.
@@ -128,8 +133,9 @@ package struct Progress: Hashable, Sendable {
             // Only the response to the current probe counts; others are late duplicates.
             guard previous == next.previous else { return }
             let retry = max(min(previous, agreement.next), match.next)
-            // If the follower lacks entries that it has acknowledged, it would send the same
-            // response again and again. So the next probe waits for a heartbeat response.
+            // `next` cannot go below `match + 1`. So if the follower has lost entries that it
+            // acknowledged, the same probe would be rejected again and again. To avoid a tight
+            // loop, repeat it only after a heartbeat response.
             guard retry < next else { return }
             next = retry
             state = .probe(.ready)

@@ -8,8 +8,9 @@
 /// The majorities of a membership.
 package struct Quorum: Hashable, Sendable {
     private let members: [Member]
-    /// `nil` if the membership is not joint: then the new majority decides alone.
+    /// The size of a majority of the old voters; `nil` if the membership is not joint.
     private let oldSize: Int?
+    /// The size of a majority of the new voters. If the membership is not joint, it decides alone.
     private let newSize: Int
 
     package init(_ membership: Membership) {

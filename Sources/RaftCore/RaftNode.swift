@@ -1,16 +1,28 @@
-// One node of one Raft group, as a function from inputs to effects. The paper's figure 2 is in the
-// files beside this one: Election (5.2, 5.4.1), AppendEntries (5.3, receiver), Replication (5.3,
-// leader), Commit (5.4.2), Membership (6), SnapshotTransfer and SnapshotInstall (7), ReadIndex and
-// Lease (dissertation 6.4), LeadershipTransfer (3.10), Durability (which messages wait for the
-// disk), LogRepair (a node that lost a part of its log). This file contains the state and the
-// dispatch.
+// Defines one node of one Raft group: its state, and the dispatch of its inputs.
 //
-// In: `step` takes one input at a time. A turn is a series of steps followed by one `flush`, which
-// collects the results: appends for followers, the batch for the disk, the commit index. Out:
-// `Effects`, which the caller (the driver) executes.
+// The node does no I/O. Its caller, the driver, works in turns:
 //
-// It must never: read a clock, do I/O, use randomness other than its configured seed, trap on any
-// message, or send a message that depends on data that is not durable yet.
+//   1. It passes any number of inputs to `step`, one at a time.
+//   2. It calls `flush`, which adds the appends for followers, the batch for the disk and the
+//      commit index to the `Effects`.
+//   3. It executes the effects.
+//
+// The algorithm is in extensions of `RaftNode`:
+//
+//     file                                topic                     Raft paper or dissertation
+//     Receive                             term checks               5.1
+//     Election                            PreVote, votes            5.2, 5.4.1
+//     Replication, AppendEntries          log replication           5.3
+//     Commit                              commit index              5.4.2
+//     MembershipChanges                   joint consensus           6
+//     SnapshotTransfer, SnapshotInstall   snapshots                 7
+//     ReadIndex, Lease                    linearizable reads        dissertation 6.4
+//     LeadershipTransfer                  TimeoutNow                dissertation 3.10
+//     Durability                          waiting for the disk
+//     LogRepair                           recovering lost entries
+//
+// The node must never: read a clock, use randomness other than its configured seed, trap on any
+// message, or send a vote or an acknowledgement before the data that it depends on is durable.
 
 /// The consensus state of one group on one node.
 package struct RaftNode: Sendable {
@@ -24,6 +36,7 @@ package struct RaftNode: Sendable {
     /// The newest durable snapshot, created by this node or received from a leader. Invariant: the
     /// log starts at or before it.
     package internal(set) var snapshot: SnapshotMark
+    /// The memberships of the snapshot and of the log entries after it.
     var history: MembershipHistory
     /// The majorities of the membership in force.
     var quorum: Quorum
@@ -37,8 +50,8 @@ package struct RaftNode: Sendable {
     /// Invariant: never decreases, and never exceeds the last entry of the log.
     package internal(set) var commit: LogIndex
 
-    /// Ticks since the last message of a live leader (follower), or since the last quorum check
-    /// (leader).
+    /// Ticks since the last message from the leader or the last reset of the election timer. On a
+    /// leader: ticks since the last quorum check.
     var electionElapsed = 0
     /// The randomized election timeout, redrawn whenever the timer is reset (section 5.2).
     var electionTimeout: Int
@@ -64,14 +77,14 @@ package struct RaftNode: Sendable {
     var incoming: IncomingSnapshot?
     /// The index up to which this follower's log is known to match the current leader's.
     var agreed: LogIndex
-    /// Set while the node is repairing its log.
+    /// Set while the node recovers acknowledged entries that its disk has lost.
     var repair: LogRepair?
-    /// Set while the node is not repairing.
+    /// The state of asking the leader whether this node has lost entries; `nil` during a repair.
     var lossCheck: LossCheck?
 
-    /// Whether the disk is full: batches wait, and so do the messages that depend on them. A leader
-    /// keeps leading, because its reads need no disk and the other disks may be full, too; it
-    /// transfers leadership if another node has free space.
+    /// Whether the disk is full; set by the driver. Batches then wait, and so do the messages that
+    /// depend on them. A leader keeps leading, because its reads need no disk and the other disks
+    /// may be full, too. The driver transfers leadership if another node has free space.
     package var isDiskFull = false
     var durability: Durability
     // The values last reported in `Effects`, so that `flush` reports only changes.

@@ -31,6 +31,7 @@ struct ReadQueue: Sendable {
 
 extension RaftNode {
     /// Confirms a barrier at once if the leader holds a lease; otherwise queues it for a round.
+    /// Fails it if this node does not lead or the queue is full.
     mutating func read(_ token: ReadToken, _ effects: inout Effects) {
         guard role == .leader, leaderState.reads.count < configuration.limits.waitingReadsMax else {
             effects.unreadable.append(token)
@@ -100,7 +101,7 @@ extension LeaderState {
         reads.awaitedRound = rounds.newest
     }
 
-    /// Records a follower's response to a round.
+    /// Records a response to `round` from the follower at `index` in `progress`.
     mutating func confirm(_ round: ReadRound, by index: Int) {
         guard round <= rounds.newest, round > progress[index].round else { return }
         progress[index].round = round

@@ -52,8 +52,8 @@ extension RaftNode {
     }
 
     /// Section 5.1: "If a server receives a request with a stale term number, it rejects the
-    /// request." Without this response, a leader with a lower term than this node would never step
-    /// down, because PreVote prevents this node from campaigning.
+    /// request." Without this response, a leader with a lower term might never learn this node's
+    /// term, because PreVote requests do not make it adopt one.
     private mutating func answerStale(_ message: Message, _ effects: inout Effects) {
         switch message.body {
         case .appendRequest, .heartbeat, .snapshotChunk:

@@ -85,7 +85,7 @@ extension RaftNode {
 
     /// Probes followers that have entries outstanding and acknowledged none of them for a whole
     /// heartbeat interval. Sends an empty append; a rejection moves the follower to the probe
-    /// state. If the outstanding entries have been compacted, starts a snapshot transfer instead:
+    /// state. If all outstanding entries have been compacted, starts a snapshot transfer instead:
     /// with a full window, `replicate` would never notice that the follower needs one.
     mutating func probeStalledFollowers(_ effects: inout Effects) {
         for index in leaderState.progress.indices where leaderState.progress[index].id != id {
@@ -121,8 +121,9 @@ extension RaftNode {
             sendTimeoutNowIfCaughtUp(&effects)
         case .rejected(let previous, let hint):
             let agreement = log.lastPosition(atOrBefore: hint.index, termAtMost: hint.term)
-            leaderState.progress[index].rejected(previous: previous, retryAfter: agreement.index)
+            leaderState.progress[index].rejected(previous: previous, agreement: agreement.index)
         case .stale:
+            // Only the message's term matters, and `receive` has handled it.
             break
         }
     }

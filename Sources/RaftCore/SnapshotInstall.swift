@@ -137,7 +137,7 @@ extension RaftNode {
 
     /// Records that the driver's own snapshot at `mark` is stored. Section 7: "Once a server
     /// completes writing a snapshot, it may delete all log entries up through the last included
-    /// index". A few entries stay, for followers that are slightly behind.
+    /// index". The trailing entries stay, for followers that are slightly behind.
     mutating func snapshotStored(_ mark: SnapshotMark) {
         // A newer one may have arrived from the leader meanwhile.
         guard mark.position.index > snapshot.position.index else { return }

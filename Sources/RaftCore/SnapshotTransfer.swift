@@ -31,7 +31,8 @@ package struct SnapshotTransfer: Hashable, Sendable {
         /// Waits for the response to the chunk that ends at offset `end`. After the final chunk
         /// (`isLast`), also waits for the follower to install the snapshot.
         case sent(end: UInt64, isLast: Bool)
-        /// The snapshot may be damaged. Waits for a new one, or until the transfer has stalled.
+        /// The snapshot may be damaged. Waits for a new one, or until the transfer has stalled. A
+        /// late fetch result also ends the pause.
         case paused
     }
 
@@ -151,7 +152,8 @@ extension RaftNode {
         guard case .snapshot(var transfer) = leaderState.progress[progressIndex].state,
             transfer.mark.position == response.position
         else { return }
-        // The order of the `.sent` cases matters: an offset can satisfy more than one of them.
+        // The order of the `.sent` cases matters: offset 0 is a duplicate if nothing is
+        // acknowledged yet, and a restart otherwise.
         switch transfer.phase {
         case .sent(let end, let isLast) where response.nextOffset == end:
             // The usual case: the follower has stored the chunk.
@@ -164,9 +166,9 @@ extension RaftNode {
             // A duplicate of the response that requested the chunk in flight.
             return
         case .sent(_, let isLast) where response.nextOffset == 0:
-            // The follower restarted, or found the complete snapshot damaged: start over.
-            // If it had received all of the newest snapshot, the leader's own copy may be the
-            // damaged one, and resending that would fail forever.
+            // The follower restarted, or found the complete snapshot damaged: start over. If the
+            // last chunk of the newest snapshot was sent, the leader's own copy may be the damaged
+            // one, and resending that would fail forever.
             let mayBeDamaged = isLast && transfer.mark == snapshot
             transfer = makeTransfer()
             if mayBeDamaged {
