@@ -1,5 +1,5 @@
 // Builds byte strings in the layouts that `ByteReader` reads: little-endian integers, LEB128
-// varints, length-prefixed strings. It owns one growing array and never fails.
+// varints, length-prefixed strings. It owns one growing array and never throws.
 
 /// Appends values to a byte array.
 package struct ByteWriter: Sendable {

@@ -1,6 +1,7 @@
 // Writes JSON. Control characters and bidirectional marks are escaped, so that terminals can also
 // show the text safely.
 
+/// A JSON value. Numbers are integers.
 package enum JSON: Sendable, ExpressibleByDictionaryLiteral, ExpressibleByArrayLiteral {
     case null
     case flag(Bool)

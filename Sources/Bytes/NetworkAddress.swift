@@ -2,6 +2,7 @@
 // `::ffff:192.0.2.1` and `192.0.2.1` are the same. Accepts the same syntax as inet_pton without
 // calling it, because replicas must behave identically regardless of their C library.
 
+/// An IPv4 or IPv6 address.
 package struct NetworkAddress: Hashable, Sendable {
     let high: UInt64
     let low: UInt64
@@ -108,6 +109,7 @@ package struct NetworkAddress: Hashable, Sendable {
 /// A range of addresses with a common prefix, such as `10.0.0.0/8`, or a single address.
 package struct NetworkRange: Hashable, Sendable {
     private let address: NetworkAddress
+    /// The length of the prefix within the 128 bits: 104 for `10.0.0.0/8`.
     private let bits: Int
 
     /// Returns `nil` if the text is not a range.
@@ -120,12 +122,15 @@ package struct NetworkRange: Hashable, Sendable {
             bits = 128
             return
         }
-        // An IPv4 address is stored in the last 32 of the 128 bits. In IPv6 notation
-        // (`::ffff:10.0.0.0/104`), its prefix includes the 96 bits before them.
-        let firstBit = address.isIPv4 ? 96 : 0
-        let offset = parts[0].contains(":") ? 0 : firstBit
-        guard let bits = Int(parts[1]), firstBit - offset...128 - offset ~= bits else { return nil }
-        self.bits = bits + offset
+        // An IPv4 address is stored in the last 32 of the 128 bits, so its prefix must cover the 96
+        // bits before them. `10.0.0.0/8` omits these bits from its length; the same range in IPv6
+        // notation, `::ffff:10.0.0.0/104`, counts them.
+        let bitsMin = address.isIPv4 ? 96 : 0
+        let omittedBits = parts[0].contains(":") ? 0 : bitsMin
+        guard let bits = Int(parts[1]), bitsMin - omittedBits...128 - omittedBits ~= bits else {
+            return nil
+        }
+        self.bits = bits + omittedBits
     }
 
     package func contains(_ other: NetworkAddress) -> Bool {

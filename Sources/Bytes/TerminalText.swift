@@ -30,7 +30,8 @@ package enum TerminalText {
         return escaped
     }
 
-    /// Returns whether a character controls the terminal or is invisible. The zero-width joiner and
+    /// Returns whether a character is a control character, a line or paragraph separator, or a
+    /// Unicode format character (such as a bidirectional mark). The zero-width joiner and
     /// non-joiner are exempt, because some scripts and emoji need them.
     package static func isTerminalControl(_ scalar: Unicode.Scalar) -> Bool {
         if (0x20...0x7e).contains(scalar.value) { return false }

@@ -1,13 +1,19 @@
 // Normalizes the encoding and line endings of user-provided text files: configurations, keys and
-// lists of handles.
+// lists of session handles.
 //
-// In: bytes in UTF-8, or in UTF-16 with a byte order mark. Out: the same lines in UTF-8, each
-// ending with one LF, without byte order marks, trailing blanks and empty lines at the end. It must
-// never guess an encoding, and never include any of the text in an error: it may contain keys.
+// The input is UTF-8, or UTF-16 with a byte order mark; no other encoding is guessed. The output is
+// UTF-8, with one LF after each line. These are removed:
+//
+//   - a byte order mark at the start of a line,
+//   - spaces and tabs at the end of a line,
+//   - empty lines at the end of the text.
+//
+// Errors never quote the text, because it may contain keys.
 
 /// Converts text to one normal form, however it was saved.
 package enum UserText {
-    /// Normalizes `bytes` in place, because the input may be huge or contain keys.
+    /// Normalizes `bytes`. UTF-8 input is changed in place, because it may be huge or contain keys.
+    /// Does not check that the input is valid UTF-8.
     package static func normalize(_ bytes: inout [UInt8]) throws(UserTextError) {
         if let isBigEndian = isBigEndianUTF16(bytes) {
             bytes = try utf8(ofUTF16: bytes[2...], isBigEndian: isBigEndian)
@@ -18,7 +24,7 @@ package enum UserText {
         bytes = try lines.finish()
     }
 
-    /// Returns the normalized text.
+    /// Returns the normalized text. Also throws if it is not valid UTF-8.
     package static func string(_ bytes: consuming [UInt8]) throws(UserTextError) -> String {
         var normalized = bytes
         try normalize(&normalized)
