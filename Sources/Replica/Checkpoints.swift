@@ -1,27 +1,26 @@
-// Detects replicas that have diverged. State machines that applied the same entries have the same
-// digest (a hash of their state). A replica that diverges because of a bug, or a write after a
-// memory error, must stop serving clients. (`SessionMachine.scrub` detects memory errors in records
-// that are no longer written: it checks some records at each checkpoint.)
+// Detects replicas that have diverged, for example because of a bug or a memory error.
 //
-//   every replica   at each checkpoint (an entry whose index is a multiple of N): stores its digest
-//                   (`Checkpoints`) and sends it to the leader
-//   the leader      collects the digests of a checkpoint (`FingerprintTally`) and proposes them as
-//                   one command, the attestation (`Command.attest`)
-//   every replica   when it applies the attestation: if a majority of the voters share a digest
-//                   that is not its own, this replica has diverged and stops
+// State machines that applied the same entries have the same digest, a hash of their state. The
+// replicas compare digests at each checkpoint: an entry whose index is a multiple of an interval.
 //
-// Only a majority can declare a replica diverged; the leader alone cannot. Without a majority, as
-// when two replicas disagree, nothing is proposed and the driver is notified of the dispute. The
-// majority is assumed to be right: if a leader with a memory error sends its snapshot to a second
-// replica before the third reports, the two outvote the third. An attestation is itself an entry,
-// so N must be above 1: otherwise each attestation would trigger another and the group would never
-// be idle.
+//   1. Each replica stores its digest (this file) and sends it to the leader. A `Fingerprint` is a
+//      digest with the index of its checkpoint.
+//   2. The leader collects the digests (`FingerprintTally`). If a majority of the voters agree, it
+//      proposes the list of digests as a log command, the attestation.
+//   3. Each replica applies the attestation, and stops if the majority's digest is not its own.
+//
+// The leader alone cannot declare a replica diverged. If no digest has a majority, the leader
+// proposes nothing and reports a dispute to the server.
+//
+// Limitation: the majority is assumed to be right. If a corrupted leader sends its snapshot to a
+// second replica before the third reports, those two outvote the correct one.
 
 import RaftCore
 import SessionMachine
 
 /// The digests of this replica's state machine after the latest checkpoints.
 struct Checkpoints: Sendable {
+    /// The number of entries from one checkpoint to the next.
     private let interval: UInt64
     /// The log index of the next checkpoint.
     private(set) var next: LogIndex
@@ -32,6 +31,8 @@ struct Checkpoints: Sendable {
 
     /// Creates the history of a state machine that contains the entries up to `start`.
     init(interval: Int, from start: LogIndex) {
+        // An attestation is itself an entry. If every entry were a checkpoint, the group would
+        // never be idle.
         precondition(interval >= 2, "an attestation must not cause the next one")
         self.interval = UInt64(interval)
         next = Self.multiple(of: self.interval, above: start)
@@ -78,7 +79,8 @@ struct Checkpoints: Sendable {
 }
 
 extension Attestation {
-    /// The digest that a majority of the voters share; `nil` if there is none.
+    /// Returns the digest that a majority of the voters share; `nil` if there is none. Each of
+    /// `votes` is one node's digest, not a vote in an election.
     func majority(of membership: Membership) -> StateDigest? {
         let quorum = Quorum(membership)
         return votes.first { vote in

@@ -1,4 +1,4 @@
-// The limits of one group's queues, each with its reason.
+// The limits of one group's queues, digest comparisons and snapshots, each with its reason.
 
 package enum Limits {
     /// Maximum requests held while there is no leader; further requests get an overload error.
@@ -19,8 +19,8 @@ package enum Limits {
     /// them.
     package static let pendingWritesMax = 262_144
     /// A leader refuses new writes and session touches once its oldest proposal has waited for
-    /// `Tuning.pendingTicks / backlogTimeoutDivisor`. Later proposals wait longer, by the ratio of
-    /// arrival rate to commit rate. Up to a ratio of four, all are still answered in time.
+    /// `Tuning.pendingTicks / backlogTimeoutDivisor`. If writes arrive k times as fast as they
+    /// commit, the last accepted write waits k times that long. Up to k = 4, it does not time out.
     static let backlogTimeoutDivisor = 4
 
     /// Maximum checkpoint digests that a replica retains (see `Checkpoints`). Must cover the delay
@@ -34,16 +34,16 @@ package enum Limits {
     package static let attestTimeoutTicks = 40
     /// The memory that a log entry takes besides its payload.
     package static let entryOverheadBytes = 64
-    /// Maximum ratio of a snapshot's size to the log growth that triggers it. Snapshots therefore
-    /// write at most eight times as much as the log.
+    /// Maximum ratio of a snapshot's size to the log growth that triggers it. Apart from requested
+    /// ones, snapshots therefore write at most about eight times as much as the log.
     package static let snapshotCostRatio = 8
-    /// Every `regularSnapshotTicks` (a minute by default), the snapshot threshold drops to
-    /// `regularSnapshotBytes`. The log is held in memory, so only a busy group should accumulate
-    /// the full `Tuning.snapshotBytes`.
-    static let regularSnapshotTicks = 1_200
-    static let regularSnapshotBytes = 1024 * 1024
-    /// Ticks between the regular snapshots of successive groups, which are written one at a time.
-    static let regularSnapshotSpacing = 97
+    /// Ticks between two periodic checks for a snapshot; a minute by default. The log is held in
+    /// memory, so only a busy group should accumulate the full `Tuning.snapshotBytes`.
+    static let periodicSnapshotTicks = 1_200
+    /// The log growth that triggers a snapshot at a periodic check.
+    static let periodicSnapshotBytes = 1024 * 1024
+    /// Ticks between the periodic checks of successive groups, which write snapshots one at a time.
+    static let periodicSnapshotSpacing = 97
     /// Ticks to wait after an abandoned snapshot (usually due to a full disk) before creating
     /// another on request, such as for a follower.
     package static let snapshotRetryTicks = 100

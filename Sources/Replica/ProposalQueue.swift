@@ -1,12 +1,16 @@
-// Tracks writes on their way through the log. The writes of a turn (one batch of inputs, see
-// `Replica`) are queued and encoded once as the payload of one entry. Then they wait by log
-// position for their commit.
+// Tracks a leader's writes on their way through the log:
 //
-// Invariant: `pending` is ordered by log index. If an entry with a different term commits at a
-// pending index, the proposal has definitely failed. Until then its outcome is undecided, even if
-// it was overwritten in this node's log: another node may still have the entry, become leader and
-// commit it. So a re-elected leader can have two proposals from different terms pending at one
-// index.
+//   queued      waiting for the end of the turn (one batch of inputs, see `Replica`)
+//   proposing   encoded with other writes as one entry, and offered to the Raft core
+//   pending     in the log, waiting to be committed and applied
+//
+// Session validations wait here too if they need a log entry. A validation checks a session id that
+// a client presents (its `proof`). Its follow-up is the thing to log first: a touch, which restarts
+// the idle timeout; a misuse of the id; or only the current time.
+//
+// A pending proposal has failed once an entry of another term commits at its index. Being
+// overwritten in this node's log is not enough: another node may still have the entry, become
+// leader and commit it. So a re-elected leader can have two proposals pending at one index.
 
 import Bytes
 import RaftCore
@@ -18,8 +22,8 @@ struct Waiters: Sendable {
     var writes: [RequestToken] = []
     /// Validations that can be answered once the entry is applied.
     var validationsToAnswer: [(proof: SessionProof, token: RequestToken)] = []
-    /// Validations to repeat once the entry is applied, because its timestamp determines what else
-    /// must be logged.
+    /// Validations to repeat once the entry is applied, because its timestamp may end the session
+    /// or a grace period.
     var validationsToRestart: [(proof: SessionProof, token: RequestToken)] = []
 
     static let none = Waiters()
@@ -37,6 +41,7 @@ struct ProposalQueue: Sendable {
         /// Set when the core has accepted the proposal.
         var position: LogPosition
         var waiters: Waiters
+        /// The tick in which the entry was proposed.
         var tick: Int
     }
 
@@ -47,16 +52,22 @@ struct ProposalQueue: Sendable {
         var token: RequestToken
     }
 
+    /// Client writes, in order of arrival.
     private var queued: [(command: Command, token: RequestToken)] = []
     private var followUps: [QueuedFollowUp] = []
+    /// The replicas' state hashes, which the leader logs so that each replica can check its own.
     private var attestation: Attestation?
+    /// The first commands of a new cluster.
     private var bootstrapCommands: [Command] = []
+    /// Audit events that nodes report, such as a refused login.
     private var events: [SessionEvent] = []
+    /// Whether to propose an entry even without commands, for its timestamp.
     private var needsTimeEntry = false
-    /// Uncommitted proposals, ordered by log index, then by term.
+    /// Proposals that are not applied yet, ordered by log index, then by term.
     private var pending: [Pending] = []
     /// The batch that `nextProposal` returned last, until the Raft core accepts or refuses it.
     private var proposing: Pending?
+    /// The number of unanswered client writes in `pending`.
     private var pendingWrites = 0
     private var lastToken: UInt64 = 0
 
@@ -67,7 +78,7 @@ struct ProposalQueue: Sendable {
     /// Whether a proposal from `term` is waiting to commit. Earlier terms do not count, because a
     /// lost proposal may stay pending until the log grows past its index.
     func hasPending(in term: Term) -> Bool { oldestTick(in: term) != nil }
-    /// The tick of this leadership's oldest proposal that waits for its commit.
+    /// Returns the tick in which the oldest pending proposal of `term` was made.
     func oldestTick(in term: Term) -> Int? { pending.first { $0.position.term == term }?.tick }
 
     /// Adds a write. Returns `false` if too many are waiting.
@@ -100,7 +111,8 @@ struct ProposalQueue: Sendable {
     /// Requests an entry even without commands, so that its timestamp expires due records.
     mutating func enqueueTimeEntry() { needsTimeEntry = true }
 
-    /// Removes and returns the requests that a node queued before it stopped leading.
+    /// Removes and returns the queued requests, because this node can no longer propose them. Drops
+    /// the queued commands that no client requested.
     mutating func takeQueued() -> [(Request, RequestToken)] {
         var requests: [(Request, RequestToken)] = queued.map { (.write($0.command), $0.token) }
         requests += followUps.map { (.validate($0.proof), $0.token) }
@@ -134,6 +146,7 @@ struct ProposalQueue: Sendable {
         }
         queued.removeFirst(waiters.writes.count)
         var count = waiters.writes.count
+        // Follow-ups and internal commands come after all queued client writes.
         if queued.isEmpty {
             count += encodeFollowUps(into: &commands, &waiters)
             count += encodeInternalCommands(into: &commands)
@@ -149,9 +162,8 @@ struct ProposalQueue: Sendable {
         return (payload[...], token)
     }
 
-    /// Encodes one touch for all sessions whose use must be logged, and one command for all
-    /// misuses. Sessions whose expiration must be logged need only the time of the entry. Returns
-    /// the number of commands.
+    /// Encodes as many follow-ups as fit: one command for the touches, and one for the misuses. A
+    /// `logTime` follow-up needs only the entry's timestamp. Returns the number of commands.
     private mutating func encodeFollowUps(
         into commands: inout ByteWriter,
         _ waiters: inout Waiters

@@ -1,5 +1,6 @@
-// Decides what happens to a client's request. A leader accepts it unless a limit is reached, a
-// follower redirects it, and without a leader it waits in a queue (it is parked).
+// Decides what happens to a client's request. A leader accepts it unless a limit is reached, and a
+// follower redirects it. If there is no leader, or the leader is transferring its leadership, the
+// request waits in a queue (it is parked).
 
 import Bytes
 import RaftCore
@@ -35,7 +36,8 @@ extension Replica {
     ) {
         switch request {
         case .write(let submitted):
-            // Level 1 does not record the requesting user, so strip the user from the command.
+            // A command can be wrapped with its sender, for the audit log. The first cluster level
+            // (feature version) has no such wrapper, so strip it.
             let omitsRequester = machine.level == .first && submitted.level == .first
             let command = omitsRequester ? submitted.withoutAuditWrapper : submitted
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
@@ -51,8 +53,7 @@ extension Replica {
         }
     }
 
-    /// Whether more is committed than the state machine can keep up with: new writes would only
-    /// wait.
+    /// Whether too many committed entries are not applied yet. New writes would only wait.
     private var isApplyLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
 
     /// Checks whether commits are so slow that a new proposal would time out. Without this check,

@@ -95,7 +95,8 @@ extension Replica {
             if commandIndex < writeTokens.count {
                 effects.answer(writeTokens[commandIndex], .applied(outcome))
             }
-            // Stop if this replica's digest at the checkpoint differs from the majority's.
+            // Stop if this replica's digest at the checkpoint differs from the majority's. The loop
+            // may continue: `endTurn` discards all output of a stopped replica.
             if case .attest(let attestation) = command { stopIfDiverged(from: attestation) }
         }
     }
@@ -109,6 +110,7 @@ extension Replica {
         // timeout, or a misuse, such as an id from the wrong client. The entry has recorded it, so
         // answer from the new state.
         for (proof, token) in waiters.validationsToAnswer {
+            // The entry has counted this use, so do not count it again.
             let purpose = proof.purpose.withoutCountingUse
             let validation = machine.validate(proof, now: machine.time, purpose: purpose)
             // `validUntil` is nil because this answer needs no leader lease. The entry was proposed

@@ -1,10 +1,13 @@
 // Enforces and raises a group's `ClusterLevel`, the feature version that gates rolling upgrades.
-// The log must not contain a command that any member cannot apply. So a write that needs a higher
-// level is refused, and the level is only raised once every member has announced support in its
-// connection handshake. A disconnected member is assumed to support only level 1.
 //
-// A new cluster has no earlier release to roll back to, so its leaders raise the level
-// automatically.
+// Every member must be able to apply every command in the log. Therefore:
+//
+//   - A write that needs a higher level than the group's is refused.
+//   - The level is raised only if every member has announced support in its connection handshake.
+//     A disconnected member is assumed to support only level 1.
+//
+// Raising the level rules out a downgrade, so normally an operator does it. A new cluster has no
+// earlier release to roll back to, so its leaders raise the level automatically.
 
 package import Bytes
 package import RaftCore
@@ -39,14 +42,15 @@ extension Replica {
 
     /// Whether the cluster serves only local clients until a user is created.
     package var isClosed: Bool {
-        // Protected mode only applies early on: the other nodes may have started without this one
-        // and admitted all clients. Those clients have no user and must not be locked out.
+        // `machine.isClosed` is the replicated decision. Until that is logged, a new node follows
+        // its own setting, but only while it is starting up. The other nodes may have started
+        // without it and admitted remote clients, which have no user and must not be locked out.
         let isStartingUp = machine.isUnused || ticks < 10 * tuning.parkingTicks
         return machine.isClosed || isNewCluster && startsInProtectedMode && isStartingUp
     }
 
-    /// Raises the level of a new cluster as soon as all members are connected. Call this only on
-    /// the leader.
+    /// Raises the level of a new cluster once all members are connected and support it. If the
+    /// cluster serves only local clients, logs that too. Call this only on the leader.
     mutating func raiseLevelIfNew() {
         guard isNewCluster, machine.level < highestLevel, !raft.isTransferring,
             space != .exhausted

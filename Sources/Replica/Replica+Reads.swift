@@ -33,8 +33,9 @@ extension Replica {
         withMachine { $0.prefetch(sessions: handles) }
     }
 
-    /// Allows the client to read the state machine, or answers a validation. If something must be
-    /// logged first, adds it to the next entry.
+    /// Allows the client to read the state machine, or answers a session validation. A validation
+    /// may have to log something first: a use of the session, a misuse of its id, or the current
+    /// time. Then it waits for the next entry.
     private mutating func serve(
         _ waiting: WaitingRequest,
         until validUntil: Instant?,

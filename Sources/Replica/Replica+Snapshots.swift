@@ -6,14 +6,15 @@ package import RaftCore
 package import SessionMachine
 
 extension Replica {
-    /// Requests a snapshot if enough entries were applied since the last one.
+    /// Asks the driver to write a snapshot if one is due. A leader may postpone the snapshot if it
+    /// would compact entries that a follower still needs.
     mutating func startSnapshotIfDue(_ effects: inout ReplicaEffects) {
         let stored = raft.snapshot.position.index
         let stateBytes = machine.gauges.payloadBytes
         guard !isStopped,
-            snapshots.isDue(at: applied, stored: stored, stateBytes: stateBytes, in: ticks)
+            snapshots.isDue(at: applied, storedIndex: stored, stateBytes: stateBytes, in: ticks)
         else { return }
-        if snapshots.canWait(at: applied, stored: stored, stateBytes: stateBytes),
+        if snapshots.canWait(at: applied, storedIndex: stored, stateBytes: stateBytes),
             raft.strandsFollower(snapshotAt: applied)
         {
             return snapshots.postpone(in: ticks)
@@ -28,30 +29,30 @@ extension Replica {
             position: LogPosition(term: term, index: applied),
             membership: membership
         )
-        snapshots.started(at: applied)
+        snapshots.recordStarted(at: applied)
         effects.snapshotToWrite = SnapshotCapture(mark: mark, machine: machine)
     }
 
-    /// Requests a snapshot that covers the entry at `index`, which must be applied. `raft.snapshot`
-    /// advances once the snapshot is stored.
+    /// Requests a snapshot for a backup. It will cover the entry at `index`, which must be applied.
+    /// `raft.snapshot` advances once the snapshot is stored.
     package mutating func requestSnapshot(through index: LogIndex) {
         precondition(index <= applied)
         snapshots.request(through: index)
     }
 
     /// Requests a new snapshot, even at the same entry, because the newest is unreadable.
-    package mutating func snapshotLost() { snapshots.request() }
+    package mutating func snapshotLost() { snapshots.requestReplacement() }
 
     /// Records that `effects.snapshotToWrite` is durable, so the log up to it can be removed.
     package mutating func snapshotStored(_ mark: SnapshotMark) {
-        snapshots.stored()
+        snapshots.recordStored()
         raft.step(.snapshotStored(mark), into: &raftEffects)
     }
 
     /// Records that `effects.snapshotToWrite` was abandoned: it was superseded by a newer one
     /// from the leader, or the disk was full. The log stays. The next snapshot is created when it
-    /// is due, or after a pause if a follower needs one.
-    package mutating func snapshotAbandoned() { snapshots.abandoned(in: ticks) }
+    /// is due, or after a pause if a follower or a backup needs one.
+    package mutating func snapshotAbandoned() { snapshots.recordAbandoned(in: ticks) }
 
     /// Passes on a chunk of this node's snapshot that `effects.fetch` requested.
     package mutating func fetched(_ fetch: SnapshotFetch, _ chunk: FetchedChunk) {
@@ -88,8 +89,9 @@ extension Replica {
         machine = received.machine
         applied = mark.position.index
         committed = max(committed, applied)
-        snapshots.restored(at: applied)
+        snapshots.recordRestored(at: applied)
         checkpoints.restored(at: applied)
+        // The snapshot has no results of single writes. `.noLeader` means: not executed, so retry.
         let unknown = proposals.replaced(by: mark.position) { effects.answer($0, .noLeader) }
         for token in unknown { effects.answer(token, .unknown) }
         for waiting in barriers.takeAll() { handle(waiting, &effects) }

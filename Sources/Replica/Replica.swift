@@ -5,16 +5,21 @@
 // and then calls `endTurn`. That call packs the turn's writes into as few log entries as possible,
 // and returns the effects: messages to send, answers for clients, and work for the disk.
 //
-// While there is no leader, a request is parked. On the leader:
+// While there is no leader, a request waits in a queue (it is parked). On the leader:
 //
 //   - A write is queued until the turn ends, then proposed, and answered when it is applied.
 //   - A read waits at a barrier (Raft's ReadIndex) until a quorum or a lease confirms the leader.
 //   - A session validation is a read. If the session's idle deadline must be extended, the
 //     validation also queues a write, called a touch.
 //
-// This file: state, inputs and the turn. `+Admission`: which requests are accepted. `+Applying`:
-// committed entries. `+Divergence`: the comparison of replicas. `+Reads`: confirmed barriers.
-// `+Snapshots`: local and received snapshots. `+Level`: the cluster level.
+// This file has the state, the inputs and the turn. The extensions have the rest:
+//
+//   +Admission    accepts, redirects or parks requests
+//   +Applying     applies committed entries
+//   +Divergence   compares the state with that of the other replicas
+//   +Level        enforces and raises the cluster level (feature version)
+//   +Reads        serves reads and validations
+//   +Snapshots    creates and loads snapshots
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
 // confirmed and everything up to it is applied, read a clock, do I/O, or produce output once
@@ -74,6 +79,7 @@ package struct Replica: Sendable {
     var proposals = ProposalQueue()
     /// Reads that wait for their ReadIndex.
     var barriers = ReadBarriers()
+    /// Decides when to create a snapshot.
     var snapshots: SnapshotPolicy
     /// A received snapshot that Raft will restore at the end of the turn.
     var receivedSnapshot: SnapshotCapture?
@@ -323,7 +329,7 @@ package struct Replica: Sendable {
         effects.changes.append(contentsOf: raftEffects.changes)
         effects.fetch.append(contentsOf: raftEffects.fetch)
         effects.chunks.append(contentsOf: raftEffects.chunks)
-        if raftEffects.isSnapshotWanted { snapshots.request() }
+        if raftEffects.isSnapshotWanted { snapshots.requestReplacement() }
         if let batch = raftEffects.persist { effects.persist = batch }
         if let leadership = raftEffects.leadership { effects.leadership = leadership }
         if let membership = raftEffects.membership { effects.membership = membership }

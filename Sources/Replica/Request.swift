@@ -33,7 +33,9 @@ struct WaitingRequest: Sendable {
 
 /// The presented session id, and the purpose of the validation.
 package struct SessionProof: Sendable {
+    /// The part of the id that names the session.
     package var handle: SessionHandle
+    /// The hash of the id's other part, the secret.
     package var digest: SecretDigest
     package var purpose: ValidatePurpose
     /// The client that presented the id.
@@ -70,7 +72,7 @@ package enum Answer: Sendable {
     case noLeader
     /// Too many requests are waiting; nothing was done.
     case overloaded
-    /// This node's disk is full; nothing was done.
+    /// This node's disk has too little free space for the request; nothing was done.
     case noSpace
     /// This node's memory is full, and the command would add to the state; nothing was done.
     case noMemory
@@ -78,6 +80,7 @@ package enum Answer: Sendable {
     case levelTooLow(needed: ClusterLevel)
     /// The level was not raised: these members do not support it, or have no link to the leader.
     case levelUnsupported(by: [NodeID])
-    /// The write was proposed, but not committed in time: it may or may not take effect.
+    /// The write was proposed, but it timed out or a snapshot replaced its entry. It may or may not
+    /// take effect.
     case unknown
 }

@@ -1,119 +1,168 @@
-// Decides when to create a snapshot: once the log has grown by enough entries or bytes, both in
-// absolute terms and relative to the snapshot's size, and never while a snapshot is being stored.
-// Growth is measured from the last snapshot, not from startup, so frequent restarts cannot make the
-// log grow forever.
+// Decides when a replica creates a snapshot of its state machine, so that it can compact its log.
 //
-// A snapshot compacts the log. A leader therefore postpones the snapshot while a follower needs
-// those entries, but only until the log is as large as the state. Any follower that can catch up at
-// all can receive a snapshot before the log grows that much.
+// A snapshot is due in two cases:
+//
+//   - It was requested: a backup needs it, or the newest snapshot is unusable.
+//   - The log has grown enough since the last snapshot (see `isDue`). After a restart, growth still
+//     counts from that snapshot, so frequent restarts cannot make the log grow forever.
+//
+// A leader may postpone a due snapshot while a slow follower needs the log (see `canWait`).
+//
+// The server writes one snapshot of a group at a time, in the background. Each `recordStarted` is
+// followed by `recordStored`, or by `recordAbandoned` if, for example, the disk is full.
 
 import RaftCore
 
-/// The number of entries and bytes applied since the last snapshot.
+/// Decides when a replica creates its next snapshot.
 struct SnapshotPolicy: Sendable {
-    private let entriesMax: Int
-    private let bytesMax: Int
-    /// This group's tick within each period of `Limits.regularSnapshotTicks`.
-    private let phase: Int
-    /// The entry of the last snapshot that was started (even if abandoned later) or loaded.
-    private var lastSnapshotIndex: LogIndex
-    /// Payload bytes applied since `lastSnapshotIndex`.
-    private var bytes = 0
-    /// Whether the driver is storing a snapshot.
+    /// The log growth, in entries, that triggers a snapshot.
+    private let entriesThreshold: Int
+    /// The log growth, in payload bytes, that triggers a snapshot.
+    private let bytesThreshold: Int
+    /// The tick within each period at which this group does its periodic check (see `isDue`).
+    private let periodicCheckOffset: Int
+
+    /// The entry from which log growth is measured: the last entry of the latest snapshot that was
+    /// loaded or started, even if it was abandoned later.
+    private var baseIndex: LogIndex
+    /// The payload bytes applied since `baseIndex`.
+    private var appliedBytes = 0
+
+    /// Whether a snapshot was started and is neither stored nor abandoned yet.
     private var isStoring = false
-    /// Whether the last snapshot is unusable: then the next one is due at once.
-    private var isRequested = false
-    /// The entry that a requested snapshot must cover.
+    /// Whether the newest snapshot is unusable, and no replacement has been started.
+    private var needsReplacement = false
+    /// The highest entry that a backup has asked a snapshot to cover.
     private var requestedThrough = LogIndex.zero
-    /// After an abandoned snapshot, the tick before which a requested snapshot is not retried. 0 if
-    /// no snapshot was abandoned since the last one was stored.
-    private var retryTick = 0
-    /// The last tick in which a follower needed the log.
+    /// The first tick in which a request is served after an abandoned snapshot. `nil` if no
+    /// snapshot was abandoned since the last one was stored.
+    private var retryTick: Int?
+    /// The last tick in which the snapshot was postponed for a follower.
     private var postponedTick: Int?
 
+    /// Creates the policy of a replica whose newest snapshot ends at the entry `start`.
     init(tuning: Tuning, from start: LogIndex, group: GroupID = GroupID(0)) {
         precondition(tuning.snapshotEntries >= 1)
         precondition(tuning.snapshotBytes >= 1)
-        entriesMax = tuning.snapshotEntries
-        bytesMax = tuning.snapshotBytes
-        phase = Int(group.rawValue) * Limits.regularSnapshotSpacing % Limits.regularSnapshotTicks
-        lastSnapshotIndex = start
+        entriesThreshold = tuning.snapshotEntries
+        bytesThreshold = tuning.snapshotBytes
+        // Stagger the groups, because a node writes their snapshots one at a time.
+        periodicCheckOffset =
+            Int(group.rawValue) * Limits.periodicSnapshotSpacing % Limits.periodicSnapshotTicks
+        baseIndex = start
     }
 
-    /// Counts the payload of an applied entry.
-    mutating func recordApplied(bytes count: Int) { bytes += count }
+    // MARK: Decisions
 
-    /// Whether to create a snapshot in `tick`. `stored` is the entry of the newest durable
-    /// snapshot, `stateBytes` the size of a new one.
+    /// Returns whether a snapshot is due.
+    ///
+    /// - Parameters:
+    ///   - applied: The last applied entry.
+    ///   - storedIndex: The last entry of the newest durable snapshot.
+    ///   - stateBytes: The size of the state, and so roughly that of a new snapshot.
+    ///   - tick: The current tick.
+    /// - Returns: `true` if a snapshot was requested or the log has grown enough.
     func isDue(
         at applied: LogIndex,
-        stored: LogIndex,
+        storedIndex: LogIndex,
         stateBytes: Int,
         in tick: Int
     ) -> Bool {
         guard !isStoring else { return false }
-        if isRequested(stored: stored), tick >= retryTick { return true }
-        // Checking the followers walks the trailing entries of the log: once a tick is enough.
+
+        // A request does not depend on log growth. It waits only after an abandoned snapshot.
+        let mayRetry = retryTick.map { tick >= $0 } ?? true
+        if hasOpenRequest(storedIndex: storedIndex), mayRetry { return true }
+
+        // Already postponed in this tick. The caller's check for slow followers is expensive, so do
+        // not make it repeat that check.
         guard tick != postponedTick else { return false }
-        let entries = applied.distance(from: lastSnapshotIndex)
-        let isRegular = tick > 0 && tick % Limits.regularSnapshotTicks == phase
-        let bytesThreshold = isRegular ? min(bytesMax, Limits.regularSnapshotBytes) : bytesMax
-        guard entries >= entriesMax || (bytes >= bytesThreshold && entries > 0) else {
+
+        // The log is kept in memory. A periodic check, by default once a minute, uses a lower byte
+        // threshold so that quiet groups free their log too.
+        let isPeriodicCheck = tick > 0 && tick % Limits.periodicSnapshotTicks == periodicCheckOffset
+        let bytesNeeded =
+            isPeriodicCheck ? min(bytesThreshold, Limits.periodicSnapshotBytes) : bytesThreshold
+        let entries = applied.distance(from: baseIndex)
+        guard entries >= entriesThreshold || (appliedBytes >= bytesNeeded && entries > 0) else {
             return false
         }
+
+        // A snapshot writes the whole state. Do not rewrite a large state to free a small log.
         return logBytes(at: applied) >= stateBytes / Limits.snapshotCostRatio
     }
 
-    /// Whether a due snapshot can wait for a follower that needs the log. `false` after an
-    /// abandoned snapshot, because the log is then longer than `logBytes` reports.
-    func canWait(at applied: LogIndex, stored: LogIndex, stateBytes: Int) -> Bool {
-        !isRequested(stored: stored) && retryTick == 0 && logBytes(at: applied) < stateBytes
+    /// Returns whether a due snapshot may be postponed for a follower that still needs the log.
+    /// The parameters are those of `isDue`.
+    ///
+    /// Without the wait, a slow follower could finish loading one snapshot only to need the next.
+    func canWait(at applied: LogIndex, storedIndex: LogIndex, stateBytes: Int) -> Bool {
+        guard !hasOpenRequest(storedIndex: storedIndex) else { return false }
+        // After an abandoned snapshot, the log is longer than `logBytes` reports.
+        guard retryTick == nil else { return false }
+        // If the log grows by the size of the state while one snapshot is sent, the follower is
+        // slower than the writes. Waiting longer cannot help, and the log would fill the memory.
+        return logBytes(at: applied) < stateBytes
     }
 
-    private func isRequested(stored: LogIndex) -> Bool { isRequested || stored < requestedThrough }
+    private func hasOpenRequest(storedIndex: LogIndex) -> Bool {
+        needsReplacement || storedIndex < requestedThrough
+    }
 
-    /// The memory used by the log since the last snapshot.
+    /// Estimates the memory that the entries after `baseIndex` use.
     private func logBytes(at applied: LogIndex) -> Int {
-        bytes + applied.distance(from: lastSnapshotIndex) * Limits.entryOverheadBytes
+        appliedBytes + applied.distance(from: baseIndex) * Limits.entryOverheadBytes
+    }
+
+    // MARK: Requests
+
+    /// Requests a snapshot because the newest one is unusable. The request ends when a snapshot is
+    /// started, even if that snapshot is abandoned later.
+    mutating func requestReplacement() { needsReplacement = true }
+
+    /// Requests a snapshot that covers the entry at `index`, for a backup. The request stays open
+    /// until such a snapshot is stored.
+    mutating func request(through index: LogIndex) {
+        requestedThrough = max(requestedThrough, index)
     }
 
     /// Postpones the snapshot until the next tick, because a follower needs the log.
     mutating func postpone(in tick: Int) { postponedTick = tick }
 
+    // MARK: Events
+
+    /// Counts the payload of an applied entry.
+    mutating func recordApplied(bytes count: Int) { appliedBytes += count }
+
     /// Records that a snapshot at `applied` was started.
-    mutating func started(at applied: LogIndex) {
+    mutating func recordStarted(at applied: LogIndex) {
         precondition(!isStoring, "one snapshot at a time")
         isStoring = true
-        isRequested = false
-        restart(from: applied)
+        needsReplacement = false
+        measureGrowth(from: applied)
     }
 
-    /// Requests a snapshot regardless of log growth.
-    mutating func request() { isRequested = true }
-
-    mutating func request(through index: LogIndex) {
-        requestedThrough = max(requestedThrough, index)
-    }
-
-    /// Records that the snapshot is stored, so the disk has free space.
-    mutating func stored() {
+    /// Records that the started snapshot is durable. Ends the delay after an abandoned one.
+    mutating func recordStored() {
         isStoring = false
-        retryTick = 0
+        retryTick = nil
     }
 
-    /// Records that the driver abandoned the snapshot in `tick`. The counters stay reset and
-    /// requested snapshots are delayed, so that retries do not keep filling the disk.
-    mutating func abandoned(in tick: Int) {
+    /// Records that the started snapshot was abandoned in `tick`.
+    ///
+    /// An immediate retry would probably fill the disk again. So growth still counts from the
+    /// abandoned snapshot, and requests wait for `Limits.snapshotRetryTicks`.
+    mutating func recordAbandoned(in tick: Int) {
         isStoring = false
         retryTick = tick + Limits.snapshotRetryTicks
     }
 
-    /// Resets the counters after a received snapshot was loaded. Leaves `isStoring` unchanged: the
-    /// driver still reports the result of a local snapshot in progress.
-    mutating func restored(at index: LogIndex) { restart(from: index) }
+    /// Records that a snapshot from the leader was loaded. Leaves `isStoring` unchanged: a local
+    /// snapshot in progress still ends with `recordStored` or `recordAbandoned`.
+    mutating func recordRestored(at index: LogIndex) { measureGrowth(from: index) }
 
-    private mutating func restart(from index: LogIndex) {
-        lastSnapshotIndex = index
-        bytes = 0
+    private mutating func measureGrowth(from index: LogIndex) {
+        baseIndex = index
+        appliedBytes = 0
     }
 }

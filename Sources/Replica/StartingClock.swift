@@ -2,9 +2,10 @@
 // of UTC, reset by a dead battery, or not yet synchronized. A wrong timestamp in the log can end
 // sessions permanently, so nodes exchange their host times when they connect:
 //
-//     unsettled   the earliest known time is used, this host's included
-//     settled     a majority of hosts agree on a time. Later reports are ignored, so no peer can
-//                 change the time afterwards
+//   - Until a majority of the hosts agree, the earliest known time is used, this host's included.
+//     A time that is too early ends no session.
+//   - Once a majority agrees, the time is settled. Later reports are ignored, so no peer can change
+//     the time afterwards.
 //
 // The code is pure: clock readings are inputs.
 

@@ -1,19 +1,24 @@
-// Provides the timestamps that a leader logs. Logged time never goes back and expiration is
-// permanent, so a host clock that briefly jumps a month ahead would end every session. This clock
-// therefore follows elapsed time and converges gradually on the host's clock:
+// Provides the timestamps that a leader logs.
 //
-//     host's clock ahead      it runs at twice the speed until it has caught up
-//     host's clock behind     it stops until the host's clock has caught up
+// Logged time never goes back and expiration is permanent. So if the host's clock were used
+// directly, a brief jump a month ahead would end every session.
 //
-// A wrong host clock thus ends sessions early by no more than the duration of the fault. These
-// rules apply once the clock is steady: its time has been logged, or a majority has agreed on the
-// time (`StartingClock`). Until then it can jump freely. If the majority disagrees with the
-// host's clock, this clock follows the majority until the host's clock is corrected. The code
-// is pure: clock readings are inputs.
+// This clock has a target: normally the host's time. If a majority of the nodes agree on another
+// time at startup (`StartingClock`), that time is the target until the host's clock is corrected.
+//
+// At first the clock jumps to its target. It becomes steady once a majority agrees on the time, or
+// its node leads a group and so logs the time. From then on it converges gradually:
+//
+//   - If the target is ahead, the clock runs at double speed. It gains one second per second, so a
+//     wrong host clock ends sessions early by at most the duration of the fault.
+//   - If the target is behind, the clock stops until the target has caught up.
+//
+// The code is pure: clock readings are inputs.
 
 package import RaftCore
 package import SessionMachine
 
+/// A time of day that, once steady, neither goes back nor follows jumps of the host's clock.
 package struct SteadyClock {
     /// Clocks that differ by less than this are considered to agree. The tolerance is far above
     /// network delays, yet small compared with a session's lifetime.
@@ -22,9 +27,11 @@ package struct SteadyClock {
     package private(set) var time: MachineTime
     /// The time that this clock converges on, as of the last reading.
     private var target: MachineTime
+    /// The monotonic time of the last reading.
     private var readAt: Instant
     private var startingClock = StartingClock()
-    /// The cluster's time and when it was determined; `nil` while following the host's clock.
+    /// The time that `startingClock` chose from the nodes' reports, and when. `nil` while the
+    /// target is the host's time.
     private var clusterTime: (time: MachineTime, at: Instant)?
     /// Whether the clock no longer jumps.
     package private(set) var isSteady = false
@@ -53,7 +60,8 @@ package struct SteadyClock {
         time = max(time, min(target, limit))
     }
 
-    /// The time to follow.
+    /// Returns the time to follow. Switches back to the host's clock once that agrees with
+    /// `clusterTime`.
     private mutating func targetTime(wall: MachineTime, at now: Instant) -> MachineTime {
         guard let clusterTime else { return wall }
         let elapsed = now.milliseconds(since: clusterTime.at)

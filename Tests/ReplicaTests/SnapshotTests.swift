@@ -114,32 +114,32 @@ struct SnapshotTests {
         var tuning = Tuning(parkingTicks: 1, pendingTicks: 1)
         tuning.snapshotEntries = 4
         var policy = SnapshotPolicy(tuning: tuning, from: LogIndex(7))
-        #expect(!policy.isDue(at: LogIndex(10), stored: .zero, stateBytes: 0, in: 0))
-        #expect(policy.isDue(at: LogIndex(11), stored: .zero, stateBytes: 0, in: 0))
-        policy.started(at: LogIndex(11))
-        #expect(!policy.isDue(at: LogIndex(50), stored: .zero, stateBytes: 0, in: 0))
-        policy.stored()
-        #expect(policy.isDue(at: LogIndex(15), stored: .zero, stateBytes: 0, in: 0))
-        policy.restored(at: LogIndex(40))
-        #expect(!policy.isDue(at: LogIndex(43), stored: .zero, stateBytes: 0, in: 0))
-        #expect(policy.isDue(at: LogIndex(44), stored: .zero, stateBytes: 0, in: 0))
+        #expect(!policy.isDue(at: LogIndex(10), storedIndex: .zero, stateBytes: 0, in: 0))
+        #expect(policy.isDue(at: LogIndex(11), storedIndex: .zero, stateBytes: 0, in: 0))
+        policy.recordStarted(at: LogIndex(11))
+        #expect(!policy.isDue(at: LogIndex(50), storedIndex: .zero, stateBytes: 0, in: 0))
+        policy.recordStored()
+        #expect(policy.isDue(at: LogIndex(15), storedIndex: .zero, stateBytes: 0, in: 0))
+        policy.recordRestored(at: LogIndex(40))
+        #expect(!policy.isDue(at: LogIndex(43), storedIndex: .zero, stateBytes: 0, in: 0))
+        #expect(policy.isDue(at: LogIndex(44), storedIndex: .zero, stateBytes: 0, in: 0))
         tuning.snapshotBytes = 100
         policy = SnapshotPolicy(tuning: tuning, from: .zero)
         policy.recordApplied(bytes: 100)
-        #expect(policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: 0, in: 0))
+        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: 0))
         // A log of 164 bytes, overhead included, does not justify a snapshot of more than eight
         // times the size.
-        #expect(policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: 8 * 164, in: 0))
-        #expect(!policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: 8 * 165, in: 0))
+        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 8 * 164, in: 0))
+        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 8 * 165, in: 0))
     }
 
     @Test
     func aShortLogIsReplacedOnceAMinuteIfThatIsWorthIt() {
         var policy = SnapshotPolicy(tuning: Tuning(parkingTicks: 1, pendingTicks: 1), from: .zero)
-        let (minute, enough) = (Limits.regularSnapshotTicks, Limits.regularSnapshotBytes)
+        let (minute, enough) = (Limits.periodicSnapshotTicks, Limits.periodicSnapshotBytes)
         func dueTicks(stateBytes: Int) -> [Int] {
             (0...2 * minute).filter {
-                policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: stateBytes, in: $0)
+                policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: stateBytes, in: $0)
             }
         }
         policy.recordApplied(bytes: enough - 1)
@@ -154,20 +154,20 @@ struct SnapshotTests {
         var policy = SnapshotPolicy(tuning: Tuning(parkingTicks: 1, pendingTicks: 1), from: .zero)
         let entry = LogIndex(5)
         func isDue(stored: UInt64, in tick: Int = 0) -> Bool {
-            policy.isDue(at: LogIndex(6), stored: LogIndex(stored), stateBytes: 0, in: tick)
+            policy.isDue(at: LogIndex(6), storedIndex: LogIndex(stored), stateBytes: 0, in: tick)
         }
         #expect(!isDue(stored: 3))
         policy.request(through: entry)
         policy.request(through: LogIndex(2))
         #expect(isDue(stored: 4))
         #expect(!isDue(stored: 5))
-        policy.started(at: entry)
+        policy.recordStarted(at: entry)
         #expect(!isDue(stored: 4), "one is being stored")
-        policy.abandoned(in: 7)
+        policy.recordAbandoned(in: 7)
         #expect(!isDue(stored: 4, in: 7), "it pauses")
         #expect(isDue(stored: 4, in: 7 + Limits.snapshotRetryTicks))
-        policy.started(at: entry)
-        policy.stored()
+        policy.recordStarted(at: entry)
+        policy.recordStored()
         #expect(!isDue(stored: 5))
     }
 
@@ -176,17 +176,17 @@ struct SnapshotTests {
         var policy = SnapshotPolicy(tuning: Tuning(parkingTicks: 1, pendingTicks: 1), from: .zero)
         let (one, size) = (LogIndex(1), 10 * Limits.entryOverheadBytes)
         func canWait(at applied: LogIndex) -> Bool {
-            policy.canWait(at: applied, stored: .zero, stateBytes: size)
+            policy.canWait(at: applied, storedIndex: .zero, stateBytes: size)
         }
         #expect(canWait(at: LogIndex(9)))
         #expect(!canWait(at: LogIndex(10)), "the log is as large as the state")
-        policy.started(at: one)
-        policy.abandoned(in: 7)
+        policy.recordStarted(at: one)
+        policy.recordAbandoned(in: 7)
         #expect(!canWait(at: one), "the entries before the abandoned snapshot are in the log, too")
-        policy.started(at: one)
-        policy.stored()
+        policy.recordStarted(at: one)
+        policy.recordStored()
         #expect(canWait(at: one))
-        policy.request()
+        policy.requestReplacement()
         #expect(!canWait(at: one))
     }
 
@@ -195,18 +195,18 @@ struct SnapshotTests {
         var tuning = Tuning(parkingTicks: 1, pendingTicks: 1)
         tuning.snapshotEntries = 1_000
         var policy = SnapshotPolicy(tuning: tuning, from: .zero)
-        policy.request()
-        #expect(policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: 0, in: 5))
-        policy.started(at: LogIndex(1))
-        policy.abandoned(in: 7)
+        policy.requestReplacement()
+        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: 5))
+        policy.recordStarted(at: LogIndex(1))
+        policy.recordAbandoned(in: 7)
         // There is no request for it now.
-        #expect(!policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: 0, in: 1_000))
-        policy.request()
+        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: 1_000))
+        policy.requestReplacement()
         let rest = 7 + Limits.snapshotRetryTicks
-        #expect(!policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: 0, in: rest - 1))
+        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: rest - 1))
         let late = LogIndex(1_001)
-        #expect(policy.isDue(at: late, stored: .zero, stateBytes: 0, in: rest - 1))
-        #expect(policy.isDue(at: LogIndex(1), stored: .zero, stateBytes: 0, in: rest))
+        #expect(policy.isDue(at: late, storedIndex: .zero, stateBytes: 0, in: rest - 1))
+        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: rest))
     }
 
     @Test
