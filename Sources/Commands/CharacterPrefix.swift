@@ -2,8 +2,8 @@
 // clients that decode replies.
 
 extension ArraySlice<UInt8> {
-    /// Returns at most the first `count` bytes, without splitting a UTF-8 character. Invalid UTF-8
-    /// is truncated at `count`.
+    /// Returns at most the first `count` bytes, without splitting a UTF-8 character. If invalid
+    /// UTF-8 has no character boundary near `count`, cuts at `count`.
     func prefix(utf8Bytes count: Int) -> ArraySlice<UInt8> {
         guard self.count > count else { return self }
         let end = startIndex + count

@@ -2,21 +2,22 @@
 
 import HoldfastWire
 
-/// The permission that a command requires if the cluster has users.
+/// Who may send a command if the cluster has users. `UserRole.allows` checks it: an operator may
+/// send every command except those for nodes.
 package enum Access: Sendable {
-    /// No authentication required, so that clients can log in.
+    /// Any client, even before it has logged in.
     case anyone
     /// Every user.
     case user
-    /// Users that only validate sessions.
+    /// Users that only validate sessions, and applications.
     case checker
     /// Applications, which use sessions and values.
     case app
     /// Users that monitor the cluster.
     case monitor
-    /// Users that change the cluster, or copy all its data.
+    /// Only operators: the command changes the cluster or copies all its data.
     case admin
-    /// Other nodes.
+    /// Only other nodes.
     case node
 
     /// Whether the command is accepted on the cluster port only.
@@ -36,7 +37,9 @@ package struct CommandSpec: Sendable {
     /// least N.
     package let arity: Int
     package let access: Access
-    /// The Redis flags that COMMAND INFO reports, such as `write` or `denyoom`.
+    /// The flags that COMMAND INFO reports. As in Redis, `write` means that the command may modify
+    /// data, and `denyoom` that it may use more memory. `noauth` (in Redis, `no_auth`) means that
+    /// it needs no login.
     package let flags: [String]
     /// The key positions; all zero if the command has no keys.
     package let keys: Keys
@@ -49,7 +52,7 @@ package struct CommandSpec: Sendable {
     package internal(set) var subcommands: [CommandSpec]
     /// Parses a request into an operation; `nil` if the command needs a subcommand.
     let parser: Parser?
-    /// The reply if the key is too long or the session id is malformed, so that it cannot exist;
+    /// The reply for a key or session id that cannot exist because it is too long or malformed.
     /// `nil` to send an error instead.
     let absentReply: AbsentReply?
     private let packedName: CommandName?
@@ -101,7 +104,8 @@ package struct CommandSpec: Sendable {
         return subcommands.first { $0.packedName == packedName }
     }
 
-    /// Returns the command's `HELP` subcommand, which replies as in Redis.
+    /// Returns the command's `HELP` subcommand, which lists the names of the subcommands. `path` is
+    /// the command's full name, such as `HOLDFAST POLICY`.
     func help(_ path: String) -> CommandSpec {
         let names = subcommands.map { $0.name.uppercased() }
         let lines =

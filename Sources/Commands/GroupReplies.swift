@@ -1,6 +1,7 @@
-// Merges the replies of all groups into one, for policies (stored in every group) and events
-// (specific to each group). In: the replies that `ReplyWriter` wrote, in the order of the groups.
-// Out: the merged reply; `nil` if one of them is malformed.
+// Merges the replies of all shard groups into one reply for the client.
+//
+// Every group stores every policy, but has its own events. Each function takes `parts`, one reply
+// per group in the order of the groups, and returns `nil` if a part is malformed.
 
 package import HoldfastWire
 import SessionMachine

@@ -5,9 +5,15 @@
 //   keyed        one shard group: a write (through the log), a read, or a validation
 //   multiGroup   several groups: a command with many keys, DBSIZE, SCAN
 //
-// In: `RequestReader`. Out: the server routes the operation by its slot, and `ReplyWriter` encodes
-// the reply. Operations contain no secrets, except the ids that CREATE and ROTATE return, the old
-// id of a ROTATE, and the password of an AUTH or HELLO.
+// `RequestReader` creates an operation, the server routes and executes it, and `ReplyWriter`
+// encodes the reply.
+//
+// A session id consists of a handle, which names the session, and a secret. An operation normally
+// has only the secret's hash, the digest. It contains plain secrets in three cases:
+//
+//   - SESSION CREATE: the new id, for the reply.
+//   - SESSION ROTATE: the old and the new id, for the reply.
+//   - AUTH and HELLO: the password.
 
 package import Bytes
 package import HoldfastWire
@@ -89,7 +95,7 @@ package enum ReadAction: Sendable {
     case length(Key)
     case type(Key)
     case timeToLive(Key, TimeUnit)
-    /// `SESSION LIST`.
+    /// `SESSION LIST`: the sessions of one subject (user).
     case sessionsOfSubject([UInt8])
     /// DBSIZE of one group.
     case keyCount
@@ -120,6 +126,7 @@ package struct ValidateAction: Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest
     package var purpose: ValidatePurpose
+    /// The address and user agent of the client that presented the id.
     package var client = ClientInfo()
     package var fields: FieldSelection
     package var reply: ValidateReply
@@ -150,6 +157,7 @@ package enum MultiGroupOperation: Sendable {
     case policy(PolicyCommand)
     /// Returns at most `count` events of each group.
     case events(EventCursor, count: Int, includesAdminEvents: Bool)
+    /// `HOLDFAST UPGRADE FINALIZE`: raises the feature version of every group.
     case raiseLevel(ClusterLevel)
     case users(UsersRequest)
 

@@ -1,6 +1,6 @@
 // Refuses transactions. MULTI is not supported, but most clients send the commands after it without
 // waiting for its reply. They must not be executed one by one, so they are refused until EXEC or
-// DISCARD.
+// DISCARD. RESET and QUIT also end the transaction.
 
 package import HoldfastWire
 

@@ -1,5 +1,9 @@
-// Encodes one group's part of a multi-group reply: policies, users and events. The node that
-// received the request merges the parts.
+// Encodes the policies, users and events of one shard group as RESP.
+//
+// For policies and events, the node that received the request asks every group and merges the
+// replies (`GroupReplies`). Only the first group stores users.
+//
+// `map(n)` and `array(n)` write only a header: exactly n pairs or elements must follow.
 
 import HoldfastWire
 import SessionMachine

@@ -17,7 +17,7 @@ extension ReplyWriter {
     /// which one the command expects.
     package mutating func writeOutcome(_ outcome: Outcome, as format: ReplyFormat) {
         switch outcome {
-        // Redis commands. Other commands with such simple results share these outcomes.
+        // Simple results, of Redis commands and some others.
         case .ok:
             if case .oneOrZero = format { integer(1) } else { status("OK") }
         case .notStored:
@@ -93,7 +93,7 @@ extension ReplyWriter {
 
     // MARK: Failures
 
-    /// Writes the error for a write that lost to a concurrent change of a policy or a session.
+    /// Writes the error for a write whose session version or policy revision is out of date.
     private mutating func writeConflict(with storedVersion: UInt64, as format: ReplyFormat) {
         if case .okOrPolicyConflict = format {
             error("CONFLICT the policy already has revision \(storedVersion); use a higher one")

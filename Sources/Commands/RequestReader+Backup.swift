@@ -6,7 +6,8 @@
 //
 // CUT ensures that the shard group has a current snapshot, and returns the term and index that
 // identify it. READ downloads that snapshot in chunks. The tag identifies the snapshot's file, so
-// that a download does not mix two files: a later one at the same path may have another key.
+// that a download does not mix two files: a later file of the same snapshot may be encrypted with
+// another key.
 
 import HoldfastWire
 

@@ -1,7 +1,7 @@
 // Parses `SESSION GET`, `SET`, `UNSET` and `TAKE`, which read and write the fields of a session.
 //
-// Options precede the fields, and each is recognized at most once. So the first field can be named
-// `REQ` or `IFVERSION` only if the request has already used that option.
+// Options precede the fields, and each is recognized at most once. So if the first field has the
+// name of one of the command's options, send that option before it.
 //
 // `IFVERSION` makes a write conditional on the session's version; 0 means any. `REQ` is a request
 // number that the session remembers, so that a retry is not applied twice.

@@ -1,6 +1,8 @@
-// Parses `SESSION LOCK` and `UNLOCK`. A lock request never blocks its connection: a caller that
-// wants a place in the queue sends a request number, and repeats the request with it until it gets
-// the lock or gives up.
+// Parses `SESSION LOCK` and `UNLOCK`.
+//
+// LOCK never blocks its connection. To queue for the lock, a caller sends a request number (`REQ`)
+// and `WAIT`, and repeats that request until it gets the lock or gives up. The holder gets a
+// fencing number, which it passes to UNLOCK.
 
 import HoldfastWire
 import SessionMachine

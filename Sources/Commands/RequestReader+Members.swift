@@ -7,9 +7,10 @@
 
 import HoldfastWire
 
-/// A membership command. The numbers are checked only against the range of their type.
+/// A membership command. The parser does not check that the group or the node exists.
 package enum MembersCommand: Hashable, Sendable {
     case list
+    /// `contact` is the address of the new node.
     case add(group: UInt16, id: UInt64, contact: [UInt8], NewMemberRole)
     case promote(group: UInt16, id: UInt64)
     case remove(group: UInt16, id: UInt64)

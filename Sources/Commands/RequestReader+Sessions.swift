@@ -1,5 +1,9 @@
-// Parses the `SESSION` commands. Session ids are split here: the operation carries the 128-bit
-// handle and only a digest of the secret.
+// Parses `SESSION CREATE`, `VALIDATE`, `RENEW`, `REVOKE`, `REVOKEALL` and `LIST`, and the arguments
+// that other `SESSION` commands share with them.
+//
+// A session id consists of a handle, which names the session, and a secret. The state machine gets
+// the handle and only a hash of the secret, the digest. A session's subject is the user that it
+// belongs to. The subject determines the hash slot, and the handle contains that slot.
 
 import Bytes
 import HoldfastWire
@@ -87,6 +91,7 @@ extension RequestReader {
         throw .syntax
     }
 
+    /// Reads pairs of a field name and a value, from `start` to the end of the request.
     func fields(
         _ frame: RequestFrame,
         from start: Int
@@ -205,6 +210,7 @@ extension RequestReader {
         return .keyed(slot: slot(frame, 2), action: .write(.revokeAll(revoke), .revokedCount))
     }
 
+    /// `SESSION LIST subject`
     func list(_ frame: RequestFrame) throws(RequestError) -> Operation {
         let subject = try subject(frame)
         return .keyed(slot: slot(frame, 2), action: .read(.sessionsOfSubject(subject)))
@@ -268,12 +274,15 @@ extension RequestReader {
         return level
     }
 
-    /// Reads the id that the request presents. It may be any text that a browser sent.
+    /// Reads the id that the request presents. It may be any text that a browser sent, so `read`
+    /// turns `malformedID` into the command's reply for a missing session.
     func presentedID(_ frame: RequestFrame) throws(RequestError) -> SessionID {
         guard let id = frame.withBytes(2, { SessionID(parsing: $0) }) else { throw .malformedID }
         return id
     }
 
+    /// Reads an id that is the value of an option. Unlike in `presentedID`, a malformed one is
+    /// always an error.
     func id(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> SessionID {
         guard let id = frame.withBytes(index, { SessionID(parsing: $0) }) else {
             throw RequestError("ERR not a session id")

@@ -1,6 +1,5 @@
-// Parses `HOLDFAST USERS`, which manages the users of the cluster. Commands contain a verifier
-// instead of a password; `holdfast users` computes it, so that new passwords are never sent to a
-// node.
+// Parses `HOLDFAST USERS`, which manages the users of the cluster. These commands contain no
+// password, only its hash: the verifier, which `holdfast users` computes (see `PasswordVerifier`).
 //
 //     HOLDFAST USERS LIST
 //     HOLDFAST USERS ADD name role verifier
@@ -8,8 +7,6 @@
 //     HOLDFAST USERS REMOVE name
 //
 // The first group stores the users. A node that forwards a command to it appends `SLOT 0`.
-//
-// A verifier is a password hash; see `PasswordVerifier`.
 
 import HoldfastWire
 package import SessionMachine

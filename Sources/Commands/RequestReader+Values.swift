@@ -1,5 +1,5 @@
 // Parses the Redis-compatible commands for values: SET and related commands, expiry, SCAN. Checks
-// and error texts are those of Redis 7.0.
+// and error texts are those of Redis 7.0, except for the size limits in `RequestBounds`.
 
 import HoldfastWire
 import SessionMachine

@@ -1,5 +1,7 @@
-// Parses requests into operations, or returns the error reply that Redis 7.0 would send.
-// `CommandTable` lists the function for each command; they are in `RequestReader+Values`,
+// Parses requests into operations, or throws the error reply. If Redis 7.0 has the same error,
+// the text is that of Redis.
+//
+// `CommandTable` names the parser of each command. The parsers are in `RequestReader+Values`,
 // `+Sessions` and the other extensions. This file has the parts that they share.
 //
 // It must never: trap on any input, put a session's secret into a state machine command (secrets
@@ -39,9 +41,9 @@ package struct RequestError: Error, Hashable, Sendable {
 
     static let syntax = RequestError("ERR syntax error")
     static let notInteger = RequestError("ERR value is not an integer or out of range")
-    /// The presented id cannot be valid. See `AbsentReply`.
+    /// The presented id cannot be valid. Most commands reply as for a missing session instead.
     static let malformedID = RequestError("ERR the presented text is not a session id")
-    /// No stored key is this long. See `AbsentReply`.
+    /// No stored key is this long. Most commands reply as for a missing key instead.
     static let longKey = RequestError("ERR key is longer than \(RequestBounds.keyBytesMax) bytes")
 
     static func arity(_ command: String) -> RequestError {
@@ -98,7 +100,9 @@ package final class RequestReader: Sendable {
         do throws(RequestError) {
             return try parser(self)(frame)
         } catch  where error == .malformedID || error == .longKey {
-            // With several keys, "not found" could be wrong: the other keys may exist.
+            // Such a key or session cannot exist, so reply "not found" without asking a group. With
+            // several keys that reply could be wrong, because the other keys may exist. (A negative
+            // `keys.last` means that the command takes any number of keys.)
             let hasOneKey = command.keys.last >= 0 || frame.count == 2
             guard let reply = command.absentReply, hasOneKey else { throw error }
             return .local(.absent(reply))
