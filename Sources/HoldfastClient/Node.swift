@@ -74,7 +74,7 @@ final class Node: Sendable {
     func connection(now: NIODeadline) -> Result<Connection, AttemptFailure> {
         let (connection, isNew, reason): (Connection?, Bool, String) = state.withLockedValue {
             state in
-            guard !state.isClosed else { return (nil, false, "the client is shut down") }
+            guard !state.isClosed else { return (nil, false, "the node is no longer in use") }
             if let backOffEnd = state.backOffEnd, now < backOffEnd {
                 return (nil, false, state.closeReason)
             }

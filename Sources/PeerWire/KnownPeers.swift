@@ -147,7 +147,7 @@ extension Admission.Refusal {
         case .missingIncarnation(let id, let was):
             """
             node \(id.rawValue) no longer says which disk it has (before: \(was.hexadecimal)), \
-            because it runs an older release now. Start it with the previous release
+            because it runs an older release now. Start it with the release that it ran before
             """
         case .otherOrigin(let id, .restored, .restored):
             """

@@ -122,13 +122,13 @@ final class PeerHandler: ChannelInboundHandler {
             guard isAddressedCorrectly(peer, from: message.from, to: message.to),
                 isValidGroup(group)
             else {
-                return refuse("a message that is not from this peer to this node", context)
+                return refuse("a message with a wrong sender, recipient or group", context)
             }
             reactor.received(message, for: group, at: MonotonicClock.now())
         case (.heartbeats(let heartbeats), .open(let peer)):
             guard isAddressedCorrectly(peer, from: heartbeats.from, to: heartbeats.to),
                 heartbeats.allSatisfy({ isValidGroup($0.group) })
-            else { return refuse("heartbeats that are not from this peer to this node", context) }
+            else { return refuse("heartbeats with a wrong sender, recipient or group", context) }
             let now = MonotonicClock.now()
             for (group, message) in heartbeats {
                 reactor.received(message, for: group, at: now)
@@ -219,7 +219,9 @@ final class PeerHandler: ChannelInboundHandler {
             open(hello, context)
             readFrames(context)
         case .refused(let refusal): refuse(refusal, hello, context)
-        case nil: refuse("the disk is too full to store a new peer; it will try again", context)
+        case nil:
+            let reason = "the disk is too full to store a new peer; it will try again"
+            refuse(reason, of: hello.node, context)
         }
         context.channel.setOption(.autoRead, value: true).whenFailure { _ in
             // The channel is closed already.
