@@ -11,7 +11,7 @@ extension ClientConnection {
     /// Counts a request whose reply begins at `start`.
     func measure(_ request: Received, _ reply: ByteBuffer, from start: Int) {
         let microseconds = MonotonicClock.now().microseconds(since: request.arrival)
-        reactor.meter.answered(
+        reactor.meter.recordReply(
             request.command,
             request.operation.kind,
             after: microseconds,
@@ -25,12 +25,12 @@ extension ClientConnection {
         reactor.lastSlowTick = reactor.ticks
         reactor.node.slowLog.add(
             SlowRequest(
-                at: WallClock.now(),
-                microseconds: microseconds,
+                answeredAt: WallClock.now(),
+                durationMicroseconds: microseconds,
                 command: CommandTable.names[request.command],
                 slot: request.operation.slot,
-                byteCount: request.frame.bytes.readableBytes,
-                address: remoteEndpoint,
+                requestBytes: request.frame.bytes.readableBytes,
+                clientAddress: remoteEndpoint,
                 clientName: name
             )
         )
@@ -69,13 +69,13 @@ extension ClientConnection {
     private func write(_ request: SlowRequest) {
         writer.array(6)
         writer.integer(request.id)
-        writer.integer(Int64(clamping: request.at.millisecondsSince1970 / 1_000))
-        writer.integer(Int64(clamping: request.microseconds))
+        writer.integer(Int64(clamping: request.answeredAt.millisecondsSince1970 / 1_000))
+        writer.integer(Int64(clamping: request.durationMicroseconds))
         let slot = request.slot.map { ["slot \($0)"] } ?? []
-        let arguments = [request.command] + slot + ["\(request.byteCount) bytes"]
+        let arguments = [request.command] + slot + ["\(request.requestBytes) bytes"]
         writer.array(arguments.count)
         for argument in arguments { writer.bulk(argument) }
-        writer.bulk(request.address)
+        writer.bulk(request.clientAddress)
         writer.bulk(request.clientName)
     }
 

@@ -246,7 +246,7 @@ final class ClientConnection {
     /// Answers a request with an error, after the replies to earlier requests.
     private func refuse(_ text: String) {
         served += 1
-        reactor.meter.refused(String(text.prefix { $0 != " " }))
+        reactor.meter.recordError(String(text.prefix { $0 != " " }))
         var writer = ReplyWriter(buffer: ByteBuffer(), version: self.writer.version)
         writer.error(text)
         pipeline.append(answered: writer.buffer)

@@ -124,7 +124,7 @@ extension NodeContext {
             for meter in meters {
                 report.failures += meter[number].failures
                 report.rejections += meter[number].rejections
-                report.times.add(meter[number].times)
+                report.times.add(meter[number].latency)
             }
             return report.times.counts.isEmpty && report.rejections == 0 ? nil : report
         }

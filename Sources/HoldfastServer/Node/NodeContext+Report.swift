@@ -62,8 +62,8 @@ extension NodeContext {
         report.syncs = disk.storeTimes
         for meter in meters {
             let counts = meter.counts.withLockedValue { $0 }
-            report.reads.add(counts.reads)
-            report.writes.add(counts.writes)
+            report.reads.add(counts.readLatency)
+            report.writes.add(counts.writeLatency)
             report.turns.add(counts.turns)
             report.errors.merge(counts.errors, uniquingKeysWith: +)
             // Each reactor has its own connection; report the slowest.

@@ -1,0 +1,103 @@
+// Counts and times the work of a reactor, for INFO, LATENCY, the metrics and the health check.
+//
+// A reactor is an event loop that runs some of the node's Raft groups and client connections. Each
+// reactor has its own meter, so reactors do not contend for one lock. A report on the whole node
+// combines the meters.
+
+import Links
+import NIOConcurrencyHelpers
+import RaftCore
+import SessionMachine
+
+/// The measurements of one reactor since startup.
+final class ReactorMeter: Sendable {
+    /// The statistics of one command, as in `INFO commandstats`.
+    struct CommandStatistics: Sendable {
+        /// The number of requests rejected without being executed (see `rejectionWords`).
+        var rejections: UInt64 = 0
+        /// The number of requests that got any other error reply.
+        var failures: UInt64 = 0
+        /// The time from arrival to reply. Includes failures, but not rejections.
+        var latency = Histogram()
+    }
+
+    struct Counts: Sendable {
+        /// The statistics of each command, in the order of `CommandTable.names`.
+        var commands: [CommandStatistics]
+        /// The number of answered requests, except those counted by `recordError`.
+        var answered: UInt64 = 0
+        /// The latency of requests that read keys or sessions.
+        var readLatency = Histogram()
+        /// The latency of requests that write keys or sessions.
+        var writeLatency = Histogram()
+        /// The time that each turn of the reactor spent advancing its groups.
+        var turns = Histogram()
+        /// The number of error replies, by their first word.
+        var errors: [String: UInt64] = [:]
+        /// The TCP round-trip time to each peer, in microseconds.
+        var roundTrips: [NodeID: UInt64] = [:]
+        /// When the reactor's timer last ticked; `.zero` before the first tick. The health check
+        /// uses it to detect a stuck reactor.
+        var lastTick = Instant.zero
+    }
+
+    /// The first words of the errors that count as rejections: another node leads the group, the
+    /// client has not logged in, or it has no permission.
+    private static let rejectionWords: Set = ["MOVED", "NOAUTH", "NOPERM"]
+
+    let counts: NIOLockedValueBox<Counts>
+
+    init(commandCount: Int) {
+        let commands = Array(repeating: CommandStatistics(), count: commandCount)
+        counts = NIOLockedValueBox(Counts(commands: commands))
+    }
+
+    /// Records the reply to a request. `command` is an index into `CommandTable.names`. `error` is
+    /// the first word of the reply if the reply is an error.
+    func recordReply(
+        _ command: Int,
+        _ kind: RequestKind,
+        after microseconds: UInt64,
+        error: String?
+    ) {
+        counts.withLockedValue { counts in
+            counts.answered += 1
+            if let error {
+                Self.countError(error, in: &counts)
+                if Self.rejectionWords.contains(error) {
+                    // The command was not executed, so its time would distort the latencies.
+                    counts.commands[command].rejections += 1
+                    return
+                }
+                counts.commands[command].failures += 1
+            }
+            counts.commands[command].latency.add(microseconds: microseconds)
+            switch kind {
+            case .read: counts.readLatency.add(microseconds: microseconds)
+            case .write: counts.writeLatency.add(microseconds: microseconds)
+            case .local: break
+            }
+        }
+    }
+
+    /// Records the first word of an error reply that belongs to no command's statistics, such as
+    /// the reply to an unknown command, to invalid arguments or to a malformed request.
+    func recordError(_ word: String) { counts.withLockedValue { Self.countError(word, in: &$0) } }
+
+    /// Counts an error by its first word, for up to `Limits.errorWordsMax` distinct words. Clients
+    /// cannot choose that word, so the limit is rarely reached.
+    private static func countError(_ word: String, in counts: inout Counts) {
+        guard counts.errors[word] != nil || counts.errors.count < Limits.errorWordsMax else {
+            return
+        }
+        counts.errors[word, default: 0] += 1
+    }
+}
+
+/// Selects the latency histogram to which a request belongs, besides that of its command.
+enum RequestKind: Sendable {
+    case read
+    case write
+    /// The node answers the request without a Raft group. It is neither a read nor a write.
+    case local
+}
