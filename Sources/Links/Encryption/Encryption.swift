@@ -164,7 +164,7 @@ package final class Encryption: Sendable {
 
     /// Seconds until the certificate that clients see expires; `nil` if the node has none.
     package var secondsToExpiry: Int64? {
-        guard let expires = try? contexts().expires else { return nil }
+        guard let expires = try? contexts().clientCertificateExpiresAt else { return nil }
         return Int64(expires.timeIntervalSinceNow)
     }
 
