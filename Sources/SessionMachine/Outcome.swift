@@ -21,15 +21,15 @@ package enum Outcome: Equatable, Sendable {
     /// the subject's limit.
     case created(SessionInfo, evicted: Int)
     case renewed(SessionInfo)
-    /// The result of a rotation, and of any further request to rotate the same id during its grace
-    /// period.
+    /// The result of a rotation or its retry. In the grace period, a concurrent rotation of the
+    /// same id may get it too (see `outcomeForEndedID`).
     case rotated(Rotated)
     /// How many handles named a live session.
     case touched(Int)
     /// How many live sessions were revoked.
     case revoked(Int)
-    /// The session's new version after its fields were set. A retry gets the same version, whatever
-    /// changed since.
+    /// The session's new version after its fields were set. A retry gets the same version while the
+    /// session is live and remembers the request id.
     case version(UInt64)
     /// The session does not have the required version, or the stored policy supersedes the one to
     /// set. Carries the session's current version or the stored policy's revision.
