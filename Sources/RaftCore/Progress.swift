@@ -43,13 +43,15 @@ package struct Progress: Hashable, Sendable {
     var wasActive = false
     /// The newest round of heartbeats that the follower has responded to.
     package internal(set) var round: ReadRound
-    /// The time at which the leader sent the newest confirmed round whose send time it still knew;
-    /// `.zero` if there is none. The leader's lease is measured from this time.
+    /// When the leader sent the newest round that this follower confirmed; `.zero` if there is
+    /// none. The leader's lease is measured from this time. A confirmation leaves it unchanged if
+    /// the leader no longer remembers when it sent that round.
     package internal(set) var confirmedAt: Instant
     /// Whether this member was in the first majority to confirm the latest reads. To save messages,
     /// the leader asks only these members to confirm the next reads.
     var isInReadQuorum = false
-    /// `match` at the leader's last heartbeat. If it has not changed since, a message may be lost.
+    /// `match` at the leader's last heartbeat. If entries are outstanding and `match` has not
+    /// changed since, a message may have been lost.
     package internal(set) var matchAtHeartbeat: LogIndex
 
     init(id: NodeID, next: LogIndex) {
@@ -66,7 +68,7 @@ package struct Progress: Hashable, Sendable {
     var isRecentlyActive: Bool { isActive || wasActive }
 
     /// The last index that the follower has, or will have after the current snapshot transfer.
-    /// `nil` if the transfer has sent no chunk yet, and so can still switch to a newer snapshot.
+    /// `nil` if the transfer has sent no chunk yet.
     var expectedMatch: LogIndex? {
         guard case .snapshot(let transfer) = state else { return match }
         return transfer.latestSent == nil ? nil : transfer.mark.position.index
