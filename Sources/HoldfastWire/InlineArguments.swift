@@ -1,6 +1,8 @@
 // Splits an inline command into arguments as `sdssplitargs` of Redis 7.0 does: blanks between
 // arguments, double quotes with escapes, single quotes with `\'` only. A quote may begin inside an
 // argument, and its end also ends the argument.
+//
+// One difference: `sdssplitargs` stops at a zero byte. Here a zero byte outside quotes is a blank.
 
 enum InlineArguments {
     /// Returns `nil` if quotes are not balanced, or a closing quote is not followed by a blank.
