@@ -9,6 +9,7 @@
 // The hello frame cannot grow: a node that supports only codec version 1 would close the
 // connection. So the supplement is encoded as a message that such a node decodes and ignores: a
 // rejected append for group 0 in term 0. No leader has term 0, so no real rejection looks like it.
+// (No release used version 1. It exists to test upgrades; see `CodecVersion`.)
 //
 //     field of the rejection   bits     content
 //     previous                 0...2    highest supported codec version
