@@ -105,29 +105,14 @@ struct DataDirectory {
         }
     }
 
-    /// Raises the format to that of a cluster level, if it is lower.
+    /// Raises the format number in the identity file to the format of `level`. Does nothing if the
+    /// stored number is already that high.
     static func raiseFormat(of path: String, to level: ClusterLevel) throws(LogStoreError) {
         var identity = try identity(in: path)
         let format = Identity.format(at: level)
         guard identity.format < format else { return }
         identity.format = format
         try DurableFile.replace(path + identityName, with: identity.encoded)
-    }
-
-    /// Creates the directory and any missing parents, durably.
-    private static func createDirectories(_ path: String) throws(LogStoreError) {
-        var current = path.hasPrefix("/") ? "" : "."
-        for part in path.split(separator: "/") {
-            let parent = current.isEmpty ? "/" : current
-            current += "/" + part
-            if mkdir(current, 0o700) == 0 {
-                // Make the directory durable before its contents. If the directory were missing
-                // after a power cut, the node would start as a new one and could vote again.
-                try sync(parent)
-            } else if errno != EEXIST {
-                throw .systemError("making the directory \(current)")
-            }
-        }
     }
 
     /// Returns the stored identity if it matches `expected`. Stores `expected` if the directory is
@@ -149,6 +134,24 @@ struct DataDirectory {
         return expected
     }
 
+    // MARK: Creating and removing files
+
+    /// Creates the directory and any missing parents, durably.
+    private static func createDirectories(_ path: String) throws(LogStoreError) {
+        var current = path.hasPrefix("/") ? "" : "."
+        for part in path.split(separator: "/") {
+            let parent = current.isEmpty ? "/" : current
+            current += "/" + part
+            if mkdir(current, 0o700) == 0 {
+                // Make the directory durable before its contents. If the directory were missing
+                // after a power cut, the node would start as a new one and could vote again.
+                try sync(parent)
+            } else if errno != EEXIST {
+                throw .systemError("making the directory \(current)")
+            }
+        }
+    }
+
     /// Creates the empty file for the database. SQLite would make it readable for others; the files
     /// that SQLite creates beside it take the mode of this one.
     func makeDatabaseFile() throws(LogStoreError) { try Self.makeEmptyFile(databasePath) }
@@ -166,6 +169,9 @@ struct DataDirectory {
         }
     }
 
+    // MARK: Syncing
+
+    /// Makes the contents of a file durable.
     static func sync(file path: String) throws(LogStoreError) {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw .systemError("open of \(path)") }
@@ -182,6 +188,7 @@ struct DataDirectory {
         try sync(slash == path.startIndex ? "/" : String(path[..<slash]))
     }
 
+    /// Makes the names of the files in the directory at `path` durable. Fails for a regular file.
     static func sync(_ path: String) throws(LogStoreError) {
         let directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard directory >= 0 else { throw .systemError("open of \(path)") }
