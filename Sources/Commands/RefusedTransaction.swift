@@ -10,7 +10,8 @@ package struct RefusedTransaction: Sendable {
 
     package init() {}
 
-    /// Throws an error if a command belongs to a transaction.
+    /// Throws an error if a command belongs to a transaction. Also opens the transaction at MULTI,
+    /// and closes it at EXEC, DISCARD, RESET or QUIT.
     package mutating func check(_ frame: RequestFrame) throws(RequestError) {
         guard isOpen else {
             // MULTI itself is rejected later, as an unknown command.
@@ -23,6 +24,7 @@ package struct RefusedTransaction: Sendable {
         }
         if frame.equals(0, "DISCARD") {
             isOpen = false
+            // The client's MULTI got an error, so reply as Redis does if no transaction began.
             throw RequestError("ERR DISCARD without MULTI")
         }
         if frame.equals(0, "RESET") || frame.equals(0, "QUIT") {
