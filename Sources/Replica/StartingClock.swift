@@ -40,11 +40,14 @@ struct StartingClock {
     ) -> MachineTime? {
         guard !isSettled else { return nil }
         reports.removeAll { $0.peer == peer }
+        // A cluster has at most `membersMax` members, so more reports would only use memory.
         if reports.count < RaftCore.Limits.membersMax {
             reports.append(Report(peer: peer, time: time, receivedAt: now))
         }
         // This host's time comes first, so that it is preferred if a majority agrees with it.
         let times = [own] + reports.map { $0.time(at: now) }
+        // More hosts than `nodes` may have reported, if the known size is out of date. A majority
+        // of `nodes` could then be a minority of the hosts.
         let majority = max(nodes, times.count) / 2 + 1
         let agreed = times.first { candidate in
             let agreeing = times.count {
