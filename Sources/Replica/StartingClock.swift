@@ -3,7 +3,7 @@
 // sessions permanently, so nodes exchange their host times when they connect:
 //
 //   - Until a majority of the hosts agree, the earliest known time is used, this host's included.
-//     A time that is too early ends no session.
+//     A time that is too early does not end existing sessions.
 //   - Once a majority agrees, the time is settled. Later reports are ignored, so no peer can change
 //     the time afterwards.
 //

@@ -1,5 +1,5 @@
-// The results of commands. "No such session" and "limit reached" are normal results, not errors.
-// The RESP layer encodes them.
+// Defines the results of commands. Applying a command never throws: a failure, such as "no such
+// session", is an outcome too. The RESP layer turns each outcome into a reply or an error reply.
 
 package import Bytes
 
@@ -74,7 +74,7 @@ package enum Refusal: Equatable, Sendable {
     case tooManyUsers
     /// The previous policy change is still being applied to all sessions; a retry will succeed.
     case policyChangeInProgress
-    /// The policy binds sessions to properties that this login does not have.
+    /// The request lacks a value to which the policy binds sessions.
     case bindingValueMissing(Mismatch)
     /// The policy does not allow the session's binding to change.
     case bindingMismatch

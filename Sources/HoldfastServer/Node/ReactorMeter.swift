@@ -15,7 +15,7 @@ final class ReactorMeter: Sendable {
     struct CommandStatistics: Sendable {
         /// The number of requests rejected without being executed (see `rejectionWords`).
         var rejections: UInt64 = 0
-        /// The number of requests that got any other error reply.
+        /// The number of requests with any other error, except those counted by `recordError`.
         var failures: UInt64 = 0
         /// The time from arrival to reply. Includes failures, but not rejections.
         var latency = Histogram()
@@ -98,6 +98,6 @@ final class ReactorMeter: Sendable {
 enum RequestKind: Sendable {
     case read
     case write
-    /// The node answers the request without a Raft group. It is neither a read nor a write.
+    /// Any other request, such as PING, INFO or a membership change.
     case local
 }
