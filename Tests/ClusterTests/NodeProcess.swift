@@ -80,7 +80,12 @@ final class NodeProcess {
     func wait() -> Int32 {
         guard isRunning else { return 0 }
         var status: Int32 = 0
-        while waitpid(pid, &status, 0) < 0, errno == EINTR {}
+        // Kill a process that does not end, so that its test fails instead of blocking the run.
+        let deadline = ContinuousClock.now + .seconds(300)
+        while waitpid(pid, &status, WNOHANG) == 0 {
+            if ContinuousClock.now >= deadline { Glibc.kill(pid, SIGKILL) }
+            usleep(2_000)
+        }
         pid = 0
         let signal = status & 0x7f
         return signal == 0 ? status >> 8 & 0xff : -signal

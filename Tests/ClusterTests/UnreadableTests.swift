@@ -32,7 +32,7 @@ struct UnreadableTests {
         "snapshots/" + (try #require(try cluster.snapshots(at: name).last))
     }
 
-    /// Removes older snapshots. If the node was killed before it cut its log, an older one and the
+    /// Removes older snapshots. If the node stopped before it cut its log, an older one and the
     /// log would replace the newest.
     private func removeOlderSnapshots(at name: String, _ cluster: TestCluster) throws {
         for file in try cluster.snapshots(at: name).dropLast() {
@@ -49,6 +49,7 @@ struct UnreadableTests {
         try cluster.write(0..<150)
         // This moves the write-ahead log into the database.
         #expect(try cluster.terminate("n1") == 0)
+        try removeOlderSnapshots(at: "n1", cluster)
         var files = ["log.db", try newestSnapshot(at: "n1", cluster), "identity"]
         for round in 0..<2 {
             for file in files {
