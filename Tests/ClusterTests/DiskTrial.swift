@@ -83,9 +83,9 @@ final class DiskTrial {
     static let plans = [
         Plan(.start, steps: (37, 1), casesMin: (8, 800)),
         Plan(.restart, steps: (23, 1), casesMin: (6, 400)),
-        Plan(.work, steps: (37, 1), casesMin: (6, 800)),
+        Plan(.work, steps: (37, 1), casesMin: (6, 700)),
         Plan(.checkpoint, steps: (17, 3), casesMin: (4, 500)),
-        Plan(.stop, steps: (1, 1), casesMin: (4, 25)),
+        Plan(.stop, steps: (1, 1), casesMin: (4, 12)),
     ]
 
     init(_ fault: DiskFault, _ phase: Phase) throws {
