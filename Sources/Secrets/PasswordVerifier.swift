@@ -10,6 +10,7 @@ import Bytes
 import Crypto
 import CryptoExtras
 import HoldfastWire
+import Sealing
 
 /// A password hash with its scheme and, for scrypt, its salt.
 package struct PasswordVerifier: Hashable, Sendable {
@@ -23,14 +24,14 @@ package struct PasswordVerifier: Hashable, Sendable {
 
     /// Generates a password with 256 random bits, and its verifier.
     package static func generate() -> (password: String, verifier: PasswordVerifier) {
-        let bytes = (0..<32).map { _ in UInt8.random(in: 0...255) }
+        let bytes = SystemRandom.bytes(32)
         let password = Base64URL.encode(bytes)
         return (password, PasswordVerifier(text: "sha256$" + sha256Digest(Array(password.utf8))))
     }
 
     /// Creates a verifier for a password that a person has chosen. Takes about 100 ms.
     package static func scrypt(password: [UInt8]) -> PasswordVerifier {
-        let salt = (0..<16).map { _ in UInt8.random(in: 0...255) }.hexadecimal
+        let salt = SystemRandom.bytes(16).hexadecimal
         return PasswordVerifier(text: "scrypt$\(salt)$" + scryptDigest(password, salt))
     }
 
