@@ -10,16 +10,20 @@ struct StruckCall {
     var call: String
     /// Relative to the node's directory.
     var path: String
+    /// Whether the call failed with ENOSPC.
+    var isDiskFull: Bool
 
     /// Whether the node must end when this call fails. A snapshot can be created later, a node can
     /// do without its ballast, and a stop after its checkpoint may leave the write-ahead log
     /// behind. SQLite ignores a failed sync of the directory, which it does by fdatasync; the
-    /// node's own fsync of it comes later. The log and the record of what is durable are necessary.
+    /// node's own fsync of it comes later. If the disk is too full to record a new cluster level,
+    /// the next snapshot records it. The log and the record of what is durable are necessary.
     var isFatal: Bool {
         let isLeftBehind = call == "unlink" && path == "/log.db-wal"
         let isLookedAtAgain = call == "fdatasync" && path.isEmpty
         let isNeeded = !path.hasPrefix("/snapshots/") && path != "/ballast"
-        return isNeeded && !isLeftBehind && !isLookedAtAgain
+        let isRecordedLater = isDiskFull && path == "/identity.new"
+        return isNeeded && !isLeftBehind && !isLookedAtAgain && !isRecordedLater
     }
 }
 
@@ -118,7 +122,8 @@ final class DiskTrial {
         return try String(contentsOfFile: report, encoding: .utf8).split(separator: "\n").map {
             let words = $0.split(separator: " ", maxSplits: 2)
             let path = words[2].dropFirst(cluster.data("n1").count)
-            return StruckCall(call: String(words[1]), path: String(path))
+            let isDiskFull = fault.errno == ENOSPC
+            return StruckCall(call: String(words[1]), path: String(path), isDiskFull: isDiskFull)
         }
     }
 
