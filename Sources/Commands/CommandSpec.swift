@@ -24,8 +24,8 @@ package enum Access: Sendable {
     package var requiresClusterPort: Bool { [.admin, .monitor, .node].contains(self) }
 }
 
-/// A command, or a subcommand of one.
-package struct CommandSpec: Sendable {
+/// A command, or a subcommand of one. It is a class, so that a lookup does not copy it.
+package final class CommandSpec: Sendable {
     /// The positions of the keys: first, last (if negative, counted from the end) and step.
     package typealias Keys = (first: Int, last: Int, step: Int)
     typealias Parser =
@@ -46,10 +46,10 @@ package struct CommandSpec: Sendable {
     /// The description that COMMAND DOCS returns. It ends with the subcommands, if there are any.
     package let summary: String
     /// The Redis category that COMMAND DOCS reports as `group`, such as `string`.
-    package internal(set) var group = ""
+    package let group: String
     /// The index of the command in `CommandTable.names`.
-    package internal(set) var number = 0
-    package internal(set) var subcommands: [CommandSpec]
+    package let number: Int
+    package let subcommands: [CommandSpec]
     /// Parses a request into an operation; `nil` if the command needs a subcommand.
     let parser: Parser?
     /// The reply for a key or session id that cannot exist because it is too long or malformed.
@@ -79,10 +79,28 @@ package struct CommandSpec: Sendable {
         self.parser = parser
         self.absentReply = absentReply
         packedName = CommandName(name.utf8)
+        group = ""
+        number = 0
+    }
+
+    /// Copies `spec`, and adds what depends on its place in the table.
+    init(_ spec: CommandSpec, group: String, number: Int, subcommands: [CommandSpec]) {
+        name = spec.name
+        arity = spec.arity
+        access = spec.access
+        flags = spec.flags
+        keys = spec.keys
+        summary = spec.summary
+        parser = spec.parser
+        absentReply = spec.absentReply
+        packedName = spec.packedName
+        self.group = group
+        self.number = number
+        self.subcommands = subcommands
     }
 
     /// Creates a command that needs no parser: every request for it becomes `localCommand`.
-    init(
+    convenience init(
         _ name: String,
         _ arity: Int,
         _ access: Access,
@@ -111,10 +129,9 @@ package struct CommandSpec: Sendable {
         let lines =
             ["\(path) <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"]
             + names + ["HELP", "    Print this help."]
-        var help = CommandSpec("help", -2, .user, localCommand: .help(lines))
+        let help = CommandSpec("help", -2, .user, localCommand: .help(lines))
         // HELP has no entry in the table, so the statistics count it as its parent command.
-        help.number = number
-        return help
+        return CommandSpec(help, group: "", number: number, subcommands: [])
     }
 }
 

@@ -17,24 +17,18 @@ package enum CommandTable {
     /// the full name for each number.
     private static let catalog: (commands: [CommandSpec], names: [String]) = {
         var names: [String] = []
-        func assignNumbers(_ command: CommandSpec, prefix: String) -> CommandSpec {
-            var command = command
-            command.number = names.count
+        func complete(_ command: CommandSpec, group: String = "", prefix: String) -> CommandSpec {
+            let number = names.count
             names.append(prefix + command.name)
-            let ownPrefix = prefix + command.name + "|"
-            command.subcommands = command.subcommands.map { assignNumbers($0, prefix: ownPrefix) }
-            return command
+            let subcommands = command.subcommands.map { complete($0, prefix: names[number] + "|") }
+            return CommandSpec(command, group: group, number: number, subcommands: subcommands)
         }
         let categories = [
             ("string", strings), ("generic", keyspace), ("session", sessions),
             ("connection", connection), ("server", server), ("cluster", cluster),
         ]
         let commands = categories.flatMap { category, commands in
-            commands.map { command in
-                var command = assignNumbers(command, prefix: "")
-                command.group = category
-                return command
-            }
+            commands.map { complete($0, group: category, prefix: "") }
         }
         return (commands, names)
     }()

@@ -88,7 +88,8 @@ enum RowCodec {
         after chain: ChainValue,
         compressing compression: Compression
     ) -> [UInt8] {
-        var body = ByteWriter(capacity: 1_024)
+        let payloadBytes = parts.lazy.flatMap(\.entries).reduce(0) { $0 + $1.payloadBytes }
+        var body = ByteWriter(capacity: payloadBytes + 1_024)
         body.writeCount(parts.count)
         for part in parts { write(part, into: &body) }
         var storedBody = body.bytes[...]

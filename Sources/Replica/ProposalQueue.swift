@@ -52,8 +52,13 @@ struct ProposalQueue: Sendable {
         var token: RequestToken
     }
 
+    private struct QueuedWrite: Sendable {
+        var command: Command
+        var token: RequestToken
+    }
+
     /// Client writes, in order of arrival.
-    private var queued: [(command: Command, token: RequestToken)] = []
+    private var queued: [QueuedWrite] = []
     private var followUps: [QueuedFollowUp] = []
     /// The replicas' state hashes, which the leader logs so that each replica can check its own.
     private var attestation: Attestation?
@@ -84,7 +89,7 @@ struct ProposalQueue: Sendable {
     /// Adds a write. Returns `false` if too many are waiting.
     mutating func enqueue(_ command: Command, _ token: RequestToken) -> Bool {
         guard pendingWrites + queued.count < Limits.pendingWritesMax else { return false }
-        queued.append((command, token))
+        queued.append(QueuedWrite(command: command, token: token))
         return true
     }
 

@@ -90,7 +90,8 @@ extension Replica {
     ) {
         // Prefetch the keys and sessions that the commands use, so that CPU cache misses overlap.
         if commands.count >= SessionMachine.prefetchCountMin { machine.prefetch(for: commands) }
-        for (commandIndex, command) in commands.enumerated() {
+        for commandIndex in commands.indices {
+            let command = commands[commandIndex]
             let outcome = machine.apply(command)
             if commandIndex < writeTokens.count {
                 effects.answer(writeTokens[commandIndex], .applied(outcome))

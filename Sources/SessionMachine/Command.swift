@@ -9,30 +9,29 @@
 
 package import Bytes
 
-/// A replicated write.
+/// A replicated write. Each command is copied several times, so large or rare cases are indirect.
 package enum Command: Equatable, Sendable {
-    /// Creates a session. Indirect, so that its payload does not enlarge every `Command`.
     indirect case create(CreateSession)
     /// Records a use of each session. One command batches many validations.
     case touch([SessionHandle])
-    case renew(RenewSession)
-    case revoke(RevokeSession)
-    case revokeAll(RevokeSubject)
-    case setFields(SetFields)
-    case unsetFields(UnsetFields)
-    case takeField(TakeField)
+    indirect case renew(RenewSession)
+    indirect case revoke(RevokeSession)
+    indirect case revokeAll(RevokeSubject)
+    indirect case setFields(SetFields)
+    indirect case unsetFields(UnsetFields)
+    indirect case takeField(TakeField)
     indirect case rotate(RotateSession)
-    case lock(LockSession)
-    case unlock(UnlockSession)
+    indirect case lock(LockSession)
+    indirect case unlock(UnlockSession)
     /// Records that ids were misused.
     case misuse([Misuse])
-    case challenge(ChallengeSession)
-    case prove(ProveSession)
+    indirect case challenge(ChallengeSession)
+    indirect case prove(ProveSession)
     indirect case setPolicy(SessionPolicy)
     /// Ends the sessions that were created under a policy.
-    case endPolicy(EndPolicy)
+    indirect case endPolicy(EndPolicy)
     /// Changes the users that may connect. Requires cluster level (feature version) 2.
-    case user(UserCommand)
+    indirect case user(UserCommand)
 
     case set(SetValue)
     /// Reads a value and changes its expiry (GETEX).
@@ -47,7 +46,7 @@ package enum Command: Equatable, Sendable {
     case time
     /// The hashes of the replicas' states at an earlier entry, which `Replica` compares to detect
     /// corruption. Changes nothing except the count of commands.
-    case attest(Attestation)
+    indirect case attest(Attestation)
     /// Raises the group to this level, from the next command on. A node that does not support the
     /// level must stop before applying it (`Replica`).
     case raiseLevel(ClusterLevel)

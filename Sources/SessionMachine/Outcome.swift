@@ -3,7 +3,7 @@
 
 package import Bytes
 
-/// The result of one command.
+/// The result of one command. The large cases are indirect, because answers are copied often.
 package enum Outcome: Equatable, Sendable {
     /// Done, without a value.
     case ok
@@ -19,11 +19,11 @@ package enum Outcome: Equatable, Sendable {
 
     /// The result of a login or its retry. `evicted` is the number of sessions ended to stay within
     /// the subject's limit.
-    case created(SessionInfo, evicted: Int)
-    case renewed(SessionInfo)
+    indirect case created(SessionInfo, evicted: Int)
+    indirect case renewed(SessionInfo)
     /// The result of a rotation or its retry. In the grace period, a concurrent rotation of the
     /// same id may get it too (see `outcomeForEndedID`).
-    case rotated(Rotated)
+    indirect case rotated(Rotated)
     /// How many handles named a live session.
     case touched(Int)
     /// How many live sessions were revoked.

@@ -24,7 +24,7 @@ struct RequestPipelineTests {
         replyBytesMax: Int = 100,
         _ rules: [Pipeline.Rule] = []
     ) -> Pipeline {
-        var pipeline = Pipeline(
+        let pipeline = Pipeline(
             bounds: .init(
                 requestsMax: requestsMax,
                 requestBytesMax: requestBytesMax,
@@ -37,7 +37,7 @@ struct RequestPipelineTests {
     }
 
     /// Returns the requests that start now, by number.
-    private static func started(_ pipeline: inout Pipeline, unsentBytes: Int = 0) -> [Int] {
+    private static func started(_ pipeline: Pipeline, unsentBytes: Int = 0) -> [Int] {
         var started: [Int] = []
         while let next = pipeline.startNext(unsentBytes: unsentBytes) {
             started.append(next.request)
@@ -47,39 +47,39 @@ struct RequestPipelineTests {
 
     @Test("reads run beside reads and writes beside writes, and neither overtakes the other")
     func kinds() {
-        var pipeline = Self.pipeline([Self.read, Self.read, Self.write, Self.write, Self.read])
-        check(Self.started(&pipeline), [0, 1])
+        let pipeline = Self.pipeline([Self.read, Self.read, Self.write, Self.write, Self.read])
+        check(Self.started(pipeline), [0, 1])
         pipeline.finish(1, with: ByteBuffer(string: "b"))
-        check(Self.started(&pipeline), [])
+        check(Self.started(pipeline), [])
         pipeline.removeFront()
-        check(Self.started(&pipeline), [2, 3])
+        check(Self.started(pipeline), [2, 3])
         pipeline.finish(2, with: ByteBuffer(string: "c"))
-        check(Self.started(&pipeline), [])
+        check(Self.started(pipeline), [])
         pipeline.finish(3, with: ByteBuffer(string: "d"))
-        check(Self.started(&pipeline), [4])
+        check(Self.started(pipeline), [4])
     }
 
     @Test(
         "a request to several groups waits for all before it, and a read behind it for its writes"
     )
     func exclusive() {
-        var pipeline = Self.pipeline([Self.read, Self.readAll, Self.read, Self.writeAll, Self.read])
-        check(Self.started(&pipeline), [0])
+        let pipeline = Self.pipeline([Self.read, Self.readAll, Self.read, Self.writeAll, Self.read])
+        check(Self.started(pipeline), [0])
         pipeline.removeFront()
-        check(Self.started(&pipeline), [1, 2])
+        check(Self.started(pipeline), [1, 2])
         pipeline.removeFront()
         pipeline.removeFront()
-        check(Self.started(&pipeline), [3])
+        check(Self.started(pipeline), [3])
         pipeline.removeFront()
-        check(Self.started(&pipeline), [4])
+        check(Self.started(pipeline), [4])
     }
 
     @Test("replies leave in the order of the requests, refusals among them")
     func order() {
-        var pipeline = Self.pipeline([Self.read, Self.read])
+        let pipeline = Self.pipeline([Self.read, Self.read])
         pipeline.append(answered: ByteBuffer(string: "refused"))
         pipeline.append(9, Self.read, byteCount: 1)
-        check(Self.started(&pipeline), [0, 1, 9])
+        check(Self.started(pipeline), [0, 1, 9])
         pipeline.finish(3, with: ByteBuffer(string: "d"))
         pipeline.finish(1, with: ByteBuffer(string: "b"))
         check(pipeline.popReply(), nil)
@@ -91,18 +91,18 @@ struct RequestPipelineTests {
 
     @Test("no write starts while an earlier one waits to be submitted again")
     func postponed() {
-        var pipeline = Self.pipeline([Self.write, Self.write])
+        let pipeline = Self.pipeline([Self.write, Self.write])
         check(pipeline.startNext(unsentBytes: 0)?.request, 0)
         let target = ReplyTarget(reactor: 0, connection: 1, sequence: 0, version: .two)
         pipeline.postpone(target)
-        check(Self.started(&pipeline), [])
+        check(Self.started(pipeline), [])
         check(pipeline.takePostponed(), [target])
-        check(Self.started(&pipeline), [1])
+        check(Self.started(pipeline), [1])
     }
 
     @Test("a write finds later ones that were started before it is submitted again")
     func overtaken() {
-        var pipeline = Self.pipeline([Self.write, Self.write, Self.write])
+        let pipeline = Self.pipeline([Self.write, Self.write, Self.write])
         _ = pipeline.startNext(unsentBytes: 0)
         #expect(!pipeline.hasStartedWrite(after: 0) { _, _ in true })
         _ = pipeline.startNext(unsentBytes: 0)
@@ -119,29 +119,29 @@ struct RequestPipelineTests {
 
     @Test("replies behind the request in front do not block it, however long they are")
     func longReplies() {
-        var pipeline = Self.pipeline(replyBytesMax: 10, [Self.read])
+        let pipeline = Self.pipeline(replyBytesMax: 10, [Self.read])
         pipeline.append(answered: ByteBuffer(string: String(repeating: "x", count: 100)))
-        check(Self.started(&pipeline), [0])
+        check(Self.started(pipeline), [0])
     }
 
     @Test("the pipeline keeps its limits, and continues when there is room")
     func bounds() {
         let three = [Self.read, Self.read, Self.read]
-        var few = Self.pipeline(requestsMax: 3, runningMax: 2, three)
+        let few = Self.pipeline(requestsMax: 3, runningMax: 2, three)
         #expect(!few.hasCapacity)
-        check(Self.started(&few), [0, 1])
+        check(Self.started(few), [0, 1])
         few.removeFront()
         #expect(few.hasCapacity)
-        check(Self.started(&few), [2])
+        check(Self.started(few), [2])
 
-        var small = Self.pipeline(requestBytesMax: 3, replyBytesMax: 4, three)
+        let small = Self.pipeline(requestBytesMax: 3, replyBytesMax: 4, three)
         #expect(!small.hasCapacity)
-        check(Self.started(&small, unsentBytes: 4), [])
+        check(Self.started(small, unsentBytes: 4), [])
         check(small.startNext(unsentBytes: 0)?.request, 0)
         check(small.startNext(unsentBytes: 0)?.request, 1)
         small.finish(1, with: ByteBuffer(string: "bbb"))
-        check(Self.started(&small, unsentBytes: 1), [])
-        check(Self.started(&small), [2])
+        check(Self.started(small, unsentBytes: 1), [])
+        check(Self.started(small), [2])
         small.removeFront()
         check(small.popReply() != nil, true)
         #expect(small.hasCapacity)
@@ -149,11 +149,11 @@ struct RequestPipelineTests {
 
     @Test("replies to requests that are unknown or not running change nothing")
     func strangers() {
-        var pipeline = Self.pipeline([Self.read, Self.read])
+        let pipeline = Self.pipeline([Self.read, Self.read])
         pipeline.finish(0, with: ByteBuffer(string: "early"))
         pipeline.finish(7, with: ByteBuffer(string: "unknown"))
         check(pipeline.popReply(), nil)
-        check(Self.started(&pipeline), [0, 1])
+        check(Self.started(pipeline), [0, 1])
         pipeline.removeFront()
         #expect(pipeline.running(0) == nil)
         #expect(pipeline.running(1) == 1)
@@ -245,7 +245,7 @@ struct RequestPipelineTests {
     }
 
     private static func replies(to steps: [Step], _ random: inout SeededRandom) -> [Int] {
-        var pipeline = RequestPipeline<Step>(
+        let pipeline = RequestPipeline<Step>(
             bounds: .init(requestsMax: 20, requestBytesMax: 100, runningMax: 8, replyBytesMax: 100)
         )
         var store = Store()

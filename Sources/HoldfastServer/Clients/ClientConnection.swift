@@ -46,7 +46,7 @@ final class ClientConnection {
     /// The name from CLIENT SETNAME or HELLO.
     var name: [UInt8] = []
 
-    var pipeline: RequestPipeline<Received>
+    let pipeline: RequestPipeline<Received>
     /// The parts of the request in front, if several groups answer it.
     var join: Join?
     var category = Category.client

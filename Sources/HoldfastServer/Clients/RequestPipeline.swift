@@ -15,7 +15,8 @@
 
 import NIOCore
 
-struct RequestPipeline<Request> {
+/// It is a class, because the compiler copies a struct of this size for each lookup.
+final class RequestPipeline<Request> {
     /// What a request waits for.
     struct Rule: Hashable {
         var isWrite: Bool
@@ -83,13 +84,13 @@ struct RequestPipeline<Request> {
     // MARK: Requests
 
     /// Adds a request of `byteCount` bytes at the end.
-    mutating func append(_ request: Request, _ rule: Rule, byteCount: Int) {
+    func append(_ request: Request, _ rule: Rule, byteCount: Int) {
         requestBytes += byteCount
         entries.append(Entry(request: request, rule: rule, byteCount: byteCount))
     }
 
     /// Adds a request that is already answered. Its reply is sent in request order.
-    mutating func append(answered reply: ByteBuffer) {
+    func append(answered reply: ByteBuffer) {
         replyBytes += reply.readableBytes
         let rule = Rule(isWrite: false, isExclusive: false)
         entries.append(Entry(request: nil, rule: rule, byteCount: 0, state: .answered(reply)))
@@ -97,7 +98,7 @@ struct RequestPipeline<Request> {
 
     /// Starts the next request if it may run now. `unsentBytes` is the size of the written replies
     /// that wait for the socket.
-    mutating func startNext(unsentBytes: Int) -> (sequence: UInt64, request: Request)? {
+    func startNext(unsentBytes: Int) -> (sequence: UInt64, request: Request)? {
         while next < entries.count, case .answered = entries[offset: next].state { next += 1 }
         guard next < entries.count, let request = entries[offset: next].request,
             mayRun(entries[offset: next].rule),
@@ -144,15 +145,15 @@ struct RequestPipeline<Request> {
     }
 
     /// Drops the requests that have not started.
-    mutating func dropWaiting() {
+    func dropWaiting() {
         while entries.count > next { remove(entries.removeLast()) }
     }
 
     /// Keeps a running request for `takePostponed`. Until then no further write starts.
-    mutating func postpone(_ target: ReplyTarget) { postponed.append(target) }
+    func postpone(_ target: ReplyTarget) { postponed.append(target) }
 
     /// Removes and returns the postponed requests, in the order in which they were postponed.
-    mutating func takePostponed() -> [ReplyTarget] {
+    func takePostponed() -> [ReplyTarget] {
         defer { postponed.removeAll() }
         return postponed
     }
@@ -161,7 +162,7 @@ struct RequestPipeline<Request> {
 
     /// Removes the request in front, whose reply is written already. Returns it if it was running.
     @discardableResult
-    mutating func removeFront() -> Request? {
+    func removeFront() -> Request? {
         let entry = entries.removeFirst()
         remove(entry)
         front += 1
@@ -171,7 +172,7 @@ struct RequestPipeline<Request> {
     }
 
     /// Buffers the reply to a running request until the request reaches the front.
-    mutating func finish(_ sequence: UInt64, with reply: ByteBuffer) {
+    func finish(_ sequence: UInt64, with reply: ByteBuffer) {
         guard let offset = offset(of: sequence), case .running = entries[offset: offset].state
         else {
             return
@@ -182,13 +183,13 @@ struct RequestPipeline<Request> {
     }
 
     /// Removes the request in front if its reply is ready, and returns the reply.
-    mutating func popReply() -> ByteBuffer? {
+    func popReply() -> ByteBuffer? {
         guard let first = entries.first, case .answered(let reply) = first.state else { return nil }
         removeFront()
         return reply
     }
 
-    private mutating func remove(_ entry: Entry) {
+    private func remove(_ entry: Entry) {
         requestBytes -= entry.byteCount
         switch entry.state {
         case .waiting: break
@@ -197,7 +198,7 @@ struct RequestPipeline<Request> {
         }
     }
 
-    private mutating func endRunning(_ rule: Rule) {
+    private func endRunning(_ rule: Rule) {
         if rule.isWrite { runningWrites -= 1 } else { runningReads -= 1 }
     }
 }
