@@ -8,20 +8,46 @@ public import Configuration
 extension HoldfastClient.Configuration {
     /// Reads the settings.
     ///
-    /// - `nodes` (required): the seed nodes, each as `host:port` with its cluster port.
-    /// - `deadline`, `connectTimeout`, `attemptTimeout`, `silenceTimeout`, `probeTimeout`,
-    ///   `mapRefreshInterval`: in seconds; fractions are allowed.
-    /// - `tls`: `true` for encrypted connections; `certificateAuthority`: the PEM file with the
-    ///   authorities to trust instead of the system's.
-    /// - `user`, with `password` or `passwordFile`.
-    /// - `connectionsPerNode`, `requestsInFlightPerConnection`, `requestsWaitingPerConnection`.
+    /// - `nodes` (list, required): The seed nodes, each as `host:port` with its cluster port.
+    /// - `tls` (Boolean): Encrypts connections. Defaults to `true` if `certificateAuthority` is
+    ///   set, and to `false` otherwise.
+    /// - `certificateAuthority` (path): A PEM file of authorities to trust instead of the system's.
+    /// - `user` (string): The user to log in as. Needs `password` or `passwordFile`.
+    /// - `password` (string): The password of `user`. Ignored without `user`.
+    /// - `passwordFile` (path): A file with the password of `user`. Overrides `password`. Ignored
+    ///   without `user`.
+    /// - `deadline` (seconds, default 10): Time limit for a call, including retries.
+    /// - `connectTimeout` (seconds, default 1): Time limit for opening a connection.
+    /// - `attemptTimeout` (seconds, default 6): Time limit for the reply to one request.
+    /// - `silenceTimeout` (seconds, default 1): Silence after which a node is probed.
+    /// - `probeTimeout` (seconds, default 0.5): Time limit for the reply to a probe.
+    /// - `mapRefreshInterval` (seconds, default 10): Time between fetches of the slot map.
+    /// - `connectionsPerNode` (integer, default 1): Connections to each node.
+    /// - `requestsInFlightPerConnection` (integer, default 512): Limit on unanswered requests.
+    /// - `requestsWaitingPerConnection` (integer, default 16,384): Limit on queued requests.
     ///
-    /// Only `nodes` is required. In the environment, with a reader scoped to `holdfast`, set it as
-    /// `HOLDFAST_NODES=10.0.0.1:7101,10.0.0.2:7101`.
+    /// Seconds may have a fraction. With a reader of the environment that is scoped to `holdfast`,
+    /// set `nodes` as `HOLDFAST_NODES=10.0.0.1:7101,10.0.0.2:7101`.
     ///
-    /// - Parameter reader: The source of the settings. Scope it if other settings use these names.
-    /// - Throws: ``HoldfastError`` with code `invalidArgument`, which names the setting.
+    /// - Parameter reader: The source of the settings. Use a scoped reader if these keys clash with
+    ///   other settings, such as `USER` in the environment.
+    /// - Throws: ``HoldfastError`` with code `invalidArgument` if a required setting is missing, or
+    ///   a value has the wrong type or is out of range.
     public init(reader: ConfigReader) throws(HoldfastError) {
+        let seeds = try Self.readSeeds(reader)
+        self.init(seeds: seeds)
+        tls = try Self.readTLS(reader)
+        credentials = try Self.readCredentials(reader)
+        for (name, path) in Self.durationSettings {
+            if let duration = try reader.checkedDuration(name) { self[keyPath: path] = duration }
+        }
+        for (name, path, _) in Self.integerSettings {
+            if let count = try reader.checkedInteger(name) { self[keyPath: path] = count }
+        }
+        if let invalidValue { throw .invalid(invalidValue) }
+    }
+
+    private static func readSeeds(_ reader: ConfigReader) throws(HoldfastError) -> [NodeAddress] {
         guard let nodes = reader.stringArray(forKey: "nodes") else {
             throw .invalid("'nodes' is missing or not a list: set it to host:port of nodes")
         }
@@ -32,44 +58,92 @@ extension HoldfastClient.Configuration {
             }
             seeds.append(address)
         }
-        self.init(seeds: seeds)
-        let authority = reader.string(forKey: "certificateAuthority")
-        if let text = reader.string(forKey: "tls") {
-            guard let isOn = ["true": true, "false": false][text.lowercased()] else {
-                throw .invalid("'tls' must be 'true' or 'false'")
-            }
-            if isOn { tls = authority.map { .authority(file: $0) } ?? .system }
-        } else if let authority {
-            tls = .authority(file: authority)
+        return seeds
+    }
+
+    private static func readTLS(
+        _ reader: ConfigReader
+    ) throws(HoldfastError) -> HoldfastClient.TLS? {
+        let authority = try reader.checkedString("certificateAuthority")
+        let isOn = try reader.checkedBoolean("tls")
+        guard isOn ?? (authority != nil) else { return nil }
+        guard let authority else { return HoldfastClient.TLS.system }
+        return HoldfastClient.TLS.authority(file: authority)
+    }
+
+    private static func readCredentials(
+        _ reader: ConfigReader
+    ) throws(HoldfastError) -> HoldfastClient.Credentials? {
+        // A password without a user is not an error, because it may belong to another program: the
+        // `holdfast` command reads HOLDFAST_PASSWORD too. A cluster that needs a login refuses the
+        // client's calls with NOAUTH.
+        guard let user = try reader.checkedString("user") else { return nil }
+        if let file = try reader.checkedString("passwordFile") {
+            return HoldfastClient.Credentials(user: user, passwordFile: file)
         }
-        if let user = reader.string(forKey: "user") {
-            if let file = reader.string(forKey: "passwordFile") {
-                credentials = .init(user: user, passwordFile: file)
-            } else if let password = reader.string(forKey: "password", isSecret: true) {
-                credentials = .init(user: user, password: password)
-            } else {
-                throw .invalid("'user' needs 'password' or 'passwordFile'")
-            }
+        guard let password = try reader.checkedString("password", isSecret: true) else {
+            throw .invalid("'user' needs 'password' or 'passwordFile'")
         }
-        for (name, path) in Self.durationSettings {
-            let key = ConfigKey(name)
-            let seconds = reader.double(forKey: key)
-            // A value that cannot be converted reads as `nil`, like a missing one.
-            guard seconds != nil || reader.string(forKey: key) != nil else { continue }
-            let maximum = Double(Limits.deadlineMax.components.seconds)
-            guard let seconds, 0...maximum ~= seconds else {
-                throw .invalid("'\(name)' must be a time in seconds")
-            }
-            self[keyPath: path] = .seconds(seconds)
-        }
-        for (name, path, _) in Self.integerSettings {
-            let key = ConfigKey(name)
-            let count = reader.int(forKey: key)
-            guard count != nil || reader.string(forKey: key) != nil else { continue }
-            guard let count else { throw .invalid("'\(name)' must be a whole number") }
-            self[keyPath: path] = count
-        }
-        if let invalidValue { throw .invalid(invalidValue) }
+        return HoldfastClient.Credentials(user: user, password: password)
+    }
+}
+
+// `ConfigReader` returns `nil` both for a missing value and for a value of another type. The
+// `checked` methods return `nil` only for a missing value, and throw for the wrong type.
+extension ConfigReader {
+    fileprivate func checkedString(
+        _ name: String,
+        isSecret: Bool = false
+    ) throws(HoldfastError) -> String? {
+        let key = ConfigKey(name)
+        if let text = string(forKey: key, isSecret: isSecret) { return text }
+        guard hasValue(key) else { return nil }
+        throw .invalid("'\(name)' must be a string")
+    }
+
+    /// Reads a Boolean, or the string `true` or `false` in any case.
+    fileprivate func checkedBoolean(_ name: String) throws(HoldfastError) -> Bool? {
+        let key = ConfigKey(name)
+        if let flag = bool(forKey: key) { return flag }
+        if let text = string(forKey: key), let flag = Bool(text.lowercased()) { return flag }
+        guard hasValue(key) else { return nil }
+        throw .invalid("'\(name)' must be 'true' or 'false'")
+    }
+
+    /// Reads an integer, or a floating-point number without a fraction.
+    fileprivate func checkedInteger(_ name: String) throws(HoldfastError) -> Int? {
+        let key = ConfigKey(name)
+        if let count = int(forKey: key) { return count }
+        if let number = double(forKey: key), let count = Int(exactly: number) { return count }
+        guard hasValue(key) else { return nil }
+        throw .invalid("'\(name)' must be a whole number")
+    }
+
+    /// Reads seconds from a floating-point number or an integer.
+    fileprivate func checkedDuration(_ name: String) throws(HoldfastError) -> Duration? {
+        let key = ConfigKey(name)
+        var seconds: Double? = double(forKey: key)
+        if seconds == nil, let whole = int(forKey: key) { seconds = Double(whole) }
+        // `Duration.seconds` traps on a number that is too large or not finite.
+        let maximum = Double(Limits.deadlineMax.components.seconds)
+        if let seconds, 0...maximum ~= seconds { return Duration.seconds(seconds) }
+        guard hasValue(key) else { return nil }
+        throw .invalid("'\(name)' must be a time in seconds")
+    }
+
+    /// Returns whether the key has a value of any type. The reader can only be asked type by type.
+    /// The value may be a password, so each lookup is marked as secret.
+    private func hasValue(_ key: ConfigKey) -> Bool {
+        if string(forKey: key, isSecret: true) != nil { return true }
+        if int(forKey: key, isSecret: true) != nil { return true }
+        if double(forKey: key, isSecret: true) != nil { return true }
+        if bool(forKey: key, isSecret: true) != nil { return true }
+        if bytes(forKey: key, isSecret: true) != nil { return true }
+        if stringArray(forKey: key, isSecret: true) != nil { return true }
+        if intArray(forKey: key, isSecret: true) != nil { return true }
+        if doubleArray(forKey: key, isSecret: true) != nil { return true }
+        if boolArray(forKey: key, isSecret: true) != nil { return true }
+        return byteChunkArray(forKey: key, isSecret: true) != nil
     }
 }
 #endif
