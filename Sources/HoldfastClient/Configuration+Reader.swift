@@ -44,7 +44,7 @@ extension HoldfastClient.Configuration {
         for (name, path, _) in Self.integerSettings {
             if let count = try reader.checkedInteger(name) { self[keyPath: path] = count }
         }
-        if let invalidValue { throw .invalid(invalidValue) }
+        if let validationError { throw .invalid(validationError) }
     }
 
     private static func readSeeds(_ reader: ConfigReader) throws(HoldfastError) -> [NodeAddress] {

@@ -45,8 +45,8 @@ extension HoldfastClient {
         /// default 16,384. Further requests are retried until their deadline.
         public var requestsWaitingPerConnection: Int = 16_384
 
-        /// How often the slot map is fetched. Above zero; default 10 s. A redirection or a lost
-        /// connection also triggers a fetch.
+        /// How often the slot map is fetched while the client runs. Above zero; default 10 s. A
+        /// redirection or a lost connection also triggers a fetch.
         public var mapRefreshInterval: Duration = .seconds(10)
 
         /// See `Limits.idleMax`. Only tests set it.
@@ -69,7 +69,7 @@ extension HoldfastClient {
 extension HoldfastClient.Configuration {
     /// Traps if a value is outside its documented range.
     func check() {
-        if let invalidValue { preconditionFailure(invalidValue) }
+        if let validationError { preconditionFailure(validationError) }
     }
 
     /// The duration settings.
@@ -91,7 +91,7 @@ extension HoldfastClient.Configuration {
     }
 
     /// Describes the first value outside its documented range; `nil` if all are valid.
-    var invalidValue: String? {
+    var validationError: String? {
         guard !seeds.isEmpty else { return "a client needs at least one seed" }
         for seed in seeds where !(1...65_535 ~= seed.port) {
             return "the port of \(seed) is out of range"

@@ -75,8 +75,8 @@ struct ConnectionMachine<Caller> {
     private var receivedAt: NIODeadline
     /// When `tick` last returned `suspect`; limits how often the node is probed.
     private var suspectedAt: NIODeadline
-    /// No waiting caller has an earlier deadline; `nil` only if no caller waits. The value may be
-    /// that of a request that has ended: only `expire` recomputes it.
+    /// A lower bound on the deadlines of all pending requests; `nil` only if no caller waits. It
+    /// may belong to a request that has ended, because only `expire` recomputes it.
     private var earliestDeadline: NIODeadline?
 
     init(bounds: Bounds, now: NIODeadline) {

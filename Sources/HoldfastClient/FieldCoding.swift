@@ -57,9 +57,12 @@ enum FieldCoding {
         }
     }
 
-    /// Decodes the members. A missing required member gets its default. If there is no default, it
-    /// gets an empty array, or an empty object if the property is a dictionary. A member whose
-    /// field is in `stored` but is not JSON gets neither: an update would hide or overwrite it.
+    /// Decodes the members, and supplies missing required ones.
+    ///
+    /// Only a `keyNotFound` error reveals that a member is required, so each such error adds one
+    /// member and decodes again. The member gets its default. Without a default, `[]` and then `{}`
+    /// are tried, because the property's type is unknown. A member whose field is in `stored` but
+    /// is not JSON gets no replacement: an update would hide or overwrite that field.
     private static func decoded<Value: Decodable>(
         _ type: Value.Type,
         _ members: [String: [UInt8]],

@@ -108,7 +108,7 @@ final class Router: Sendable {
         return node
     }
 
-    // MARK: The map
+    // MARK: The slot map
 
     /// Requests a map refresh if no fetch has succeeded yet or the last fetch failed.
     func requestMapUnlessFresh() {
@@ -168,7 +168,7 @@ final class Router: Sendable {
         }
     }
 
-    /// Waits, and returns `false` if the task was cancelled meanwhile.
+    /// Waits between retries or polls. Returns `false` if the task was cancelled meanwhile.
     static func sleepUnlessCancelled(for duration: Duration) async -> Bool {
         do {
             // Retries and polls pause here, so that they do not flood the cluster.

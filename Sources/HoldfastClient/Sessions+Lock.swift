@@ -55,7 +55,7 @@ extension Sessions {
         let budget = TimeBudget(timeout + deadline)
         var pause = Self.pollIntervalMin
         while true {
-            // The last request gives up the place in the queue.
+            // Once `timeout` has passed, one last request without WAIT leaves the queue.
             let shouldQueue = ContinuousClock.now < end
             let fence = try await request.send(
                 lease: lease,

@@ -8,8 +8,10 @@ extension Sessions {
     ///
     /// The session keeps its fields. The old token remains valid for `grace`, since requests in
     /// progress still present it; rotating it again in that time returns the same new token. After
-    /// the grace period it counts as revoked. The old token never gains rights: it neither gets the
-    /// assurance level that this call sets nor can be exchanged for a token with that level.
+    /// the grace period it counts as revoked.
+    ///
+    /// A rotation with `assurance` or `origin` counts as a new login. The old token never gains
+    /// rights: it neither gets the new assurance level nor can be exchanged for the new token.
     ///
     /// - Parameters:
     ///   - token: The session's token.
@@ -24,7 +26,7 @@ extension Sessions {
     /// - Returns: The session with its new token, which you must send to its holder; or how the
     ///   session ended.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, rotate the old token again within
-    ///   `grace` to get the new one. With a grace of zero, or if the assurance level was raised,
+    ///   `grace` to get the new one. With a grace of zero, or if `assurance` or `origin` was given,
     ///   the holder may have lost the session and has to log in again.
     public func rotate(
         _ token: SessionToken,

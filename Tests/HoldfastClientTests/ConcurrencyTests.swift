@@ -81,7 +81,7 @@ import Testing
     }
 }
 
-@Suite(.timeLimit(.minutes(1))) struct LifeTests {
+@Suite(.timeLimit(.minutes(1))) struct LifecycleTests {
     private let zeros = [UInt8](repeating: 0, count: SessionID.randomByteCount)
 
     @Test func `Graceful shutdown completes calls, refuses new ones and closes the connections`()

@@ -213,13 +213,13 @@ import Testing
                 let begin = ContinuousClock.now
                 let value = try await client.text("k")
                 #expect(value == "v")
-                // Far below the 20 s of the attempt's own timeout.
+                // Far below `attemptTimeout`, which is 40 s here.
                 #expect(ContinuousClock.now - begin < .seconds(10))
             }
         }
     }
 
-    /// The write must not be retried once it was sent.
+    /// A write is not retried once it was sent, so the dead connection must be detected first.
     @Test func `A request is not lost on an idle connection that a firewall has forgotten`()
         async throws
     {

@@ -256,7 +256,7 @@ extension Router {
         .array([range(-1, 4, NodeAddress(host: "a", port: 1))]),
         .array([range(0, 4, NodeAddress(host: "a", port: 70_000))]),
     ])
-    func `What is no map is refused`(reply: RESPValue) {
+    func `A malformed CLUSTER SLOTS reply is rejected`(reply: RESPValue) {
         #expect(SlotMap(reply: reply, answeredBy: origin) == nil)
     }
 
