@@ -23,8 +23,7 @@ private struct Notes: Codable, Sendable { var notes: [String] = [] }
 struct SessionMiddlewareTests {
     private let store = InMemoryHoldfast()
 
-    /// Sends a request. `/login` logs alice in; `/fail` too, but fails; `/who` returns its user;
-    /// `/prove` calls `stepUp`.
+    /// Sends a GET request through the middleware to one of the routes defined here.
     private func ask(
         _ path: String,
         cookie: String? = nil,
@@ -95,7 +94,7 @@ struct SessionMiddlewareTests {
     }
 
     @Test("an id that the store does not know is rejected")
-    func planted() async throws {
+    func unknownToken() async throws {
         for value in [
             "x", "AAAAAAAAAAAAAAAAAAADxr.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAACnB",
         ] {
@@ -110,12 +109,12 @@ struct SessionMiddlewareTests {
         "an id forged from another session's handle does not end that session",
         arguments: ["out", "login"]
     )
-    func madeUp(path: String) async throws {
+    func forgedToken(path: String) async throws {
         let victim = try cookie(try await ask("login"))
         let other = try cookie(try await ask("login"))
-        let madeUp = victim.prefix { $0 != "." } + other.drop { $0 != "." }
-        #expect(try await ask("who", cookie: String(madeUp)).status == .unauthorized)
-        #expect(try await ask(path, cookie: String(madeUp)).status == .ok)
+        let forged = victim.prefix { $0 != "." } + other.drop { $0 != "." }
+        #expect(try await ask("who", cookie: String(forged)).status == .unauthorized)
+        #expect(try await ask(path, cookie: String(forged)).status == .ok)
         #expect(try await ask("who", cookie: victim).status == .ok)
     }
 
@@ -140,7 +139,7 @@ struct SessionMiddlewareTests {
     }
 
     @Test("after a login without attributes, the first update starts from the initial value")
-    func carried() async throws {
+    func firstUpdate() async throws {
         let own = try cookie(try await ask("login"))
         for count in 1...2 {
             let response = try await ask("note", cookie: own)
@@ -189,7 +188,7 @@ struct SessionMiddlewareTests {
     }
 
     @Test("after an origin mismatch a user can log out, or continue after another login")
-    func elsewhere() async throws {
+    func originMismatch() async throws {
         var policy = Policy(name: "default")
         policy.agent = .exact
         policy.mismatch = .stepUp
@@ -206,7 +205,7 @@ struct SessionMiddlewareTests {
     }
 
     @Test("another login replaces the session, even if the subject may have only one")
-    func again() async throws {
+    func secondLogin() async throws {
         var policy = Policy(name: "default")
         policy.cap = .reject(above: 1)
         try await store.client.policies.set(policy)
@@ -231,7 +230,7 @@ struct PersistDriverTests {
     private let store = InMemoryHoldfast()
 
     @Test("values expire in time, and create does not replace a value")
-    func life() async throws {
+    func expiry() async throws {
         let driver = HoldfastPersistDriver(client: store.client)
         try await driver.create(key: "a", value: ["one"], expires: .seconds(60))
         await #expect(throws: PersistError.self) {
