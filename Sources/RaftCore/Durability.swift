@@ -1,11 +1,11 @@
-// Holds back messages until the disk has what they depend on. Votes and acknowledgements may only
-// be sent once their term, vote and entries are durable. Until then they wait here, and the driver
-// (the caller of `RaftNode`, which does all I/O) does not see them.
+// Holds back messages until the disk has what they depend on. Votes, vote requests and
+// acknowledgements may only be sent once their term, vote and entries are durable. Until then they
+// wait here, and the driver (the caller of `RaftNode`, which does all I/O) does not see them.
 //
 // At most one batch is written at a time. Changes that arrive meanwhile form the next batch and
 // share one sync (group commit without timers). A held message is released:
 //
-//   - when the next batch is durable, if there are changes that are in no batch yet;
+//   - when the next batch is durable, if some changes are not yet in a batch;
 //   - otherwise when the batch in flight is durable;
 //   - by the next `flush`, if there is nothing to write and no batch in flight.
 
@@ -33,9 +33,9 @@ struct Durability: Sendable {
 
     init(stored: HardState) { self.stored = stored }
 
-    /// Drops acknowledgements for earlier leaders after entries were removed from the log: those
-    /// entries may never become durable. A majority has continued without them, so an earlier
-    /// leader cannot need the acknowledgement.
+    /// Drops held acknowledgements to earlier leaders after a truncation, because the truncated
+    /// entries may never become durable. Those leaders cannot commit the entries anyway: a majority
+    /// has elected a leader without them.
     mutating func dropAcknowledgements(before term: Term) {
         held.removeAll { message in
             if case .appendResponse(.accepted) = message.body { message.term < term } else { false }
@@ -44,8 +44,8 @@ struct Durability: Sendable {
 
     mutating func hold(_ message: Message) { Self.hold(message, in: &held) }
 
-    /// Adds a message. An acknowledgement replaces a waiting one with a lower index, so that the
-    /// queue does not grow while the disk is stalled.
+    /// Adds a message. An acknowledgement replaces the last waiting message if that is one for the
+    /// same leader and term, with no higher index. This keeps the queue short during a disk stall.
     private static func hold(_ message: Message, in waiting: inout [Message]) {
         if case .appendResponse(.accepted(let match)) = message.body, let last = waiting.last,
             last.to == message.to, last.term == message.term,
@@ -59,7 +59,7 @@ struct Durability: Sendable {
     /// Moves the waiting messages to the batch in flight, because there is nothing else to write.
     mutating func holdForBatchInFlight() {
         guard var batch = inFlight else { return }
-        // Leave the batch with a single reference, so that its messages are not copied.
+        // Clear `inFlight` first, so that appending to `batch.held` does not copy the array.
         inFlight = nil
         for message in held { Self.hold(message, in: &batch.held) }
         inFlight = batch
@@ -117,15 +117,15 @@ extension RaftNode {
     }
 
     /// Whether there are changes to write before the next vote or acknowledgement. A new commit
-    /// index alone does not count: it is a hint, and is written with the next batch.
+    /// index or a compaction alone does not count: both are written with the next batch.
     private var isDirty: Bool {
         let submitted = durability.submittedHardState
         return term != submitted.term || vote != submitted.vote || log.submitted < log.last.index
             || durability.mustPersistBase || isRepairing != submitted.isRepairing
     }
 
-    /// Whether the disk has been writing one batch for too long. It may only be busy with the
-    /// batches of other groups, but this group waits for the same disk.
+    /// Whether the batch in flight has taken too long. Time spent behind other groups' batches
+    /// counts, because all groups share the disk.
     var isDiskStalled: Bool {
         durability.inFlight != nil && durability.ticksInFlight >= configuration.diskStallTicks
     }

@@ -99,8 +99,8 @@ package struct RaftConfiguration: Sendable {
     package var votesWithheldFor: UInt64
     package var reads: ReadRule
     package var priority: Priority
-    /// Maximum ticks that writing one batch may take before a leader steps down. Otherwise a
-    /// stalled disk would block the group.
+    /// Maximum ticks that writing one batch may take. After that the node neither leads nor
+    /// campaigns until the write completes; otherwise a stalled disk would block the group.
     package var diskStallTicks: Int
     package var limits: Limits
 

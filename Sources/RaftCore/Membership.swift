@@ -120,10 +120,11 @@ package enum MembershipRefusal: Hashable, Sendable, Error {
     case inProgress
     /// The id is in use or was used before.
     case idUsed(highest: NodeID)
+    /// The node is not a member, or the member to replace is not a voter.
     case unknownMember(NodeID)
     /// The member is already a voter.
     case alreadyVoter(NodeID)
-    /// The learner lacks this many entries.
+    /// The learner is too far behind, or has not responded recently. It lacks this many entries.
     case notCaughtUp(entries: Int)
     /// The last voter cannot be removed.
     case lastVoter

@@ -90,7 +90,8 @@ extension RaftNode {
 }
 
 extension LeaderState {
-    /// Starts a round, just before its heartbeats are sent. Waiting barriers join the round.
+    /// Starts a round, just before its heartbeats are sent. The next batch of barriers joins the
+    /// round, unless the previous batch is still unconfirmed.
     mutating func startRound(of leader: NodeID, at now: Instant) {
         rounds.start(at: now)
         if let leaderIndex = progressIndex(of: leader) {
