@@ -40,7 +40,7 @@ struct FingerprintTally: Sendable {
     /// Ascending by log index.
     private var pending: [Checkpoint] = []
     /// The last checkpoint that `takeDecided` returned. Digests up to this index are ignored.
-    private var lastAttested = LogIndex.zero
+    private var lastDecided = LogIndex.zero
 
     var isEmpty: Bool { pending.isEmpty }
     var count: Int { pending.count }
@@ -52,7 +52,7 @@ struct FingerprintTally: Sendable {
     /// Adds the digest of a voter. The caller has checked that its index is a checkpoint, and is
     /// not past the end of the log.
     mutating func add(_ node: NodeID, _ fingerprint: Fingerprint, atTick tick: Int) {
-        guard fingerprint.index > lastAttested else { return }
+        guard fingerprint.index > lastDecided else { return }
         let offset = pending.firstIndex { $0.index >= fingerprint.index } ?? pending.endIndex
         if offset == pending.endIndex || pending[offset].index != fingerprint.index {
             let new = Checkpoint(index: fingerprint.index, reports: [], firstReportTick: tick)
@@ -63,11 +63,11 @@ struct FingerprintTally: Sendable {
     }
 
     /// Removes the newest decided checkpoint and returns its attestation. A checkpoint is decided
-    /// if a majority agrees and the leader no longer waits for other voters. Earlier checkpoints
-    /// are dropped: a replica that had diverged at one of them still differs at the newer one.
+    /// if a majority agrees, and every voter has reported or the checkpoint has timed out. Earlier
+    /// checkpoints are dropped: the newer one detects any divergence that remains.
     ///
-    /// If more than `Limits.checkpointsGathered` checkpoints are pending, the oldest cannot wait
-    /// for their timeout: they are decided now or dropped.
+    /// At most `Limits.checkpointsGathered` checkpoints stay pending. Older ones cannot wait for
+    /// their timeout: they count as decided if a majority agrees, and are dropped otherwise.
     mutating func takeDecided(among membership: Membership, atTick tick: Int) -> Attestation? {
         let excess = pending.count - Limits.checkpointsGathered
         for offset in pending.indices.reversed() {
@@ -82,7 +82,7 @@ struct FingerprintTally: Sendable {
             }
             let attestation = checkpoint.attestation
             guard attestation.majority(of: membership) != nil else { continue }
-            lastAttested = checkpoint.index
+            lastDecided = checkpoint.index
             pending.removeFirst(offset + 1)
             return attestation
         }
@@ -90,8 +90,8 @@ struct FingerprintTally: Sendable {
         return nil
     }
 
-    /// Returns the newest dispute: a checkpoint that timed out with conflicting digests and no
-    /// majority. Each dispute is returned only once.
+    /// Returns the newest dispute not yet returned: a checkpoint that timed out with conflicting
+    /// digests and no majority.
     mutating func takeDispute(among membership: Membership, atTick tick: Int) -> LogIndex? {
         for offset in pending.indices.reversed() {
             let checkpoint = pending[offset]

@@ -56,9 +56,9 @@ extension Replica {
     /// Whether too many committed entries are not applied yet. New writes would only wait.
     private var isApplyLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
 
-    /// Checks whether commits are so slow that a new proposal would time out. Without this check,
-    /// client retries would keep the queue full and no write would be answered in time. Proposals
-    /// from earlier terms are ignored.
+    /// Sets `isCommitBacklogged` if commits are so slow that a new proposal might time out. Without
+    /// this check, client retries would keep the queue full and no write would be answered in time.
+    /// Proposals from earlier terms are ignored.
     mutating func checkBacklog() {
         let limit = max(1, tuning.pendingTicks / Limits.backlogTimeoutDivisor)
         let oldest = raft.isLeader ? proposals.oldestTick(in: raft.term) : nil

@@ -40,11 +40,13 @@ extension Replica {
         }
     }
 
-    /// Whether the cluster serves only local clients until a user is created.
+    /// Whether the cluster is in protected mode: it serves only local clients until a user is
+    /// created.
     package var isClosed: Bool {
         // `machine.isClosed` is the replicated decision. Until that is logged, a new node follows
-        // its own setting, but only while it is starting up. The other nodes may have started
-        // without it and admitted remote clients, which have no user and must not be locked out.
+        // its own setting, but only while the group is unused or the process is young (50 s by
+        // default). The other nodes may have started without that setting and admitted remote
+        // clients, which have no user and must not be locked out.
         let isStartingUp = machine.isUnused || ticks < 10 * tuning.parkingTicks
         return machine.isClosed || isNewCluster && startsInProtectedMode && isStartingUp
     }

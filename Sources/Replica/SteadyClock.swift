@@ -5,6 +5,7 @@
 //
 // This clock has a target: normally the host's time. If a majority of the nodes agree on another
 // time at startup (`StartingClock`), that time is the target until the host's clock is corrected.
+// While the nodes disagree at startup, the target is the earliest of their times.
 //
 // At first the clock jumps to its target. It becomes steady once a majority agrees on the time, or
 // its node leads a group and so logs the time. From then on it converges gradually:
