@@ -5,7 +5,16 @@
 //      1 byte    codec version: 1 or 2
 //      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (version 2)
 //     16 bytes   cluster id
-//      ...       body, depending on the kind (FrameEncoder.swift)
+//      ...       body, depending on the kind
+//
+// The bodies follow. A field is a varint, unless its size in bytes follows a colon.
+//
+//     hello        node:8 | number of groups:2
+//     message      group:2 | the Raft message (MessageEncoding.swift)
+//     heartbeats   from | to | count | beats | count | answers
+//       beat       group | term | commit | round
+//       answer     group | term | round
+//     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none)
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
 // node ids, so a node can detect a misdirected frame. A message frame is for one group, a

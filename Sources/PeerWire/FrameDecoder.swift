@@ -13,8 +13,9 @@ package struct FrameDecoder: Sendable {
     package init(cluster: ClusterID) { self.cluster = cluster }
 
     /// Returns the next complete frame and consumes its bytes; returns `nil` if more bytes are
-    /// needed. A hello from this cluster is held until the next frame is complete (Hello.swift). A
-    /// hello from a different cluster is returned immediately, so that the caller can refuse it.
+    /// needed. A hello from this cluster is held until the next frame is complete, because that
+    /// frame may be a supplement with more fields of the hello (Hello.swift). A hello from a
+    /// different cluster is returned immediately, so that the caller can refuse it.
     package func next(from buffer: inout ByteBuffer) throws(DecodeError) -> Frame? {
         var rest = buffer
         guard var frame = try read(from: &rest) else { return nil }

@@ -171,6 +171,11 @@ package struct FrameEncoder: Sendable {
 }
 
 extension ByteWriter {
+    mutating func write(_ cluster: ClusterID) {
+        write(cluster.high)
+        write(cluster.low)
+    }
+
     fileprivate mutating func write(_ heartbeats: Heartbeats) {
         writeVarint(heartbeats.from.rawValue)
         writeVarint(heartbeats.to.rawValue)

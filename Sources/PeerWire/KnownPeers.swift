@@ -26,7 +26,7 @@
 package import Bytes
 package import RaftCore
 
-/// Whether a peer is allowed.
+/// The result of `KnownPeers.admit`.
 package enum Admission: Hashable, Sendable {
     /// The peer is allowed: its incarnation matches the record, or it has never sent one. The
     /// records are unchanged, but a joining node may have adopted an `origin` that it must store.

@@ -1,5 +1,5 @@
-// Decodes the body of a message frame. `FrameDecoder` copies the frame out of the socket's buffer
-// once; the decoded payloads are slices of that copy.
+// Decodes a Raft `Message`; MessageEncoding.swift has the layout. `FrameDecoder` copies the frame
+// out of the socket's buffer once; the decoded payloads are slices of that copy.
 
 import Bytes
 import RaftCore

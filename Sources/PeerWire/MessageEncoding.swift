@@ -1,5 +1,31 @@
-// Encodes the body of a message frame. Payloads are appended unchanged: the replica encodes them
-// once, and they are the same bytes here, in the log and on every follower.
+// Encodes a Raft `Message`. Command payloads are copied unchanged, so the leader's log, the wire
+// and every follower have the same bytes.
+//
+// A field is a varint, unless its size in bytes follows a colon. A [field] starts with its length.
+// A position (marked @) is a term and an index. `Tags.swift` has the values of the tags.
+//
+//     message             from | to | term | BodyTag:1 | the fields of that tag
+//
+//     preVoteRequest      proposed term | @last
+//     preVoteResponse     proposed term | granted:1
+//     voteRequest         @last | isTransfer:1
+//     voteResponse        granted:1
+//     appendRequest       @previous | commit | count | entries
+//       each entry        term delta | EntryTag:1 | nothing, [command] or [membership]
+//     appendResponse      AppendResponseTag:1 | the fields of that tag
+//       accepted          match
+//       rejected          previous index | @hint
+//       stale             nothing
+//     heartbeat           commit | round
+//     heartbeatResponse   round
+//     timeoutNow          nothing
+//     snapshotChunk       @snapshot | [membership] | offset | isLast:1 | [bytes]
+//     snapshotResponse    @snapshot | next offset
+//     fingerprint         index | value:8
+//     repairRequest       token:8 | agreed
+//     repairResponse      token:8 | last index
+//     lossCheckRequest    token:8
+//     lossCheckResponse   token:8 | @acknowledged
 
 import Bytes
 import RaftCore
@@ -10,29 +36,24 @@ extension ByteWriter {
         writeVarint(message.to.rawValue)
         writeVarint(message.term.rawValue)
         write(BodyTag(message.body).rawValue)
-        write(message.body)
+        writeBody(message.body)
     }
 
-    mutating func write(_ cluster: ClusterID) {
-        write(cluster.high)
-        write(cluster.low)
-    }
-
-    private mutating func write(_ position: LogPosition) {
+    private mutating func writePosition(_ position: LogPosition) {
         writeVarint(position.term.rawValue)
         writeVarint(position.index.rawValue)
     }
 
-    private mutating func write(_ body: Message.Body) {
+    private mutating func writeBody(_ body: Message.Body) {
         switch body {
         case .preVoteRequest(let request):
             writeVarint(request.proposedTerm.rawValue)
-            write(request.last)
+            writePosition(request.last)
         case .preVoteResponse(let response):
             writeVarint(response.proposedTerm.rawValue)
             write(response.granted)
         case .voteRequest(let request):
-            write(request.last)
+            writePosition(request.last)
             write(request.isTransfer)
         case .voteResponse(let response):
             write(response.granted)
@@ -50,7 +71,7 @@ extension ByteWriter {
         case .snapshotChunk(let chunk):
             write(chunk)
         case .snapshotResponse(let response):
-            write(response.position)
+            writePosition(response.position)
             writeVarint(response.nextOffset)
         case .fingerprint(let fingerprint):
             writeVarint(fingerprint.index.rawValue)
@@ -65,14 +86,14 @@ extension ByteWriter {
             write(request.token)
         case .lossCheckResponse(let response):
             write(response.token)
-            write(response.acknowledged)
+            writePosition(response.acknowledged)
         }
     }
 
-    /// Writes an append. The entries' indexes are omitted, because they count up from `previous`.
-    /// Terms repeat, so each is written as a delta from the previous term.
+    /// Writes an append request. Entry indexes are omitted: they follow `request.previous`. Each
+    /// term is a delta from the preceding entry's term, usually 0.
     private mutating func write(_ request: AppendRequest) {
-        write(request.previous)
+        writePosition(request.previous)
         writeVarint(request.commit.rawValue)
         writeCount(request.entries.count)
         var term = request.previous.term
@@ -100,7 +121,7 @@ extension ByteWriter {
         case .rejected(let previous, let hint):
             write(AppendResponseTag.rejected.rawValue)
             writeVarint(previous.rawValue)
-            write(hint)
+            writePosition(hint)
         case .stale:
             write(AppendResponseTag.stale.rawValue)
         }
@@ -108,7 +129,7 @@ extension ByteWriter {
 
     private mutating func write(_ chunk: SnapshotChunk) {
         precondition(chunk.bytes.count <= Limits.chunkBytesMax, "senders cut well below this")
-        write(chunk.mark.position)
+        writePosition(chunk.mark.position)
         writeLengthPrefixed(chunk.mark.membership.encoded[...])
         writeVarint(chunk.offset)
         write(chunk.isLast)
