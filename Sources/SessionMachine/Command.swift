@@ -125,7 +125,7 @@ package enum SubjectCap: Equatable, Sendable {
     case unlimited
     /// The login is rejected.
     case rejectAbove(UInt32)
-    /// The oldest sessions are revoked.
+    /// The sessions with the oldest ids are revoked.
     case evictAbove(UInt32)
 }
 

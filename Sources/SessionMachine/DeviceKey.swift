@@ -155,6 +155,13 @@ extension SessionMachine {
 
 // MARK: Encoding
 
+// The binding's part of a session record. It ends after `has key` if that is 0. Times are varints.
+//
+//     reportedAt | has key u8 | hash (32 bytes) | provenAt | latest proof | previous proof
+//
+// A proof is a `ProofTag`, followed by the challenge (16 bytes) unless the tag is `none`, and by
+// the challenge's deadline if the tag is `open`.
+
 /// The byte that precedes a challenge.
 private enum ProofTag: UInt8 {
     case none = 0

@@ -18,7 +18,7 @@ package enum Outcome: Equatable, Sendable {
     case value(ArraySlice<UInt8>?)
 
     /// The result of a login or its retry. `evicted` is the number of sessions ended to stay within
-    /// the subject's limit.
+    /// the subject's limit; 0 for a retry.
     indirect case created(SessionInfo, evicted: Int)
     indirect case renewed(SessionInfo)
     /// The result of a rotation or its retry. In the grace period, a concurrent rotation of the

@@ -43,13 +43,13 @@ struct PolicyTable: Equatable, Sendable {
         return name.isEmpty || name == SessionPolicy.builtIn.name ? .builtIn : nil
     }
 
-    /// Returns the record of a policy; `nil` if it was never set or ended.
+    /// Returns the record of a policy; `nil` if no `setPolicy` or `endPolicy` has created one.
     func record(named name: ArraySlice<UInt8>) -> PolicyRecord? {
         let name = name.isEmpty ? SessionPolicy.builtIn.name : name
         return all.first { $0.policy.name == name }
     }
 
-    /// Returns the record of a session's policy; `nil` if it was never set or ended.
+    /// Returns the record of a session's policy; `nil` for `default` until it has a record.
     func record(for session: SessionView) -> PolicyRecord? {
         // Every validation calls this, and most clusters never set a policy.
         all.isEmpty ? nil : record(named: session.policy)

@@ -266,8 +266,8 @@ extension SessionMachine {
         return nil
     }
 
-    /// Returns the session at the end of the chain, even if expired. The caller has checked the
-    /// grace period of `link` itself.
+    /// Returns the session at the end of the chain, even if expired; `nil` if the grace period of a
+    /// later link is over. The caller has checked the grace period of `link` itself.
     func successor(of link: SuccessorLink) -> ChainEnd? {
         guard let end = chainEnd(from: link, inGrace: true), records.kind(end.record) == .session
         else { return nil }

@@ -128,6 +128,13 @@ extension SessionView {
 
 // MARK: Encoding
 
+// An event. Numbers without a width are varints, and the four strings are length-prefixed.
+//
+//     index - previous event's index | ordinal | kind u8 | time
+//     handle (16 bytes) for a session event, otherwise count
+//     subject | reason | actor | ip
+//     only for a session event: has successor u8 | if so, its handle
+
 extension ByteWriter {
     mutating func write(_ id: EventID) {
         writeVarint(id.index)

@@ -145,6 +145,12 @@ extension SessionMachine {
 
 // MARK: Encoding
 
+// The lock's part of a session record. It ends after `fence` if that is 0.
+//
+//     fence varint | is held u8 | number of claims, varint | request u64 | until varint | ...
+//
+// If the lock is held, the first claim is the holder's. The other claims are the queue.
+
 extension SessionLayout {
     /// Encodes `session` with its lock state replaced.
     static func payload(of session: SessionView, with lock: SessionLock) -> [UInt8] {

@@ -74,7 +74,7 @@ extension SessionMachine {
     ) -> Outcome? {
         var change = change
         // If the fields need the space, drop the answers to earlier requests, oldest first.
-        let availableBytes = Limits.sessionBytes - view.labelBytes - change.fieldBytes
+        let availableBytes = Limits.sessionBytes - view.stringBytes - change.fieldBytes
         while change.rememberedBytes > availableBytes,
             change.requests.count > change.newRequestCount
         {

@@ -2,6 +2,13 @@
 // records that applies such a change to existing sessions (see `PolicyTable`).
 
 extension SessionMachine {
+    /// Returns the policy of a session.
+    func policy(of session: SessionView) -> SessionPolicy {
+        // The fallback is never used: the policy existed when the session was created, and policies
+        // are never removed.
+        policies.policy(named: session.policy) ?? .builtIn
+    }
+
     /// Sets a policy. If the stored policy supersedes it, returns `conflict` with the stored
     /// revision.
     mutating func set(_ policy: SessionPolicy) -> Outcome {
@@ -22,7 +29,7 @@ extension SessionMachine {
         return .ok
     }
 
-    /// Ends all existing sessions of a policy. A retry of the same request has no effect.
+    /// Ends all existing sessions of a policy. A retry of the latest such request has no effect.
     mutating func apply(_ end: EndPolicy) -> Outcome {
         guard isStorable(end.note) else { return .refused(.tooLarge) }
         guard let policy = policies.policy(named: end.name) else { return .refused(.unknownPolicy) }

@@ -10,6 +10,8 @@
 package import Bytes
 
 extension SessionMachine {
+    // MARK: Validation
+
     /// Returns the status of a session id that `client` presented.
     ///
     /// A wrong digest returns `unknown`: a caller without the secret must not learn that the handle
@@ -42,6 +44,14 @@ extension SessionMachine {
             status: tombstone.end == .expired ? .expired : .revoked(tombstone),
             followUp: followUp(tombstone, request)
         )
+    }
+
+    /// Returns what to log when the id of a live session is presented.
+    private func followUp(_ view: SessionView, _ request: ValidationRequest) -> FollowUp {
+        guard view.deadline > request.now else { return .logTime }
+        guard request.purpose == .use, let idle = view.idle else { return .answer }
+        let isDue = TouchRule.isTouchDue(lastTouch: view.lastTouch, idle: idle, now: request.now)
+        return isDue ? .logTouch : .answer
     }
 
     /// Returns what to log when the id of an ended session is presented.
@@ -129,6 +139,8 @@ extension SessionMachine {
         return validation
     }
 
+    // MARK: Sessions, users, policies and events
+
     /// Returns a live session by its handle, for callers that need no secret; `nil` if there is
     /// none.
     package func session(_ handle: SessionHandle) -> SessionView? {
@@ -150,7 +162,7 @@ extension SessionMachine {
     /// Whether a node serves only local clients until the first user is added.
     package var isClosed: Bool { users.isClosed }
 
-    /// All policies that were set, sorted by name.
+    /// All policies that were set or whose sessions were ended, sorted by name.
     package var policyList: [SessionPolicy] { policies.all.map(\.policy) }
 
     /// Returns up to `Limits.eventsPerRead` events after `id`, oldest first; if `id` is `nil`,
@@ -171,6 +183,8 @@ extension SessionMachine {
 
     /// The id of the most recent event.
     package var lastEvent: EventID { events.lastID }
+
+    // MARK: Plain values
 
     /// Returns the value of `key`, sharing the record's storage; `nil` if there is none.
     package func get(_ key: Key) -> ArraySlice<UInt8>? {
@@ -199,21 +213,13 @@ extension SessionMachine {
         guard let record = value(key, hash: hash(key.bytes)), !isExpired(record) else { return nil }
         return record
     }
-
-    /// Returns what to log when the id of a live session is presented.
-    private func followUp(_ view: SessionView, _ request: ValidationRequest) -> FollowUp {
-        guard view.deadline > request.now else { return .logTime }
-        guard request.purpose == .use, let idle = view.idle else { return .answer }
-        let isDue = TouchRule.isTouchDue(lastTouch: view.lastTouch, idle: idle, now: request.now)
-        return isDue ? .logTouch : .answer
-    }
 }
 
 /// The purpose of a validation.
 package enum ValidatePurpose: Equatable, Sendable {
     /// A request from the session's holder; restarts the idle timeout.
     case use
-    /// A check that must not restart the idle timeout (NOTOUCH).
+    /// A check that neither restarts the idle timeout nor records a misuse (NOTOUCH).
     case peek
     /// The application reads the session's data. The id is not presented by a client, so its
     /// binding is not checked.

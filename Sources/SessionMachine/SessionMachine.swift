@@ -12,7 +12,8 @@
 //
 // Commands: `SessionMachine+Values.swift`, `+Sessions.swift`, `+Fields.swift`, `+Revocation.swift`,
 // `+Policies.swift`, `Rotation.swift`, `SessionLock.swift`, `DeviceKey.swift`, `Misuse.swift`,
-// `Administration.swift`. Reads: `+Reads.swift`, `+Scan.swift`.
+// `Administration.swift`. They find sessions with `+Lookup.swift`.
+// Reads: `+Reads.swift`, `+Scan.swift`.
 
 package import Bytes
 

@@ -49,8 +49,8 @@ package struct SessionPolicy: Equatable, Sendable {
 package struct EndPolicy: Equatable, Sendable {
     package var name: ArraySlice<UInt8>
     package var note = RevocationNote()
-    /// A retry with the same request id ends no further sessions: those created after the first
-    /// request stay.
+    /// Identifies retries. A retry of the policy's latest `EndPolicy` does not end the sessions
+    /// created since the first attempt.
     package var request: RequestID?
 
     package init(name: ArraySlice<UInt8>) { self.name = name }

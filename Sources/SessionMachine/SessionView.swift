@@ -75,7 +75,7 @@ package struct SessionView: Sendable {
     var fieldsStart: Int { payload.count - reader(after: Self.stringCount).remaining }
 
     /// The total length of all strings before the fields, without length prefixes.
-    var labelBytes: Int {
+    var stringBytes: Int {
         var reader = reader(after: 0)
         return (0..<Self.stringCount).reduce(0) { sum, _ in sum + readString(&reader).count }
     }
@@ -83,7 +83,7 @@ package struct SessionView: Sendable {
     /// The size that counts toward `Limits.sessionBytes`.
     var bytes: Int {
         let change = FieldChange(self)
-        return labelBytes + change.fieldBytes + change.rememberedBytes
+        return stringBytes + change.fieldBytes + change.rememberedBytes
     }
 
     /// The remembered requests, oldest first.

@@ -113,6 +113,17 @@ struct UserTable: Equatable, Sendable {
 
 // MARK: Encoding
 
+// Names and verifiers are length-prefixed. The table, in a snapshot:
+//
+//     isClosed u8 | number of users, varint | name | role u8 | verifier | isEnabled u8 | ...
+//
+// A `UserCommand`, in the log, by its first byte:
+//
+//     1 add      name | role u8 | verifier
+//     2 change   name | role u8 | isEnabled u8 | verifier
+//     3 remove   name
+//     4 close
+
 extension UserTable {
     func encode(into writer: inout ByteWriter) {
         writer.write(isClosed)
