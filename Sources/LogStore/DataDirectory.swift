@@ -10,10 +10,10 @@
 //     log.db.new  a copy of log.db that will replace it, while encryption is being turned on
 //     damaged-N   a damaged journal that was set aside
 //     ballast     disk space that the server reserves and can release (`DiskSpace`)
-//     founders    the initial members of the node's groups   } each replaced as a whole: see Node/
-//     founding    exists while a new cluster is bootstrapped }
-//     peers       the peers that the node has met            }
-//     restored    the backup that the data comes from        }
+//     founders    the initial members of the node's groups (`InitialMembersFile`)
+//     founding    exists while a new cluster is bootstrapped (`BootstrapMark`)
+//     peers       the peers that the node has met (`PeersFile`)
+//     restored    the backup that the data comes from (`RestoreRecord`)
 
 import Bytes
 import Glibc

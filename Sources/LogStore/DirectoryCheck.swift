@@ -1,6 +1,9 @@
-// Checks the directory of a stopped node, for `holdfast verify`: everything that the node reads at
-// startup, and every snapshot. In: a path. Out: the contents and the damage, in the order in which
-// it is found.
+// Checks the directory of a stopped node, for `holdfast verify`. Reads the identity, the vote file,
+// the journal (the Raft logs of all groups) with its `Sidecar`, and every snapshot.
+//
+// Each finding predicts how a startup would handle the damage, so the rules here must match those
+// in `LogStore+Recovery` and `LogStore+Damage`. The vote file is assessed last, because its damage
+// matters only if the journal is damaged, too.
 //
 // It must never change anything: damaged data may be the only copy.
 
@@ -59,7 +62,7 @@ package struct DirectoryCheck {
     private let progress: Progress
     private let load: SnapshotLoader
     private var report = DirectoryReport()
-    /// `nil` if the vote file is unreadable.
+    /// `nil` if the vote file is missing or unreadable.
     private var votes: VoteFile.Contents?
     private var voteFileDamage: Damage?
 
@@ -141,6 +144,7 @@ package struct DirectoryCheck {
             }
         }
         guard let voteFileDamage else { return }
+        // With neither a valid journal nor the vote file, the node could vote twice in a term.
         for index in report.findings.indices
         where !isJournalValid && report.findings[index].consequence == .repaired {
             report.findings[index].consequence = .refused
@@ -200,11 +204,12 @@ package struct DirectoryCheck {
         }
         return try recordingDamage(.repaired) { check in
             let durable = try Sidecar.contents(of: sidecarPath).row
-            return try Journal.inspect(database) { try check.read($0, durable, identity) }
+            return try Journal.inspect(database) { try check.readGroups($0, durable, identity) }
         }
     }
 
-    private mutating func read(
+    /// Counts the journal's rows and entries in the report, and returns its groups.
+    private mutating func readGroups(
         _ journal: Journal,
         _ durable: ChainMark,
         _ identity: Identity
@@ -250,8 +255,9 @@ package struct DirectoryCheck {
             let base = groups?[number].base.index ?? .zero
             var hasUsableSnapshot = false
             var newestDamage: Damage?
+            // Newest first. A snapshot is usable only if the log continues it without a gap.
             for name in names {
-                let damage = try read(name, of: files)
+                let damage = try readSnapshot(name, of: files)
                 hasUsableSnapshot =
                     hasUsableSnapshot || (damage == nil && name.position.index >= base)
                 newestDamage = newestDamage ?? damage
@@ -274,7 +280,7 @@ package struct DirectoryCheck {
 
     /// Reads a snapshot, and records and returns any damage. The caller reports groups that have no
     /// valid snapshot.
-    private mutating func read(
+    private mutating func readSnapshot(
         _ name: SnapshotName,
         of files: SnapshotFiles
     ) throws(LogStoreError) -> Damage? {

@@ -12,7 +12,7 @@ package struct FileStatus: Hashable, Sendable {
     package let changeSeconds: Int
     package let changeNanoseconds: Int
 
-    /// Returns `nil` if there is no such file.
+    /// Returns `nil` if the file does not exist or its status cannot be read.
     package init?(_ path: String) {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }

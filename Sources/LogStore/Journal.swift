@@ -3,8 +3,8 @@
 // tables:
 //
 //     journal   sequence -> row
-//     start     one record: the sequence of the row before the first valid one, and its chain
-//               value. Rows up to there are obsolete and wait for their removal.
+//     start     one record: the sequence and hash (`ChainValue`) of the last obsolete row. Reading
+//               begins after that row; the cleaner deletes the rows up to it later.
 //
 // A removed row leaves its bytes behind in free pages and in the write-ahead log.
 //
@@ -125,7 +125,7 @@ struct Journal {
         database = try DatabaseQueue(path: path, configuration: configuration)
     }
 
-    // MARK: Remains of removed rows
+    // MARK: Removing traces of unencrypted rows
 
     /// The `user_version` value meaning that no unencrypted row has been written since the database
     /// was created or rewritten.
@@ -178,8 +178,8 @@ struct Journal {
         }
     }
 
-    /// Reads the rows after `mark` in order, with their total number. An invalid sequence is passed
-    /// as `nil`.
+    /// Passes each row after `mark` to `body` in order, with the number of such rows. An invalid
+    /// sequence is passed as `nil`.
     func forEachRow(
         after mark: ChainMark,
         _ body: (_ sequence: UInt64?, _ row: [UInt8], _ total: Int) throws -> Void
@@ -237,7 +237,7 @@ struct Journal {
 
     // MARK: Writing. Each call is one transaction, durable when it returns.
 
-    /// Adds rows, the first one with `sequence`, and replaces the `older` ones.
+    /// Appends `rows`, numbered from `sequence`, and overwrites the existing rows in `older`.
     func insert(
         _ rows: [[UInt8]],
         from sequence: UInt64,

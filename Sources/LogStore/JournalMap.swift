@@ -3,6 +3,9 @@
 // position just before its first entry), and how many bytes are live. Rows before the oldest row
 // that any group needs can be removed.
 //
+// For example, if a group has entries 1-5 in row 7 and 6-9 in row 8, and row 9 moves its base to
+// entry 6, then it needs row 8 (entries 7-9) and row 9 (base and hard state), but not row 7.
+//
 // The size of a row is divided among its parts in proportion to their payload. The map needs little
 // memory: four bytes for each row, and 32 bytes for each run of live entries in one row.
 
@@ -20,6 +23,7 @@ struct JournalMap {
         var count: Int { last.next.distance(from: first) }
     }
 
+    /// Consecutive entries of one term, from `first` up to the next run.
     private struct TermRun {
         var first: LogIndex
         var term: Term
@@ -69,7 +73,7 @@ struct JournalMap {
 
     // MARK: Rows
 
-    /// Records an appended row and its parts.
+    /// Records an appended row with these parts. `bytes` is its size as stored.
     mutating func record(_ parts: some Collection<RowPart>, bytes: Int) {
         let row = nextRow
         let size = bytes + Limits.rowOverheadBytes
@@ -82,25 +86,27 @@ struct JournalMap {
         }
     }
 
+    /// Applies one part to its group. `bytes` is the part's share of the row's size.
     private mutating func record(_ part: RowPart, row: UInt64, bytes: Int) {
         let groupIndex = Int(part.group.rawValue)
         groups[groupIndex].latestRow = row
         switch part.rebase {
         case .trimmed(let base):
-            drop(groupIndex, through: base.index)
+            dropEntries(groupIndex, through: base.index)
             groups[groupIndex].base = base
             groups[groupIndex].baseRow = row
         case .reset(let base):
-            drop(groupIndex, from: LogIndex(1))
+            dropEntries(groupIndex, from: LogIndex(1))
             groups[groupIndex].base = base
             groups[groupIndex].baseRow = base == .origin ? nil : row
         case nil: break
         }
         guard let first = part.entries.first, let last = part.entries.last else { return }
-        drop(groupIndex, from: first.index)
+        // The new entries replace any conflicting ones.
+        dropEntries(groupIndex, from: first.index)
         let span = Span(row: row, first: first.index, last: last.index, bytes: bytes)
         groups[groupIndex].spans.append(span)
-        add(bytes, to: groupIndex)
+        addLiveBytes(bytes, to: groupIndex)
         for entry in part.entries where groups[groupIndex].terms.last?.term != entry.term {
             groups[groupIndex].terms.append(TermRun(first: entry.index, term: entry.term))
         }
@@ -164,11 +170,11 @@ struct JournalMap {
     // MARK: Entries
 
     /// Forgets the group's entries at and after `index`.
-    private mutating func drop(_ groupIndex: Int, from index: LogIndex) {
+    private mutating func dropEntries(_ groupIndex: Int, from index: LogIndex) {
         while let span = groups[groupIndex].spans.last, span.last >= index {
             guard span.first < index else {
                 groups[groupIndex].spans.removeLast()
-                add(-span.bytes, to: groupIndex)
+                addLiveBytes(-span.bytes, to: groupIndex)
                 continue
             }
             shrinkSpan(
@@ -183,10 +189,10 @@ struct JournalMap {
     }
 
     /// Forgets the group's entries up to and including `index`.
-    private mutating func drop(_ groupIndex: Int, through index: LogIndex) {
+    private mutating func dropEntries(_ groupIndex: Int, through index: LogIndex) {
         let spans = groups[groupIndex].spans
         let droppedSpans = spans.prefix { $0.last <= index }
-        add(-droppedSpans.reduce(0) { $0 + $1.bytes }, to: groupIndex)
+        addLiveBytes(-droppedSpans.reduce(0) { $0 + $1.bytes }, to: groupIndex)
         groups[groupIndex].spans.removeFirst(droppedSpans.count)
         if let span = groups[groupIndex].spans.first, span.first <= index {
             shrinkSpan(groupIndex, at: 0, to: index.next...span.last)
@@ -214,10 +220,10 @@ struct JournalMap {
         new.last = range.upperBound
         new.bytes = old.bytes * new.count / old.count
         groups[groupIndex].spans[position] = new
-        add(new.bytes - old.bytes, to: groupIndex)
+        addLiveBytes(new.bytes - old.bytes, to: groupIndex)
     }
 
-    private mutating func add(_ bytes: Int, to groupIndex: Int) {
+    private mutating func addLiveBytes(_ bytes: Int, to groupIndex: Int) {
         groups[groupIndex].bytes += bytes
         liveBytes += bytes
     }

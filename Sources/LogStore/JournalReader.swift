@@ -31,6 +31,7 @@ struct JournalReader {
         self.journal = journal
         self.keys = keys
         self.durable = durable
+        // A start that has never moved must be the origin of this directory's hash chain.
         let origin = ChainMark(startOf: identity)
         guard let start = try journal.start(), start.sequence > 0 || start == origin else {
             throw LogStoreError.damage(.start)
@@ -75,6 +76,7 @@ struct JournalReader {
         guard last.sequence >= durable.sequence else { throw truncatedError(last.sequence) }
     }
 
+    /// Creates the error for a journal whose last row, `end`, precedes the durable row.
     private func truncatedError(_ end: UInt64) -> LogStoreError {
         .damage(.shorterThanDurable(last: end, durable: durable.sequence))
     }

@@ -56,9 +56,10 @@ struct CleaningPlan {
 }
 
 extension JournalMap {
-    /// Returns a plan, or `nil` if too little is obsolete. The cutoff advances group by group until
-    /// it frees half of the obsolete bytes, so that few groups are relocated. That half is at least
-    /// as large as all live data, so the plan relocates no more than it frees.
+    /// Returns a plan, or `nil` if too little is obsolete. The cutoff advances group by group, and
+    /// stops once the rows before it amount to half of the obsolete bytes, so that few groups are
+    /// relocated. That half is at least as large as all live data, so the plan relocates no more
+    /// than it frees.
     ///
     /// Waiting for twice as many obsolete as live bytes also gives the groups time to take
     /// snapshots, which release their oldest rows. Under even load, nothing is left to relocate.
@@ -210,7 +211,7 @@ extension LogStore {
             guard let span = map.span(of: next, in: group) else { return true }
             guard !budget.isSpent else { return false }
             let entries = try entries(of: group, in: span, from: next)
-            // A row full of other groups costs its whole size; a compressed one costs its payload.
+            // Charge the whole row, which is all read, or the payload if it is larger (compressed).
             let payload = entries.reduce(0) { $0 + $1.payloadBytes }
             budget.spend(max(map.bytes(ofRow: span.row), payload))
             plan?.entriesRead += entries
@@ -224,7 +225,8 @@ extension LogStore {
         from first: LogIndex
     ) throws(LogStoreError) -> [Entry] {
         var found: [Entry] = []
-        for part in try row(span.row).parts where part.group == group {
+        // A later part of the same row replaces conflicting entries of an earlier one.
+        for part in try decodedRow(span.row).parts where part.group == group {
             if let start = part.entries.first?.index { found.removeAll { $0.index >= start } }
             found += part.entries
         }
@@ -238,7 +240,8 @@ extension LogStore {
         return found.map(\.withCopiedPayload)
     }
 
-    private func row(
+    /// Reads and decodes a row. `chain` is the hash of the previous row.
+    private func decodedRow(
         _ sequence: UInt64
     ) throws(LogStoreError) -> (chain: ChainValue, parts: [RowPart]) {
         let row = try decryptedRow(sequence).row
@@ -277,7 +280,7 @@ extension LogStore {
         // obsolete data is not empty.
         guard let first = map.oldestRow, first >= plan.cutoff else { return }
         // The start names the row before `first`. Each row contains the hash of its predecessor.
-        let start = ChainMark(sequence: first - 1, chain: try row(first).chain)
+        let start = ChainMark(sequence: first - 1, chain: try decodedRow(first).chain)
         do {
             // Recovery reports data loss if the last durable row, as recorded in the sidecar, is
             // before the start. So sync the sidecar first.

@@ -92,7 +92,7 @@ extension LogStore {
         return states
     }
 
-    /// Whether the first journal that was set aside is still there. The operator may remove it.
+    /// Whether `damaged-1` exists. `false` proves nothing, because the operator may remove it.
     static func hasSetAsideJournal(in path: String) -> Bool {
         access("\(path)/damaged-1", F_OK) == 0
     }

@@ -73,6 +73,8 @@ extension LogStore {
             isRecovered = true
             // Unencrypted rows will follow, so `sealUnencrypted` must run if encryption is enabled.
             if keys.current == nil { try journal.setFullySealed(false) }
+            // An empty journal with repairing groups replaces one that was set aside as damaged
+            // (`LogStore+Damage`).
             let isJournalReset =
                 last.sequence == 0 && groups.contains(where: \.hardState.isRepairing)
             let groupsToStore = groups.indices.filter { index in
@@ -91,10 +93,10 @@ extension LogStore {
         }
     }
 
-    /// Reconciles the vote file with the journal. Returns the numbers of the groups that it
-    /// updated.
-    /// - If the process ended between the two writes, the file has newer votes. They take
-    ///   precedence.
+    /// Reconciles the vote file with the journal. Returns the numbers of the groups whose hard
+    /// state it took from the file.
+    /// - A vote is written to the file first. After a crash before the journal's write, the file
+    ///   has newer votes, which take precedence.
     /// - If the file is outdated or missing, it is recreated from the journal.
     private func reconcileVotes(
         of groups: inout [RecoveredGroup],
@@ -161,7 +163,8 @@ extension LogStore {
             if found.unusable.isEmpty, last.sequence == 0 { return }
             let newest = found.unusable.first?.error
             let error = newest ?? .damage(.noSnapshot(group.group, base: group.base.index))
-            // Reset only after a disk fault: other nodes would have any other problem, too.
+            // Reset only after a disk fault. A bug or an unknown format would affect all replicas,
+            // and they must not all drop their logs.
             guard lostGroups == .reset, last.sequence > 0, case .damage(let damage) = error,
                 damage.isDiskFault
             else { throw error }
@@ -175,8 +178,8 @@ extension LogStore {
                 load
             )
         }
-        // Only a new directory may have neither a vote file nor rows. In any other, both were lost,
-        // and the node does not know its votes. A new directory has only initial snapshots.
+        // Having neither a vote file nor rows is normal only in a new directory, whose snapshots
+        // are all at index 0. Otherwise both were lost, and the node does not know its votes.
         let isNewDirectory =
             mark.position == .origin && !Self.hasSetAsideJournal(in: directory.path)
         guard hadVoteFile || last.sequence > 0 || isNewDirectory else {

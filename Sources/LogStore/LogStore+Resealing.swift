@@ -1,6 +1,7 @@
 // Rotates the encryption key while the node runs. Rows are resealed (re-encrypted) in place, a few
 // at a time between log writes, so commit latency does not depend on the size of the log, and the
-// disk needs no space for a second copy of the journal.
+// disk needs no space for a second copy of the journal. If encryption was turned off, the same
+// steps decrypt the rows.
 //
 // After a crash, each row is intact under either the old or the new key, and resealing resumes
 // after the restart. The journal needs the old key until its last row with that key is resealed or

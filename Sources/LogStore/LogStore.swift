@@ -40,6 +40,7 @@ package final class LogStore {
     var last: ChainMark
     /// Which rows each group still needs.
     var map: JournalMap
+    /// Which keys the rows are sealed with.
     var keyUsage = KeyUsage()
     /// The latest stored hard state of each group.
     var hardStates: [HardState]
@@ -189,9 +190,9 @@ package final class LogStore {
         statistics.commits += 1
     }
 
-    /// Asserts that the caller stored the required snapshots first. Recovery would report damage in
-    /// two cases: a group that is not repairing has no snapshot, or a group's log starts after all
-    /// of its snapshots.
+    /// Asserts that the caller stored the required snapshots first: one of every group before the
+    /// journal's first row, and one that reaches each new base (the position after which a log
+    /// starts). Otherwise recovery would report damage.
     private func requireSnapshots(
         for batches: [(group: GroupID, batch: PersistBatch)]
     ) throws(LogStoreError) {
@@ -215,6 +216,8 @@ package final class LogStore {
         var rebase: Rebase?
         if let base = batch.base, base != old {
             precondition(base.index > old.index, "the start of a log goes back")
+            // A base in the stored log compacts it. Any other base is that of a received snapshot,
+            // which replaces the whole log.
             rebase = map.contains(base, in: group) ? .trimmed(base) : .reset(base)
             if case .reset = rebase { next = base.index.next }
         }
@@ -230,8 +233,9 @@ package final class LogStore {
         )
     }
 
-    /// Appends rows with the parts, and replaces older rows, in one transaction. `call` names the
-    /// operation in errors.
+    /// Encodes the parts as new rows and appends them, in one transaction that also overwrites the
+    /// rows in `older`. `call` names the operation in errors. The state in memory advances before
+    /// the write and is never rolled back, because a failed write makes the store unusable.
     func append(
         _ parts: [RowPart],
         replacing older: [(sequence: UInt64, row: [UInt8])] = [],
@@ -312,8 +316,8 @@ package final class LogStore {
         return rows
     }
 
-    /// Runs a checkpoint if the write-ahead log is long. Call this after each store, when its
-    /// callers have been notified, and after each step of the cleaner.
+    /// Runs a checkpoint if the write-ahead log is long. Call this after each step of the cleaner,
+    /// and after each `store` once its completion is reported, so that the report is not delayed.
     package func checkpointIfDue() throws(LogStoreError) {
         if journal.pagesSinceCheckpoint >= Limits.checkpointPages { try checkpoint() }
     }

@@ -4,7 +4,11 @@
 // If the cleaner (`LogStore+Cleaning`) has removed rows, replay may begin in the middle of a
 // group's log. The group then has a gap between its base (the position after which its log starts)
 // and its first entry. A later row must close the gap, by moving the base or by rewriting the log.
-// If no rows were removed, any gap is damage.
+// If no rows were removed, any gap is damage. For example:
+//
+//     row 7   entries 1-5     removed by the cleaner
+//     row 8   entries 6-9     the base is still 0, so entries 1-5 are a gap
+//     row 9   base 6          closes the gap: the log is entries 7-9
 
 package import RaftCore
 
@@ -27,8 +31,8 @@ package struct RecoveredGroup: Sendable {
 
     package init(group: GroupID) { self.group = group }
 
-    /// Removes everything except the votes. The node gets the rest from the others, and is
-    /// repairing until then.
+    /// Discards the log and the commit index, but keeps the term and vote. The group is repairing
+    /// until it has fetched its log from other nodes.
     mutating func reset(because damage: Damage) {
         loss = damage
         hardState.isRepairing = true
@@ -89,7 +93,8 @@ struct Recovery {
 /// One group's log while its rows are being read.
 private struct RecoveringLog {
     let group: GroupID
-    /// Whether a gap between the base and the first entry is impossible.
+    /// Whether the entries are known to follow the base directly; a gap is then damage. `false`
+    /// while the actual base may be in a row that has not been read yet.
     var isContiguous: Bool
     private var hardState = HardState()
     private var base = LogPosition.origin
@@ -116,6 +121,7 @@ private struct RecoveringLog {
         guard first > base.index, first <= next || mayLeaveGap else {
             throw .damage(.gap(sequence: sequence, group, first))
         }
+        // The new entries replace those from `first` on.
         let replaced = min(next.distance(from: first), entries.count)
         entries.removeLast(replaced)
         entries += part.entries
@@ -124,6 +130,7 @@ private struct RecoveringLog {
     /// Moves the base. Returns `false` if the new base does not match the log recovered so far.
     private mutating func moveBase(_ rebase: Rebase) -> Bool {
         guard case .trimmed(let new) = rebase else {
+            // A reset replaces the whole log, so nothing needs to match.
             base = rebase.base
             entries = []
             isContiguous = true
@@ -143,6 +150,8 @@ private struct RecoveringLog {
         return true
     }
 
+    /// Returns the group. Throws if a gap remains, or if the terms decrease or exceed the current
+    /// term.
     func recovered(lastRow: UInt64) throws(LogStoreError) -> RecoveredGroup {
         if let first = entries.first?.index, first != base.index.next {
             throw .damage(.gap(sequence: lastRow, group, first))

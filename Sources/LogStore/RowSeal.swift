@@ -89,7 +89,7 @@ struct KeyUsage {
 
     mutating func record(_ key: RowSeal.Key, row: UInt64) { latest[key] = row }
 
-    /// Records that all rows before `first` are sealed with `key`.
+    /// Records that all rows before `first` have been resealed with `key`.
     mutating func record(_ key: RowSeal.Key, inAllBefore first: UInt64) {
         forget(before: first)
         latest[key] = max(latest[key] ?? 0, first - 1)

@@ -54,7 +54,8 @@ struct VoteFile {
     /// The records by group.
     private(set) var records: [VoteRecord]
 
-    /// Opens the file. Throws `LogStoreError.damage` if it is missing or unreadable.
+    /// Opens the file, and rewrites both copies from the newer one. Throws `LogStoreError.damage`
+    /// if the file is missing or neither copy is readable.
     init(path: String, groupCount: Int) throws(LogStoreError) {
         self.path = path
         file = open(path, O_RDWR | O_CLOEXEC)

@@ -24,7 +24,7 @@ package final class BackupWriter {
     /// The number of bytes written so far.
     package private(set) var end: UInt64 = 0
     /// The offset of the current group.
-    private var start: UInt64 = 0
+    private var groupStart: UInt64 = 0
 
     /// Throws if `path` already exists or cannot be written to.
     package init(path: String, _ header: BackupHeader) throws(LogStoreError) {
@@ -44,6 +44,7 @@ package final class BackupWriter {
 
     deinit {
         Glibc.close(descriptor)
+        // Also after `finish`: `ExclusiveRename` may have left the temporary name.
         Self.removeUnfinished(for: path)
     }
 
@@ -58,7 +59,7 @@ package final class BackupWriter {
         try? FileManager.default.removeItem(atPath: scratch(for: path))
     }
 
-    /// The path at which `add` stores its snapshot while it is copied.
+    /// The directory in which `add` stores a snapshot before copying it into the backup.
     private static func scratch(for path: String) -> String { temporary(for: path) + ".group" }
 
     /// Returns the cluster of a snapshot file, given its first bytes; `nil` if they are invalid.
@@ -77,21 +78,21 @@ package final class BackupWriter {
             remainingBytes == 0 && Int(nextGroup) < groupCount,
             "the previous group is complete"
         )
-        start = end
+        groupStart = end
         let part = BackupPart(group: GroupID(nextGroup), position: position, byteCount: byteCount)
         try write(BackupFormat.encode(part)[...])
         remainingBytes = byteCount
         nextGroup += 1
     }
 
-    /// Removes the current group, because its snapshot no longer exists.
+    /// Discards the current group, so that it can begin again if its snapshot no longer exists.
     package func rollBack() throws(LogStoreError) {
         precondition(nextGroup > 0 && !isFinished)
         nextGroup -= 1
         remainingBytes = 0
-        end = start
-        guard ftruncate(descriptor, off_t(start)) == 0,
-            lseek(descriptor, off_t(start), SEEK_SET) == off_t(start)
+        end = groupStart
+        guard ftruncate(descriptor, off_t(groupStart)) == 0,
+            lseek(descriptor, off_t(groupStart), SEEK_SET) == off_t(groupStart)
         else { throw .systemError("truncation of \(temporary)") }
     }
 

@@ -4,6 +4,7 @@
 import CLogStore
 import Glibc
 
+/// A way to rename a file without replacing another.
 enum ExclusiveRename: CaseIterable {
     /// A rename that fails if the name is taken. Supported by local file systems.
     case rename
@@ -13,8 +14,8 @@ enum ExclusiveRename: CaseIterable {
     /// empty file, which no restore accepts.
     case reserve
 
-    /// Renames the file at `old` to `new`. Throws if that name is taken, or if the file system
-    /// supports none of the `methods`.
+    /// Gives the file at `old` the name `new`. The old name may remain; the caller must remove it.
+    /// Throws if `new` exists, none of the `methods` is supported, or a call fails.
     static func move(
         _ old: String,
         to new: String,
@@ -22,7 +23,7 @@ enum ExclusiveRename: CaseIterable {
     ) throws(LogStoreError) {
         for method in methods {
             if method.attempt(from: old, to: new) { return }
-            // The errors for a call or a flag that the file system or a sandbox does not support.
+            // Try the next method only if the file system or a sandbox does not support this one.
             guard [EINVAL, ENOSYS, EOPNOTSUPP, EPERM].contains(errno) else { break }
         }
         throw .systemError("making \(new)")

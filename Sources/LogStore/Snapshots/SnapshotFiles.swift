@@ -83,8 +83,8 @@ package struct SnapshotFiles: Sendable {
         return growth + largest
     }
 
-    /// Records that a group is at `level`: from then on an older release refuses the directory.
-    /// Storing a snapshot of that level does the same.
+    /// Records that a group is at `level`, the feature version of the cluster. From then on an
+    /// older release refuses the directory. Storing a snapshot of that level does the same.
     package func raiseFormat(to level: ClusterLevel) throws(LogStoreError) {
         try format?.raise(to: level)
     }
@@ -108,8 +108,9 @@ package struct SnapshotFiles: Sendable {
 
     func isEmpty() throws(LogStoreError) -> Bool { try names().isEmpty }
 
-    /// Returns the first of a group's `names` that is not before `base` and that `load` accepts,
-    /// and the reasons for skipping the ones before it.
+    /// Returns the newest usable snapshot of a group, and the errors of the newer ones. `names` is
+    /// sorted newest first. A snapshot is usable if `load` accepts it and it is not before `base`,
+    /// the index after which the group's log starts.
     ///
     /// A file that cannot be opened is skipped, too. A disk error is usually fatal, because the
     /// result of a failed write is unknown, but nothing is written here. Falling back is safe: an

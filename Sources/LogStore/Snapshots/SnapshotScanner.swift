@@ -77,7 +77,8 @@ struct SnapshotScanner {
     /// when the file is resealed.
     var tag: UInt32 { headerBytes.suffix(4).reduce(0) { $0 << 8 | UInt32($1) } }
 
-    /// Creates the seal if the sections are sealed.
+    /// Derives the file's key on the first call. Does nothing if the sections are not sealed, or if
+    /// `keys` is `nil`.
     private mutating func openSeal() throws(ScanFailure) {
         guard let sealedHead, let keys, seal == nil else { return }
         do {
@@ -114,7 +115,9 @@ struct SnapshotScanner {
     }
 
     // The next two functions decode fields before their checksum can be verified. So they report
-    // any invalid value as corruption, except an unknown version after correct magic bytes.
+    // an invalid value as a checksum mismatch, which counts as a disk fault (`Damage.isDiskFault`).
+    // The exception is an unknown version after correct magic bytes: another release may have
+    // written the file.
 
     private static func headerRestBytes(_ fixed: [UInt8]) throws(DecodeError) -> Int {
         do {
@@ -147,6 +150,7 @@ struct SnapshotScanner {
         return []
     }
 
+    /// Checks the trailer against the sections that were read, and that the file ends after it.
     private mutating func readTrailer() throws {
         let bytes = try Self.read(file, at: offset, count: SnapshotFormat.trailerBytes)
         guard try SnapshotFormat.decodeTrailer(bytes) == totals else {
@@ -193,6 +197,7 @@ struct SnapshotScanner {
         return bytes
     }
 
+    /// Restores the type of an error from a block that throws both `ScanFailure` and `DecodeError`.
     private static func failure(_ error: any Error) -> ScanFailure {
         switch error {
         case let error as ScanFailure: error
