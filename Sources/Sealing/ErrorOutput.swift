@@ -1,6 +1,6 @@
-// Sanitizes a command's standard error for logging: keeps the tail, removes control characters, and
-// redacts anything that looks like a key or token. A shell script run with `set -x` prints all its
-// arguments there.
+// Sanitizes a command's standard error for logging: keeps the tail, removes ASCII control
+// characters, and redacts anything that looks like a key or token. A shell script run with `set -x`
+// prints all its arguments there.
 
 struct ErrorOutput {
     /// The last bytes, at most `Limits.errorOutputBytesMax`.

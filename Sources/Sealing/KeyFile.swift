@@ -1,7 +1,7 @@
 // Reads and writes a key ring in a file. The file is read only if no other user can change it, and
 // at most a trusted group can read it (`KeyFileAccess`). It is replaced atomically: after a power
-// cut the old or the new ring is there, never a mixture, and the new file is never open to more
-// users than that, not even briefly.
+// cut the old or the new ring is there, never a mixture. The temporary file is never more widely
+// readable than the final one.
 //
 // In: a path, and a ring to write. Out: the ring in the file. It must never write a key to any file
 // except this one and the temporary file that replaces it.
@@ -57,11 +57,11 @@ package enum KeyFile {
         }
     }
 
-    /// Writes the ring, and returns when it is durable. The file is readable only by its owner and
-    /// by the group, if any, that could read the old file.
+    /// Writes the ring, and returns when it is durable. The file is readable only by its owner, and
+    /// by the old file's group if that group could read it and this process can assign it.
     package static func write(_ ring: KeyRing, to path: String) throws(KeySourceError) {
-        // The new file belongs to this user and replaces the old one, so a link or another user's
-        // file would be lost.
+        // The rename replaces the old file with a regular file of this user. So refuse a symbolic
+        // link, and a file that belongs to neither this user nor root.
         var status = stat()
         var group: gid_t?
         if lstat(path, &status) == 0 {

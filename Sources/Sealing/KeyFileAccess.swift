@@ -1,8 +1,9 @@
-// Decides whether a keys file is private enough. Its owner may have any access. One group may read
-// it, because secrets are mounted that way: under Kubernetes they belong to root and one of the
-// process's groups; under systemd they belong to root, and an ACL lets one user read them, which
-// looks like access for root's group. A process running as root accepts any group, because it
-// manages the files of services. No other access is allowed.
+// Decides whether a keys file is private enough. Its owner may have any access, and other users
+// none. Its group may only read it, and only in these cases:
+// - The process is in that group. Kubernetes mounts secrets that way.
+// - It is root's group. systemd gives a secret to root and lets one user read it through an ACL,
+//   which `stat` shows as read access for the group.
+// - The process runs as root, which manages the files of services.
 
 import Glibc
 

@@ -1,7 +1,10 @@
-// The head, the unencrypted start of a sealed (encrypted, see `Sealer`) object: the master key's id
-// and the salt from which the object's own key is derived. 40 bytes: the key's id as a
-// little-endian word, then the salt. It needs no authentication of its own: a modified head yields
-// a wrong or missing key, so the object cannot be opened.
+// The head: the unencrypted start of a sealed (encrypted, see `Sealer`) object.
+//
+//     8 bytes    id of the master key, little-endian
+//     32 bytes   salt from which the object's own key is derived
+//
+// The head needs no authentication: a modified head yields a wrong or missing key, so the object
+// cannot be opened.
 
 package import Bytes
 

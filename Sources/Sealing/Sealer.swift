@@ -3,17 +3,21 @@
 // In: a ring of master keys, a purpose, plaintext, a number, and associated data to authenticate.
 // Out: a "box", which is the ciphertext followed by a 16-byte tag. Opening reverses this.
 //
-//     master key, salt, purpose --HKDF-SHA256--> key of the object
-//     0 0 0 0, number (8 bytes, big-endian)      nonce of one box in it
+// An object is a journal row or a snapshot file, and consists of numbered boxes. A `SealingContext`
+// holds its key.
 //
-// All security depends on this rule: a context is used for one object (a journal row or a snapshot
-// file), whose salt is drawn at random when the object is created, and no number is used twice in
-// it. Two boxes with the same key and nonce reveal the XOR of their plaintexts and allow forgeries.
-// So a nonce must never be derived from a term and an index, or from anything else that repeats
-// when a disk image is restored: then the same term and index are written again, with different
-// data. A context from `resume` is only for reading: sealing with it could repeat a number. The
-// purpose separates the keys of different kinds of objects; change it whenever the meaning of the
-// sealed data changes.
+//     key of an object = HKDF-SHA256(master key, the object's random salt, purpose)
+//     nonce of a box   = 4 zero bytes, then the box's number (8 bytes, big-endian)
+//
+// Two boxes with the same key and nonce reveal the XOR of their plaintexts and allow forgeries. So
+// all security depends on these rules:
+// - Use a context for one object only, and never use a number twice in it.
+// - Never seal with a context from `resume`: that could repeat a number.
+// - Draw each salt at random. Never rely on a value such as a term and an index for uniqueness:
+//   after a disk image is restored, it repeats with different data.
+//
+// The purpose separates the keys of different kinds of objects; change it whenever the meaning of
+// the sealed data changes.
 //
 // Opened data is returned as a whole, and only if it is authentic. Lengths are not hidden.
 
@@ -42,7 +46,7 @@ package enum Sealer {
     }
 }
 
-/// The key of one object. See the rule at the top of this file.
+/// The key of one object. See the rules at the top of this file.
 package struct SealingContext: Sendable {
     /// The size of the authentication tag that sealing appends.
     package static let tagByteCount = 16
