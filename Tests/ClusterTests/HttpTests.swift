@@ -34,6 +34,16 @@ struct HttpTests {
         return try send(lines.map { $0 + "\r\n" }.joined() + "\r\n", to: "n1", cluster)
     }
 
+    /// Sends a request as the dashboard does.
+    private static func post(_ path: String, _ body: String, _ cluster: TestCluster) throws -> Reply
+    {
+        let lines = [
+            "POST \(path) HTTP/1.1", "Host: 127.0.0.1", "Connection: close",
+            "X-Holdfast: dashboard", "Content-Length: \(body.utf8.count)",
+        ]
+        return try send(lines.map { $0 + "\r\n" }.joined() + "\r\n" + body, to: "n1", cluster)
+    }
+
     private static func basic(_ name: String, _ password: String) -> String {
         "Authorization: Basic " + Data("\(name):\(password)".utf8).base64EncodedString()
     }
@@ -96,6 +106,27 @@ struct HttpTests {
                 cluster
             )
             #expect(mayEnd.status == 403)
+            // A refused proxy always gets 503, with the reason.
+            let anonymous = try Self.get("/auth/nginx", cluster)
+            #expect(anonymous.status == 503 && anonymous.text.contains("log in as a user"))
+            let wrongRole = try Self.get("/auth/nginx", cluster, headers: [monitor])
+            #expect(wrongRole.status == 503 && wrongRole.text.contains("the role 'monitor'"))
+            #expect(try Self.get("/auth/nginx", cluster, headers: [check]).status == 401)
+        }
+    }
+
+    @Test("ending sessions fails with 400 for an invalid subject, and with 503 without a quorum")
+    func endingSessions() async throws {
+        try await TestCluster.with { cluster in
+            let path = "/sessions/end-all"
+            try await cluster.wait { try Self.post(path, "ann", cluster).status == 200 }
+            #expect(try Self.post(path, "", cluster).status == 400)
+            for name in ["n2", "n3"] { try cluster.crash(name) }
+            let reply = try Self.post(path, "ann", cluster)
+            #expect(reply.status == 503)
+            // The effect depends on whether the request has reached a leader.
+            let effects = ["the outcome is unknown", "nothing was done"]
+            #expect(effects.contains { reply.text.contains($0) })
         }
     }
 

@@ -15,6 +15,9 @@ import NIOCore
 import NIOHTTP1
 
 struct HttpRoutes {
+    /// The timeout for ending sessions: with the default timing, enough to wait for an election.
+    private static let revokeTimeout = Duration.seconds(3)
+
     private let server: HttpServer
 
     init(_ server: HttpServer) { self.server = server }
@@ -87,16 +90,16 @@ struct HttpRoutes {
     private func checkSession(_ request: HttpRequest) async -> HttpReply {
         guard let observed else { return HttpReply(.serviceUnavailable, "starting\n") }
         let check = GatewayCheck(observed)
-        if !check.isTrusted(request) {
-            let answer = await HttpLogin(observed.context).check(request, .checker)
+        if !check.isTrusted(request),
+            case .refused(let refusal) = await HttpLogin(observed.context).check(request, .checker)
+        {
             // Reply 503: with 401 or 403 the proxy would send its users to the login page, although
             // the proxy is at fault.
-            guard case .accepted = answer else {
-                return HttpReply(
-                    .serviceUnavailable,
-                    "this proxy is neither in gateway.trusted-proxies nor logged in\n"
-                )
-            }
+            return HttpReply(
+                .serviceUnavailable,
+                "this proxy is not in gateway.trusted-proxies, and was refused: "
+                    + String(buffer: refusal.body)
+            )
         }
         return await check.reply(to: request)
     }
@@ -127,13 +130,24 @@ struct HttpRoutes {
             case "/sessions/end": ["SESSION", "REVOKE", text] + auditArguments
             default: ["SESSION", "REVOKEALL", text] + auditArguments
             }
+        let isWrite = request.path != "/sessions/list"
+        let timeout = isWrite ? Self.revokeTimeout : Limits.probeTimeout
         do {
-            let reply = try await observed.client.send(arguments, within: Limits.probeTimeout)
+            let reply = try await observed.client.send(arguments, within: timeout)
             guard case .error(let text) = reply else { return json(JSON(reply)) }
-            return HttpReply(.badRequest, text + "\n")
+            let status: HTTPResponseStatus =
+                Self.blamesRequest(text) ? .badRequest : .serviceUnavailable
+            return HttpReply(status, text + "\n")
         } catch {
-            return HttpReply(.serviceUnavailable, "\(error)\n")
+            // A write that was sent may still take effect.
+            let effect = isWrite ? "; the outcome is unknown" : ""
+            return HttpReply(.serviceUnavailable, "\(error)\(effect)\n")
         }
+    }
+
+    /// Whether an error reply means that the request is invalid, so that a retry cannot help.
+    static func blamesRequest(_ error: String) -> Bool {
+        error.hasPrefix("ERR ") && !error.hasPrefix("ERR max number of clients")
     }
 }
 
