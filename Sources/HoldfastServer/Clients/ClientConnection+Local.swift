@@ -51,7 +51,7 @@ extension ClientConnection {
         case .users(let query): answer(query)
         case .slowLog(let command): answer(command)
         case .latency(let query): answer(query)
-        // `start` has handled these.
+        // `ClientConnection` passes these to other handlers: their replies may have to wait.
         case .members, .backup, .hello, .authenticate: break
         }
     }

@@ -2,7 +2,16 @@
 // split into parts, each for one group, and `Join` combines the replies. The parts are independent,
 // so the request as a whole is not atomic.
 //
-// Such a request starts only when all earlier ones are answered, so a connection needs one `Join`.
+//     command             parts on the standalone port        parts on the cluster port
+//     MGET, DEL, EXISTS   one per hash slot                   one; several slots are CROSSSLOT
+//     DBSIZE              one per group that this node        one per group that this node leads
+//                         leads, and one per other leader
+//     SCAN                one, for the cursor's group         one; skips groups that others lead
+//
+// `+Groups` creates the parts of the commands without keys, such as those for policies and users.
+//
+// Such a request starts only when all earlier ones are answered. So it is always at the front of
+// the connection's pipeline, and a connection needs only one `Join`.
 //
 // Even the reply of a local group is rendered as RESP and parsed again: replies from other nodes
 // and reactors arrive as RESP, so all parts take one path.
@@ -28,7 +37,9 @@ struct Join {
         case scan(ScanCursor)
         /// A write to each group that returns no value.
         case done
+        /// Each group's copy of the policies.
         case policies
+        /// A page of each group's events.
         case events
         /// One group's reply, unchanged.
         case single
@@ -55,6 +66,13 @@ struct Join {
     /// Whether the parts are writes. If one of them fails, others may still have taken effect.
     var isWrite: Bool { parts.first?.isWrite == true }
 
+    init(kind: Kind, parts: [Part]) {
+        self.kind = kind
+        self.parts = parts
+        values = Array(repeating: nil, count: parts.count)
+        pendingCount = parts.count
+    }
+
     /// Stores a part's reply. Returns `false` if there already is one.
     mutating func record(_ value: RESPValue, _ byteCount: Int, at index: Int) -> Bool {
         guard index < values.count, values[index] == nil else { return false }
@@ -65,13 +83,6 @@ struct Join {
             for other in values.indices where values[other] != nil { values[other] = .null }
         }
         return true
-    }
-
-    init(kind: Kind, parts: [Part]) {
-        self.kind = kind
-        self.parts = parts
-        values = Array(repeating: nil, count: parts.count)
-        pendingCount = parts.count
     }
 }
 
@@ -211,6 +222,7 @@ extension ClientConnection {
         begin(.scan(cursor), [part])
     }
 
+    /// Returns the lowest group from `first` on that this node leads.
     private func ledGroup(from first: Int) -> Int? {
         let status = reactor.node.board.snapshot()
         return status.indices.first { $0 >= first && status[$0].role == .leader }
@@ -227,6 +239,7 @@ extension ClientConnection {
         finish(completed)
     }
 
+    /// Answers the client once all parts have replied. An error in any part fails the request.
     private func finish(_ completed: Join) {
         join = nil
         let values = completed.values.map { $0 ?? .null }
@@ -244,7 +257,7 @@ extension ClientConnection {
             writer.integer(sum)
             finishFront()
         case .positions(let positions):
-            finish(values, at: positions)
+            finishMultiGet(values, at: positions)
         case .done:
             writer.status("OK")
             finishFront()
@@ -253,19 +266,24 @@ extension ClientConnection {
         case .events:
             let cluster = reactor.node.configuration.cluster
             finish(GroupReplies.events(values, of: cluster.low))
-        case .scan(let cursor):
-            guard case .array(let page)? = values.first, page.count == 2,
-                case .bulk(let next) = page[0], case .array(let keys) = page[1],
-                let raw = UInt64(String(decoding: next, as: UTF8.self))
-            else { return fail("ERR unexpected reply to a part of SCAN") }
-            // Another node returns a whole cursor, a local group only a position. Both parse as a
-            // cursor, and only the position is used.
-            let position = ScanCursor(rawValue: raw)?.position ?? 0
-            finish(scan: keys, next: self.next(after: cursor, position: position))
+        case .scan(let cursor): finishScanPage(values.first, from: cursor)
         }
     }
 
-    private func finish(_ values: [RESPValue], at positions: [[Int]]) {
+    /// Answers SCAN with one group's `reply`, and a cursor that continues across groups.
+    private func finishScanPage(_ reply: RESPValue?, from cursor: ScanCursor) {
+        guard case .array(let page)? = reply, page.count == 2,
+            case .bulk(let next) = page[0], case .array(let keys) = page[1],
+            let raw = UInt64(String(decoding: next, as: UTF8.self))
+        else { return fail("ERR unexpected reply to a part of SCAN") }
+        // Another node returns a whole cursor, a local group only a position. Both parse as a
+        // cursor, and only the position is used.
+        let position = ScanCursor(rawValue: raw)?.position ?? 0
+        finish(scan: keys, next: self.next(after: cursor, position: position))
+    }
+
+    /// Answers MGET: puts the values of all parts back into the order of the keys.
+    private func finishMultiGet(_ values: [RESPValue], at positions: [[Int]]) {
         var all = [RESPValue](repeating: .null, count: positions.reduce(0) { $0 + $1.count })
         for (part, value) in values.enumerated() {
             guard case .array(let found) = value, found.count == positions[part].count else {

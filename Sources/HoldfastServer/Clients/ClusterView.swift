@@ -4,7 +4,8 @@
 //
 // Every slot has a node, because some clients crash on a map with gaps. During an election, a slot
 // stays with the previous leader. If this node has seen no leader since it started, it names
-// itself, and holds requests until there is one.
+// itself, and holds requests until there is one. Only a node that is not yet a member of any group
+// returns an empty map.
 
 import ClusterConfig
 import HoldfastWire

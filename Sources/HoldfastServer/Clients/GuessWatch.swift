@@ -45,6 +45,7 @@ struct GuessTally {
         let isPreviousMinute = now < minuteEndsAt.advanced(by: .seconds(60))
         let sources =
             isPreviousMinute ? counts.map { Source(address: $0.key, count: $0.value) } : []
+        // Highest count first; equal counts by address.
         lastMinute = Array(
             sources.sorted { ($1.count, $0.address) < ($0.count, $1.address) }
                 .prefix(Limits.guessSourcesReported)
@@ -90,7 +91,7 @@ final class GuessWatch: Sendable {
             (tally.record(name, at: now), tally.count(of: name))
         }
         if kind == .unknownIDs, count >= Limits.guessesToReport {
-            // The first record includes the attempts below the threshold.
+            // On reaching the threshold, also report the attempts that led up to it.
             let isFirst = count == Limits.guessesToReport
             reports.record(
                 .idsGuessed,

@@ -1,5 +1,13 @@
 // Authorizes HTTP requests: the users of the cluster log in by basic authentication. A node without
 // a quorum uses the users that it knows, so that it can still be inspected.
+//
+//     the cluster has   accepted
+//     users             a user whose role allows the access
+//     no users          every client; in protected mode, only clients on the node's own host
+//
+// Just after startup, or after its removal, a node's list of users may be outdated. It then refuses
+// administrative requests. If the list is empty, it also refuses remote clients: users may have
+// been added since.
 
 import ClusterConfig
 import Commands
@@ -20,31 +28,35 @@ struct HttpLogin {
 
     init(_ node: NodeContext) { self.node = node }
 
+    /// Decides whether the sender of `request` has `access`.
     func check(_ request: HttpRequest, _ access: Access) async -> Decision {
-        // The list of users may be outdated: just after startup, or because the node was removed.
         let mayBeOutdated = [.unknown, .removed].contains(node.users.rule)
-        // Then refuse administrative requests. If the list is empty, also refuse remote clients:
-        // users may have been added since.
         if mayBeOutdated, access == .admin || !node.users.isLoginRequired && !request.isLocal {
             return .refused(
                 HttpReply(.serviceUnavailable, "this node does not know the users yet; try later\n")
             )
         }
-        guard node.users.isLoginRequired else {
-            // Prevents DNS rebinding: a foreign page can make its own name resolve to this host,
-            // and then send the dashboard's requests.
-            guard access != .admin || isForThisNode(request) else {
-                return .refused(HttpReply(.forbidden, "open the page by the node's address\n"))
-            }
-            let isLocalOnly = node.users.rule != .notNeeded
-            if request.isLocal || !isLocalOnly { return .accepted(nil) }
-            return .refused(
-                HttpReply(
-                    .forbidden,
-                    "without users, only the node's own machine is served: 'holdfast users add'\n"
-                )
-            )
+        guard node.users.isLoginRequired else { return checkWithoutUsers(request, access) }
+        return await checkCredentials(request, access)
+    }
+
+    private func checkWithoutUsers(_ request: HttpRequest, _ access: Access) -> Decision {
+        // Prevents DNS rebinding: a foreign page can make its own name resolve to this host, and
+        // then send the dashboard's requests.
+        guard access != .admin || isForThisNode(request) else {
+            return .refused(HttpReply(.forbidden, "open the page by the node's address\n"))
         }
+        let isLocalOnly = node.users.rule != .notNeeded
+        if request.isLocal || !isLocalOnly { return .accepted(nil) }
+        return .refused(
+            HttpReply(
+                .forbidden,
+                "without users, only the node's own machine is served: 'holdfast users add'\n"
+            )
+        )
+    }
+
+    private func checkCredentials(_ request: HttpRequest, _ access: Access) async -> Decision {
         guard let (name, password) = Self.credentials(request.headers) else {
             return Self.challenge
         }

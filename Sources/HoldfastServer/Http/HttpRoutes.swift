@@ -17,6 +17,7 @@ import NIOHTTP1
 struct HttpRoutes {
     /// The timeout for ending sessions: with the default timing, enough to wait for an election.
     private static let revokeTimeout = Duration.seconds(3)
+    private static let notFound = HttpReply(.notFound, "no such page\n")
 
     private let server: HttpServer
 
@@ -37,9 +38,9 @@ struct HttpRoutes {
             return await manageSessions(request)
         case "/auth/nginx", "/auth/forward", "/auth/envoy": return await checkSession(request)
         default:
-            // Envoy appends the path of the page.
+            // Envoy appends the original request's path to `/auth/envoy`.
             if request.path.hasPrefix("/auth/envoy/") { return await checkSession(request) }
-            return HttpReply(.notFound, "no such page\n")
+            return Self.notFound
         }
     }
 
@@ -51,8 +52,8 @@ struct HttpRoutes {
         return reply
     }
 
-    /// The node, if it has read its data.
-    private var observed: ObservedNode? {
+    /// The running node; `nil` during startup.
+    private var runningNode: ObservedNode? {
         switch server.stage {
         case .starting: nil
         case .running(let observed), .stopping(let observed): observed
@@ -66,7 +67,7 @@ struct HttpRoutes {
         case "/dashboard.css": return Dashboard.style
         default: break
         }
-        guard let observed else {
+        guard let observed = runningNode else {
             return request.path == "/metrics"
                 ? HttpReply(Metrics.starting, type: Metrics.type)
                 : HttpReply(.serviceUnavailable, "starting: the node reads its data\n")
@@ -79,7 +80,8 @@ struct HttpRoutes {
         case "/metrics": return HttpReply(Metrics(of: node).text, type: Metrics.type)
         case "/status": return json(node.report().json)
         case "/cluster": return json(await observed.cluster.value().json)
-        default: return Dashboard.page
+        case "/": return Dashboard.page
+        default: return Self.notFound
         }
     }
 
@@ -88,7 +90,9 @@ struct HttpRoutes {
     }
 
     private func checkSession(_ request: HttpRequest) async -> HttpReply {
-        guard let observed else { return HttpReply(.serviceUnavailable, "starting\n") }
+        guard let observed = runningNode else {
+            return HttpReply(.serviceUnavailable, "starting\n")
+        }
         let check = GatewayCheck(observed)
         if !check.isTrusted(request),
             case .refused(let refusal) = await HttpLogin(observed.context).check(request, .checker)
@@ -112,7 +116,7 @@ struct HttpRoutes {
         guard request.headers.first(name: "X-Holdfast") == "dashboard" else {
             return HttpReply(.forbidden, "the header 'X-Holdfast: dashboard' is missing\n")
         }
-        guard let observed else {
+        guard let observed = runningNode else {
             return HttpReply(.serviceUnavailable, "starting\n")
         }
         guard let text = String(validating: request.body, as: UTF8.self) else {
@@ -124,12 +128,13 @@ struct HttpRoutes {
         case .accepted(let user): name = user ?? "dashboard"
         }
         let auditArguments = ["REASON", "ended by an operator", "BY", name]
-        let arguments =
-            switch request.path {
-            case "/sessions/list": ["SESSION", "LIST", text]
-            case "/sessions/end": ["SESSION", "REVOKE", text] + auditArguments
-            default: ["SESSION", "REVOKEALL", text] + auditArguments
-            }
+        let arguments: [String]
+        switch request.path {
+        case "/sessions/list": arguments = ["SESSION", "LIST", text]
+        case "/sessions/end": arguments = ["SESSION", "REVOKE", text] + auditArguments
+        case "/sessions/end-all": arguments = ["SESSION", "REVOKEALL", text] + auditArguments
+        default: return Self.notFound
+        }
         let isWrite = request.path != "/sessions/list"
         let timeout = isWrite ? Self.revokeTimeout : Limits.probeTimeout
         do {

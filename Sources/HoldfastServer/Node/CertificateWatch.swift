@@ -14,7 +14,7 @@ struct CertificateWatch {
 
     private static let interval = Duration.seconds(60)
 
-    /// Returns when its task is cancelled.
+    /// Polls until its task is cancelled. Returns at once if connections are not encrypted.
     func run() async {
         guard let transport = context.configuration.transport else { return }
         let paths = transport.files.map { [$0.certificate, $0.privateKey] } ?? []

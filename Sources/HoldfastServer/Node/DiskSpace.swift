@@ -24,7 +24,7 @@ final class DiskSpace: Sendable {
         var largestGroup: UInt64 = 0
         /// Unused bytes in the log's file.
         var reusable: UInt64 = 0
-        /// `nil` before the first check that may touch the ballast.
+        /// Whether the ballast exists; `nil` if `findBallast` has yet to look for it.
         var hasBallast: Bool?
         /// The problems that have occurred. Each is logged once.
         var reported: Set<Problem> = []
@@ -71,7 +71,7 @@ final class DiskSpace: Sendable {
         return Int(clamping: free - min(free, thresholds.reserve))
     }
 
-    /// Notes that a snapshot of `bytes` may have to be written.
+    /// Sets the size of the largest snapshot that may have to be written.
     func expect(snapshotOf bytes: Int) {
         state.withLockedValue { $0.largestGroup = UInt64(clamping: bytes) }
     }

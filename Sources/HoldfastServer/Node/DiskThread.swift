@@ -104,6 +104,7 @@ final class DiskThread: @unchecked Sendable {
         var shouldClean: Bool
     }
 
+    /// Writes and cleans until no work is left, the disk is full, or the store is closed.
     private func work() {
         while !state.withLockedValue({ $0.isClosed }) {
             do {

@@ -33,7 +33,7 @@ package struct HoldfastNode: Service {
     private let listeners: [any Channel]
     private let http: HttpServer
 
-    /// Opens the node's directory and its ports. `dataDirectory` overrides the configuration's.
+    /// Runs all steps of startup. `dataDirectory` overrides the configured directory.
     package static func start(
         _ configuration: ClusterConfiguration,
         node name: String,
@@ -82,7 +82,7 @@ package struct HoldfastNode: Service {
                 keys: keys
             )
             let recovered = try recovery.open(directory, logger)
-            return try await run(
+            return try await startServing(
                 configuration,
                 localNode,
                 encryption,
@@ -127,7 +127,8 @@ package struct HoldfastNode: Service {
         )
     }
 
-    private static func run(
+    /// Runs step 5 of startup.
+    private static func startServing(
         _ configuration: ClusterConfiguration,
         _ localNode: NodeConfiguration,
         _ encryption: Encryption,

@@ -129,8 +129,9 @@ final class NodeKeys: Sendable {
         }
         lockInMemory(ring, logger)
         keys.replace(with: ring)
-        // Mark the old key as in use only after replacing it. Any write that still uses the old key
-        // has started by now, so its thread will include the key in its next report.
+        // A write in progress may still use the old key, so count it as in use until the threads
+        // report again. Do this after the replacement: every such write has then started, and its
+        // thread will include the key in its next report.
         usage.withLockedValue { usage in
             usage.journal?.insert(old.active)
             usage.snapshots?.insert(old.active)

@@ -107,6 +107,8 @@ struct NodeRecovery {
         }
     }
 
+    /// Makes one attempt to open the store and load the snapshots. Encrypts unencrypted files if
+    /// encryption is on.
     private func read(
         _ directory: String,
         _ lostGroups: LostGroups,
@@ -121,7 +123,8 @@ struct NodeRecovery {
         )
         var machines: [GroupID: SessionMachine] = [:]
         do throws(LogStoreError) {
-            // The directory is the node's: from now on its ballast may be removed.
+            // `open` has verified that the directory belongs to this node, so `DiskSpace` may now
+            // remove the ballast (a file that reserves space) if the disk is full.
             space?.check(reusable: try store.reusableBytes())
             let groups = try store.recover(
                 lostGroups: lostGroups,
@@ -202,6 +205,8 @@ struct NodeRecovery {
         )
     }
 
+    /// Creates the replicas and the state that decides which peers are admitted. In a new directory
+    /// this also writes the first files.
     private func makeNode(
         _ contents: DirectoryContents,
         _ directory: String,
@@ -236,13 +241,7 @@ struct NodeRecovery {
                 contents.store.snapshots
             )
             replica.isNewCluster = isNewCluster
-            // Protected mode refuses remote clients until there are users. It needs keys, by which
-            // nodes recognize each other. It stays off without a `transport` section, so that a
-            // configuration of the first release still serves all clients.
-            replica.startsInProtectedMode =
-                configuration.transport.map { transport in
-                    (transport.keys ?? configuration.atRest.source) != nil
-                } ?? false
+            replica.startsInProtectedMode = startsInProtectedMode
             admissions.reached(replica.machine.level)
             replicas.append(replica)
         }
@@ -257,6 +256,14 @@ struct NodeRecovery {
             bootstrap: bootstrap,
             replicas: replicas
         )
+    }
+
+    /// Whether a new cluster refuses remote clients until it has users. This needs keys, by which
+    /// nodes recognize each other. It stays off without a `transport` section, so that a
+    /// configuration of the first release still serves all clients.
+    private var startsInProtectedMode: Bool {
+        guard let transport = configuration.transport else { return false }
+        return (transport.keys ?? configuration.atRest.source) != nil
     }
 
     private func report(_ restored: RestoreRecord, _ logger: Logger) {

@@ -19,8 +19,8 @@ struct RecoveredNode {
     /// One for each group, in order.
     var replicas: [Replica]
 
-    /// Creates a reactor for each of `loops`, at least one, and their shared context. The disk and
-    /// snapshot threads run already, the reactors do not.
+    /// Creates a reactor for each of `loops`, and their shared context. Groups are assigned to the
+    /// reactors round-robin. Starts the disk and snapshot threads, but not the reactors.
     func makeReactors(
         on loops: [any EventLoop],
         _ configuration: ClusterConfiguration,

@@ -5,6 +5,9 @@
 // so that a peer that returns with another disk is detected even after this node restarts. A new
 // peer is admitted only after the file is written.
 //
+// Nodes must also agree on the origin of their data (`DataOrigin`), so that nodes restored from
+// different backups do not form one cluster.
+//
 // The class also tracks what each connected peer supports, and limits repeated log messages.
 
 import Bytes
@@ -21,7 +24,7 @@ final class PeerAdmissions: Sendable {
         var restored: RestoreRecord?
         var versions: PeerVersions
         /// The events that were logged recently, the oldest first.
-        var reports: [(kind: Report, node: NodeID?, at: Instant)] = []
+        var recentlyLogged: [(kind: Report, node: NodeID?, at: Instant)] = []
     }
 
     /// Events that may repeat often. Each is logged about once a minute per peer.
@@ -116,14 +119,17 @@ final class PeerAdmissions: Sendable {
         return .known
     }
 
-    /// Returns whether to log the event now. Unidentified peers (`nil`) count as one.
+    /// Returns `true` unless the event was logged for `node` within `Limits.reportInterval`. All
+    /// unidentified peers (`nil`) share one entry.
     func shouldLog(_ kind: Report, of node: NodeID?, at now: Instant) -> Bool {
         state.withLockedValue { state in
-            state.reports.removeAll { $0.at.advanced(by: Limits.reportInterval) <= now }
-            let wasLogged = state.reports.contains { $0.kind == kind && $0.node == node }
+            state.recentlyLogged.removeAll { $0.at.advanced(by: Limits.reportInterval) <= now }
+            let wasLogged = state.recentlyLogged.contains { $0.kind == kind && $0.node == node }
             if wasLogged { return false }
-            if state.reports.count == Limits.reportsMax { state.reports.removeFirst() }
-            state.reports.append((kind, node, now))
+            if state.recentlyLogged.count == Limits.reportsMax {
+                state.recentlyLogged.removeFirst()
+            }
+            state.recentlyLogged.append((kind, node, now))
             return true
         }
     }

@@ -29,9 +29,12 @@ final class PeerLink {
     }
 
     /// Ticks between connection attempts: a restarted peer is connected again within an election
-    /// timeout. Also the period of `closeIfUnresponsive`, and the time within which a closed
-    /// connection counts as refused.
+    /// timeout.
     private static let retryTicks = 4
+    /// Ticks between calls of `closeIfUnresponsive`.
+    private static let responseCheckTicks = 4
+    /// A connection that closes within this many ticks counts as refused by the peer.
+    private static let refusalTicks = 4
     /// The number of consecutive, immediately closed connections that triggers a log message.
     private static let refusalsToReport = 5
 
@@ -40,6 +43,7 @@ final class PeerLink {
     private unowned let reactor: Reactor
     private var state = State.idle(retryIn: 0)
     private var encoder: FrameEncoder
+    /// The frames that wait for the next `flush`.
     private var buffer = ByteBuffer()
     /// Sent before `buffer`: the hello, heartbeats and their responses.
     private var urgent = ByteBuffer()
@@ -47,6 +51,7 @@ final class PeerLink {
     private var isReportedOffline = false
     /// Connections in a row that the peer has closed soon after the hello.
     private var refusals = 0
+    /// The tick at which the current connection opened.
     private var openedAt = 0
     /// The tick of the peer's latest message.
     private var lastReceived: Int?
@@ -120,6 +125,7 @@ final class PeerLink {
 
     // MARK: Sending
 
+    /// Queues a message for the next `flush`. Drops it if the link is down or its socket is full.
     func send(_ message: Message, group: GroupID) {
         lastUsed = reactor.ticks
         guard case .open(let channel) = state, channel.isWritable else { return }
@@ -145,7 +151,7 @@ final class PeerLink {
         reactor.scheduleTurn()
     }
 
-    /// Writes the messages that the turn has collected, with a single flush.
+    /// Writes the queued frames with a single flush.
     func flush() {
         guard case .open(let channel) = state else { return }
         encoder.finishTurn(into: &urgent)
@@ -172,11 +178,12 @@ final class PeerLink {
 
     // MARK: The connection
 
+    /// Reconnects when an attempt is due, and checks an open connection. Called each tick.
     func tick() {
         switch state {
         case .idle(let retryIn) where retryIn > 0: state = .idle(retryIn: retryIn - 1)
         case .idle: connect()
-        case .open(let channel) where reactor.ticks.isMultiple(of: Self.retryTicks):
+        case .open(let channel) where reactor.ticks.isMultiple(of: Self.responseCheckTicks):
             closeIfUnresponsive(channel)
         case .connecting, .open, .closed: return
         }
@@ -278,7 +285,7 @@ final class PeerLink {
 
     /// Counts a connection that closed right after it opened as refused by the peer.
     private func countRefusal() {
-        let isRefusal = reactor.ticks - openedAt <= Self.retryTicks
+        let isRefusal = reactor.ticks - openedAt <= Self.refusalTicks
         refusals = isRefusal ? refusals + 1 : 0
         // The peer's old address may now belong to another node.
         if isRefusal { _ = useNextAddress() }

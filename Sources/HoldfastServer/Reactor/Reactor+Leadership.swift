@@ -128,9 +128,9 @@ extension Reactor {
         if node.space.level == .ample {
             return raft.progress.first { $0.id == preferred && isEligible($0, raft) }?.id
         }
-        // This node is low on space, so any eligible voter will do. With round-robin leaders, the
-        // ids of the groups led here are a voter count apart; dividing by that count makes them
-        // consecutive, which spreads the groups evenly.
+        // This node is low on space, so any eligible voter will do. With three voters it leads, for
+        // example, groups 1, 4 and 7. Dividing by the number of members gives 0, 1 and 2, which
+        // spreads the groups evenly over the eligible voters.
         let eligible = raft.progress.filter { !raft.membership.isJoint && isEligible($0, raft) }
         return eligible.isEmpty
             ? nil : eligible[Int(group.id.rawValue) / raft.progress.count % eligible.count].id

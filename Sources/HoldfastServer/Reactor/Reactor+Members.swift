@@ -2,8 +2,10 @@
 // changes to the groups. How a message is sent depends on its recipient:
 //
 //     a member of any group      a permanent link
-//     another configured node    a temporary link; while that is not open, as in the next row
-//     no known address           the connection that the other node has opened (`ReturnPaths`)
+//     another configured node    a temporary link; until that is open, the return path
+//     no known address           the return path
+//
+// The return path is the connection that the other node has opened (`ReturnPaths`).
 
 import ClusterConfig
 import HoldfastWire
@@ -47,6 +49,8 @@ extension Reactor {
         }
     }
 
+    /// Returns the forwarder of a lane, creating it if necessary; `nil` if the peer is this node or
+    /// has no known address.
     func forwarder(for lane: Forwarder.Lane) -> Forwarder? {
         if let forwarder = forwarders[lane] { return forwarder }
         guard lane.peer != node.id, let address = address(of: lane.peer) else { return nil }
@@ -94,9 +98,9 @@ extension Reactor {
         if isBootstrapping, let agreement = node.bootstrap {
             return checkAgreement(notice, agreement)
         }
-        // The peer may have recorded another incarnation (disk identity) for this node. That proves
-        // a lost disk only if this node has no data, as while it waits to be added. A node with
-        // data may be back on its original disk, after the peer first saw it with another one.
+        // The peer may have recorded another incarnation (disk identity) for this node. If this
+        // node has no data, as while it waits to be added, it has lost its disk. If it has data, it
+        // continues: this may be its original disk, and the peer may have recorded a temporary one.
         let isJoining = node.members.byID.isEmpty
         if isJoining, let recorded = notice.recordedIncarnation, recorded != node.hello.incarnation
         {
@@ -196,6 +200,7 @@ extension Reactor {
         if applied[node.id] == nil { reportRemoval(from: group) }
     }
 
+    /// Marks this node as removed from the group, and logs that once.
     func reportRemoval(from group: LocalGroup) {
         guard group.memberState != .removed else { return }
         group.memberState = .removed
@@ -232,6 +237,7 @@ extension Reactor {
         markDirty(group)
     }
 
+    /// Replies to the changes that the group has started or refused.
     func answerChanges(_ group: LocalGroup) {
         for (token, answer) in group.effects.changes {
             guard let target = group.changes.removeValue(forKey: token) else { continue }

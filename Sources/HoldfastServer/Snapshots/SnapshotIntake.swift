@@ -62,7 +62,7 @@ struct SnapshotIntake {
                 transfers[group] = Transfer(receiver: receiver, reactor: reactor)
             }
             transfers[group]?.receivedAt = MonotonicClock.now()
-            // A transfer that has ended is not continued; RaftCore starts it again.
+            // Ignore a chunk of an abandoned or replaced transfer; RaftCore starts it again.
             guard let receiver = transfers[group]?.receiver, receiver.mark == chunk.mark else {
                 return false
             }

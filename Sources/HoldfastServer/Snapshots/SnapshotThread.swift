@@ -61,8 +61,7 @@ final class SnapshotThread: @unchecked Sendable {
     /// The open files of the snapshots that are being sent to each group's followers.
     private var streams: [GroupID: SnapshotStreams] = [:]
     private var intake: SnapshotIntake
-    /// Whether some snapshots may have to be sealed with another key now, or the reported keys in
-    /// use may be outdated.
+    /// Whether the next `sweep` must look for files to reseal and report the keys in use again.
     private var mayNeedResealing = true
     /// Files whose resealing has failed since the last `sweep`; skipped until the next one.
     private var failedFiles: Set<String> = []
@@ -187,7 +186,7 @@ final class SnapshotThread: @unchecked Sendable {
         if mustStart { pool.submit { _ in self.work() } }
     }
 
-    /// Ends the thread. Drops waiting jobs, which were not reported as done.
+    /// Ends the thread. Drops unfinished work: no reactor relies on it before it is reported.
     func close() async throws {
         state.withLockedValue {
             $0.isClosed = true

@@ -33,7 +33,7 @@ struct RefusalTally {
     mutating func take(of node: String) -> [SessionEvent] {
         let sorted = counts.sorted { left, right in
             guard left.value == right.value else { return left.value > right.value }
-            // Break ties in an arbitrary but fixed order.
+            // Break ties by address.
             return left.key.address.lexicographicallyPrecedes(right.key.address)
         }
         counts = [:]

@@ -90,10 +90,15 @@ final class UserDirectory: Sendable {
     ///
     /// If any user has a slow verifier, a wrong name or password is refused only after about the
     /// time of a slow check. Otherwise timing would reveal which names exist.
+    ///
+    ///     user                   check                                      result
+    ///     fast verifier          on this thread                             at once if it matches
+    ///     slow verifier          none, if this password has matched before  at once
+    ///     slow verifier          otherwise on another thread                later
+    ///     unknown or disabled    another user's slow verifier, as a decoy   refused
     func check(_ name: [UInt8], _ password: [UInt8], on loop: any EventLoop) -> PasswordCheck {
         let user = user(named: name).flatMap { $0.isEnabled ? $0 : nil }
-        // For an unknown or disabled user, check against another user's slow verifier. `user` is
-        // `nil`, so the login is refused whatever the result.
+        // With a decoy `user` is `nil`, so the login is refused even if the password matches.
         guard let verifier = user.map({ PasswordVerifier($0.verifier) }) ?? slowVerifier else {
             return .checked(nil)
         }
@@ -118,7 +123,7 @@ final class UserDirectory: Sendable {
         )
     }
 
-    /// Takes as long as a slow check, without running one.
+    /// Refuses the login after about the time of a slow check, without running one.
     private func refuseLater(on loop: any EventLoop) -> PasswordCheck {
         .later(loop.scheduleTask(in: .milliseconds(100)) { nil }.futureResult)
     }
