@@ -157,7 +157,7 @@ package enum MultiGroupOperation: Sendable {
     case policy(PolicyCommand)
     /// Returns at most `count` events of each group.
     case events(EventCursor, count: Int, includesAdminEvents: Bool)
-    /// `HOLDFAST UPGRADE FINALIZE`: raises the feature version of every group.
+    /// `HOLDFAST UPGRADE FINALIZE`: raises the cluster level in every group.
     case raiseLevel(ClusterLevel)
     case users(UsersRequest)
 

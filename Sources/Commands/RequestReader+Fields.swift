@@ -1,10 +1,11 @@
 // Parses `SESSION GET`, `SET`, `UNSET` and `TAKE`, which read and write the fields of a session.
 //
-// Options precede the fields, and each is recognized at most once. So if the first field has the
-// name of one of the command's options, send that option before it.
+// Options precede the fields, and each is recognized at most once. To use an option's name, such as
+// `REQ`, as the first field, send that option first.
 //
-// `IFVERSION` makes a write conditional on the session's version; 0 means any. `REQ` is a request
-// number that the session remembers, so that a retry is not applied twice.
+// `IFVERSION` makes `SET` conditional on the session's version; 0 means any. To the other commands
+// it is a field name. `REQ` is a request number that the session remembers, so that a retry is not
+// applied twice.
 
 import HoldfastWire
 import SessionMachine
@@ -109,6 +110,33 @@ extension RequestReader {
         return options
     }
 
+    /// Reads pairs of a field name and a value, from `start` to the end of the request.
+    func fields(
+        _ frame: RequestFrame,
+        from start: Int
+    ) throws(RequestError) -> [SessionField] {
+        let argumentCount = frame.count - start
+        guard argumentCount.isMultiple(of: 2) else { throw .syntax }
+        guard argumentCount / 2 <= RequestBounds.fieldsMax else {
+            throw RequestError("ERR a session has at most \(RequestBounds.fieldsMax) fields")
+        }
+        var fields: [SessionField] = []
+        for index in stride(from: start, to: frame.count, by: 2) {
+            let name = frame.bytes(index)
+            guard name.count <= RequestBounds.fieldNameBytesMax else {
+                throw RequestError(
+                    "ERR a field name has at most \(RequestBounds.fieldNameBytesMax) bytes"
+                )
+            }
+            guard !fields.contains(where: { $0.name == name[...] }) else {
+                throw RequestError("ERR a field is set twice; name each once")
+            }
+            fields.append(SessionField(name: name[...], value: frame.bytes(index + 1)[...]))
+        }
+        return fields
+    }
+
+    /// Reads field names, from `start` to the end of the request.
     func fieldNames(
         _ frame: RequestFrame,
         from start: Int

@@ -6,6 +6,19 @@
 //     HOLDFAST POLICY END name [REASON r] [BY actor] [REQ r]     ends all sessions of the policy
 //     HOLDFAST POLICY LIST
 //
+// The options of SET (see `SessionPolicy` and `Binding`); durations are in seconds:
+//
+//     IDLE, TTL   the maximum idle and absolute timeouts, also the defaults for new sessions
+//     MAX         the limit of live sessions per subject (user), and the action at the limit
+//     ROTATE      the age at which a session's id should be replaced
+//     GRACE       the longest time for which a replaced id stays valid
+//     REUSE       the action if a replaced id is presented after its grace period
+//     REMEMBER    the minimum time for which a revoked session is reported as revoked
+//     IP, AGENT   how closely a client's address and user agent must match the session's
+//     PROOF       how often the client must prove that it has the session's device key
+//     MISMATCH    the action if a client fails the IP, AGENT or PROOF check
+//     REVISION    orders changes of the policy: the highest wins
+//
 // Every group has every policy, so the node that receives the command sends it to all groups.
 // That node appends `SLOT n`: the command then applies only to that slot's group.
 
@@ -33,7 +46,7 @@ extension RequestReader {
     func setPolicy(_ frame: RequestFrame) throws(RequestError) -> Operation {
         let (slot, end) = try trailingSlot(frame)
         guard end >= 4 else { throw .arity("holdfast|policy|set") }
-        let policy = try policy(frame, named: try policyName(frame, 3), end)
+        let policy = try policy(frame, named: try policyName(frame, 3), end: end)
         guard slot == nil || policy.revision > 0 else {
             // Otherwise each group would choose its own revision.
             throw RequestError("ERR SLOT needs REVISION; leave SLOT out to set it in all groups")
@@ -95,10 +108,11 @@ extension RequestReader {
         return name[...]
     }
 
+    /// Reads the options of `POLICY SET`, which end before the index `end`.
     private func policy(
         _ frame: RequestFrame,
         named name: ArraySlice<UInt8>,
-        _ end: Int
+        end: Int
     ) throws(RequestError) -> SessionPolicy {
         var policy = SessionPolicy(name: name, revision: 0)
         var index = 4
@@ -110,7 +124,7 @@ extension RequestReader {
                 policy.revision = UInt64(revision)
             } else if frame.equals(index, "MAX") {
                 policy.cap = try cap(frame, index + 1)
-                index += 1
+                index += 1  // MAX has two values.
             } else if try !readDurationOption(frame, index, &policy) {
                 try readRuleOption(frame, index, &policy)
             }

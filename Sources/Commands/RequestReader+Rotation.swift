@@ -79,8 +79,8 @@ package struct RotationReply: Sendable {
     /// Returns the new id; `nil` if its secret cannot be decrypted, which means that the data is
     /// damaged.
     func newID(from rotated: Rotated) -> SessionID? {
-        // If the handles differ, an earlier request has rotated the session: return its id instead.
         if rotated.successor == new.handle { return new }
+        // An earlier request has rotated the session, so return the id that it chose.
         return secrets.open(Array(rotated.sealedSecret), of: rotated.successor, for: old)
     }
 }

@@ -32,7 +32,6 @@ extension RequestReader {
                 }
             } else if frame.equals(index, "SET") {
                 create.fields = try fields(frame, from: index + 1)
-                index = frame.count
                 break
             } else {
                 index += try createOption(frame, index, &create)
@@ -89,32 +88,6 @@ extension RequestReader {
         if frame.equals(index + 1, "REJECT") { return .rejectAbove(count) }
         if frame.equals(index + 1, "EVICT") { return .evictAbove(count) }
         throw .syntax
-    }
-
-    /// Reads pairs of a field name and a value, from `start` to the end of the request.
-    func fields(
-        _ frame: RequestFrame,
-        from start: Int
-    ) throws(RequestError) -> [SessionField] {
-        let argumentCount = frame.count - start
-        guard argumentCount.isMultiple(of: 2) else { throw .syntax }
-        guard argumentCount / 2 <= RequestBounds.fieldsMax else {
-            throw RequestError("ERR a session has at most \(RequestBounds.fieldsMax) fields")
-        }
-        var fields: [SessionField] = []
-        for index in stride(from: start, to: frame.count, by: 2) {
-            let name = frame.bytes(index)
-            guard name.count <= RequestBounds.fieldNameBytesMax else {
-                throw RequestError(
-                    "ERR a field name has at most \(RequestBounds.fieldNameBytesMax) bytes"
-                )
-            }
-            guard !fields.contains(where: { $0.name == name[...] }) else {
-                throw RequestError("ERR a field is set twice; name each once")
-            }
-            fields.append(SessionField(name: name[...], value: frame.bytes(index + 1)[...]))
-        }
-        return fields
     }
 
     private func checkSize(_ create: CreateSession) throws(RequestError) {
@@ -198,15 +171,24 @@ extension RequestReader {
             digest = secrets.digest(ofSecret: id.secret)
         }
         var revoke = RevokeSession(handle: handle, digest: digest)
-        var unusedExcept: SessionHandle?
-        try revocationOptions(frame, &revoke.note, except: &unusedExcept, takesExcept: false)
+        for index in stride(from: 3, to: frame.count, by: 2) {
+            guard index + 1 < frame.count else { throw .syntax }
+            guard try readNoteOption(&revoke.note, frame, index) else { throw .syntax }
+        }
         return .keyed(slot: handle.slot, action: .write(.revoke(revoke), .revokedCount))
     }
 
     /// `SESSION REVOKEALL subject [EXCEPT id|handle] [REASON r] [BY actor]`
     func revokeAll(_ frame: RequestFrame) throws(RequestError) -> Operation {
         var revoke = RevokeSubject(subject: try subject(frame)[...])
-        try revocationOptions(frame, &revoke.note, except: &revoke.except, takesExcept: true)
+        for index in stride(from: 3, to: frame.count, by: 2) {
+            guard index + 1 < frame.count else { throw .syntax }
+            if frame.equals(index, "EXCEPT") {
+                revoke.except = try handleOrID(frame, index + 1)
+            } else if try !readNoteOption(&revoke.note, frame, index) {
+                throw .syntax
+            }
+        }
         return .keyed(slot: slot(frame, 2), action: .write(.revokeAll(revoke), .revokedCount))
     }
 
@@ -216,25 +198,13 @@ extension RequestReader {
         return .keyed(slot: slot(frame, 2), action: .read(.sessionsOfSubject(subject)))
     }
 
-    private func revocationOptions(
+    /// Reads a handle, or an id, of which only the handle is used.
+    private func handleOrID(
         _ frame: RequestFrame,
-        _ note: inout RevocationNote,
-        except: inout SessionHandle?,
-        takesExcept: Bool
-    ) throws(RequestError) {
-        for index in stride(from: 3, to: frame.count, by: 2) {
-            guard index + 1 < frame.count else { throw .syntax }
-            if try readNoteOption(&note, frame, index) { continue }
-            if takesExcept, frame.equals(index, "EXCEPT") {
-                if let handle = frame.withBytes(index + 1, { SessionHandle($0) }) {
-                    except = handle
-                } else {
-                    except = try id(frame, index + 1).handle
-                }
-            } else {
-                throw .syntax
-            }
-        }
+        _ index: Int
+    ) throws(RequestError) -> SessionHandle {
+        if let handle = frame.withBytes(index, { SessionHandle($0) }) { return handle }
+        return try id(frame, index).handle
     }
 
     /// Reads `REASON r` or `BY actor` at `index`; returns `false` if it is another option.
@@ -308,6 +278,7 @@ extension RequestReader {
         return frame.bytes(index)[...]
     }
 
+    /// Reads a duration in whole seconds. The error names the option at `index - 1`.
     func seconds(
         _ frame: RequestFrame,
         _ index: Int,

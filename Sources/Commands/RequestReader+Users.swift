@@ -103,6 +103,7 @@ extension RequestReader {
         return role
     }
 
+    /// Reads a password verifier. Checks only its length and the name of its scheme.
     private func verifier(
         _ frame: RequestFrame,
         _ index: Int
