@@ -1,8 +1,10 @@
 // Detects HTTP requests on a RESP port. A web page can make a browser send a POST to any port that
 // the browser can reach, and the lines of the body would be executed as inline commands. Redis
-// closes the connection at `POST` and `Host:`; this also detects the other standard methods.
+// closes the connection when it sees `POST` or `Host:`; this check also covers the other standard
+// methods.
 
 enum HTTPRequestLine {
+    /// The standard methods, and `PRI`, which starts the HTTP/2 connection preface.
     private static let methods: Set<String> = [
         "GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH", "PRI",
     ]
@@ -14,7 +16,8 @@ enum HTTPRequestLine {
         guard let first = arguments.first, first.count <= 7 else { return false }
         let name = String(decoding: first, as: UTF8.self).uppercased()
         if name == "POST" || name == "HOST:" { return true }
-        // No valid command matches: none that is named like an HTTP method takes two arguments.
+        // A request line is `METHOD target HTTP/x`. `GET` is also a command, but a valid one has
+        // only a key.
         return arguments.count == 3 && methods.contains(name)
             && arguments[2].starts(with: "HTTP/".utf8)
     }
