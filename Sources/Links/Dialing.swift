@@ -5,18 +5,18 @@ package import NIOCore
 import NIOPosix
 
 package enum Dialing {
-    /// The connect timeout, about as long as an election: callers cannot wait much longer for a
-    /// peer.
+    /// The connect timeout, about as long as an election with the default timing: callers cannot
+    /// wait much longer for a peer.
     package static let timeout = TimeAmount.seconds(1)
     /// Seconds without traffic after which a connection is probed.
     private static let keepaliveIdle = 10
 
-    /// Connects to a port. A host may have several addresses, and each attempt has its own channel:
-    /// add handlers only to the returned channel.
+    /// Connects to `host` at `port`. NIO may open one channel per address of the host, so add
+    /// handlers only to the returned channel.
     ///
-    /// A connection that a firewall has silently dropped still looks open. With `ackTimeout`, the
-    /// kernel closes it after that many milliseconds without an acknowledgement, and also sends
-    /// keepalive probes while it is idle, which keep firewalls from dropping it.
+    /// If `ackTimeout` is set, the kernel closes the connection when sent data stays unacknowledged
+    /// for that many milliseconds, which detects a silent drop by a firewall. Keepalive probes are
+    /// also enabled, so that firewalls keep an idle connection.
     static func connect(
         to host: String,
         _ port: Int,

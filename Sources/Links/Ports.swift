@@ -2,8 +2,9 @@
 // 127.0.0.1 and ::1, and a client may try either.
 //
 // Binding and listening are separate steps. The ports are bound before the data directory is
-// touched, so that a second node started by mistake writes nothing. The HTTP port listens at once;
-// the others listen when the node has read its data.
+// touched, so that a second node started by mistake usually fails before it writes anything. (With
+// `SO_REUSEADDR`, Linux refuses the second bind only once the first node listens.) The HTTP port
+// listens at once; the others listen when the node has read its data.
 
 package import ClusterConfig
 import Glibc
@@ -12,6 +13,7 @@ package import Logging
 package import NIOCore
 package import NIOPosix
 
+/// The sockets of a node's ports.
 package struct Ports {
     /// Maximum number of lookups, one second apart, of a host name that does not resolve to this
     /// machine. Five minutes is enough for a new container's DNS record to appear and for stale
@@ -44,7 +46,7 @@ package struct Ports {
         var attempts = 0
         while true {
             do throws(BindError) {
-                return try bind(node, on: host, lookup)
+                return try bindAll(node, on: host, lookup)
             } catch {
                 attempts += 1
                 guard error.isTemporary, !HostName.isAddress(host), attempts < lookupsMax else {
@@ -62,18 +64,19 @@ package struct Ports {
         }
     }
 
-    private static func bind(
+    /// Makes one attempt to bind all ports. If one fails, closes the others.
+    private static func bindAll(
         _ node: NodeConfiguration,
         on host: String,
         _ lookup: HostLookup
     ) throws(BindError) -> Ports {
         var ports = Ports()
         do throws(BindError) {
-            ports.cluster = try bind("cluster-port", host, node.clusterPort, lookup)
-            ports.standalone = try bind("standalone-port", host, node.standalonePort, lookup)
-            ports.peer = try bind("peer-port", host, node.peerPort, lookup)
+            ports.cluster = try bindPort("cluster-port", host, node.clusterPort, lookup)
+            ports.standalone = try bindPort("standalone-port", host, node.standalonePort, lookup)
+            ports.peer = try bindPort("peer-port", host, node.peerPort, lookup)
             if let port = node.httpPort {
-                ports.http = try bind("http-port", host, port, lookup)
+                ports.http = try bindPort("http-port", host, port, lookup)
             }
             return ports
         } catch {
@@ -88,7 +91,9 @@ package struct Ports {
         var isTemporary = false
     }
 
-    private static func bind(
+    /// Binds `port` on each address of `host` that belongs to this machine. `key` is the port's
+    /// configuration key, for errors.
+    private static func bindPort(
         _ key: String,
         _ host: String,
         _ port: Int,
@@ -102,7 +107,7 @@ package struct Ports {
         }
         var sockets: [NIOBSDSocket.Handle] = []
         for address in addresses {
-            let code = bind(address, into: &sockets)
+            let code = bindSocket(address, into: &sockets)
             // Some addresses may belong to other machines, or to a disabled protocol.
             if [0, EADDRNOTAVAIL, EAFNOSUPPORT].contains(code) { continue }
             for socket in sockets { Glibc.close(socket) }
@@ -118,8 +123,8 @@ package struct Ports {
         )
     }
 
-    /// Binds a socket. Returns 0 or the error code.
-    private static func bind(
+    /// Binds a new socket and appends it to `sockets`. Returns 0 or the error code.
+    private static func bindSocket(
         _ address: SocketAddress,
         into sockets: inout [NIOBSDSocket.Handle]
     ) -> CInt {

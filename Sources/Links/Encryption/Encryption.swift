@@ -176,8 +176,10 @@ package final class Encryption: Sendable {
     // MARK: Reloading
 
     /// Reads keys and certificates again, for new connections. `ring` returns the node's at-rest
-    /// keys. On an error, everything that could not be read keeps its previous value. Blocks the
-    /// calling thread.
+    /// keys. Blocks the calling thread.
+    ///
+    /// If the keys cannot be read, throws and replaces no certificate. If only the operator's
+    /// certificate cannot be loaded, keeps the previous one, applies the rest, and then throws.
     package func reload(atRest ring: () -> KeyRing?) throws(Failure) {
         guard let localNode, case .node(let cluster) = verification else { return }
         try reloadLock.withLock { _ throws(Failure) in

@@ -1,5 +1,8 @@
-// Waits a few seconds for a TLS handshake, and then removes itself from the pipeline. On an
-// accepted connection between nodes it reports the node that the peer's certificate names.
+// Supervises the TLS handshake of a connection. If the handshake fails or takes too long, the
+// handler closes the connection; if it succeeds, the handler removes itself from the pipeline.
+//
+// On a connection that this process opens, the result completes a promise. On an accepted
+// connection, a failure is logged; on the peer port, a success fires a `CertifiedPeer` event.
 
 import ClusterConfig
 import NIOCore

@@ -65,7 +65,8 @@ package final class Login: Sendable {
     }
 
     /// Returns the next command to send: a login step or, once logged in, the original command
-    /// again. Returns `nil` if `reply` is the final result.
+    /// (`arguments`) again. Returns `nil` if `reply` is the final result. A login starts only when
+    /// the node replies `NOAUTH`.
     package func next(
         after reply: RESPValue,
         to arguments: [String],

@@ -10,7 +10,7 @@ import Synchronization
 package final class NodeClient: Sendable {
     private struct State {
         var idle: [any Channel] = []
-        /// Requests in progress.
+        /// Requests in progress; at most `requestsMax`.
         var requests = 0
     }
 
@@ -31,6 +31,39 @@ package final class NodeClient: Sendable {
         _ arguments: [String],
         within limit: Duration
     ) async throws(ProbeError) -> RESPValue {
+        let idleChannel = try beginRequest()
+        let loop = idleChannel?.eventLoop ?? MultiThreadedEventLoopGroup.singleton.next()
+        let reply = loop.makePromise(of: RESPValue.self)
+        let timeout = loop.scheduleTask(in: TimeAmount(limit)) {
+            reply.fail(ProbeError(description: "no reply in time"))
+        }
+        let connected = idleChannel.map { loop.makeSucceededFuture($0) } ?? connect(on: loop, limit)
+        connected.whenSuccess {
+            $0.writeAndFlush(Request(arguments, reply)).cascadeFailure(to: reply)
+        }
+        connected.cascadeFailure(to: reply)
+        let result: Result<RESPValue, any Error>
+        do { result = .success(try await reply.futureResult.get()) } catch {
+            result = .failure(error)
+        }
+        timeout.cancel()
+        var isReusable = false
+        // Reuse the connection only after a normal reply. After a timeout a late reply may still
+        // arrive, and after an error reply the node may close the connection.
+        if case .success(let value) = result {
+            if case .error = value {} else { isReusable = true }
+        }
+        endRequest(connected, isReusable: isReusable)
+        switch result {
+        case .success(let value): return value
+        case .failure(let error as ProbeError): throw error
+        case .failure: throw ProbeError(description: "not reachable")
+        }
+    }
+
+    /// Counts a new request, and takes an open connection from the pool; `nil` if there is none.
+    /// Throws if `requestsMax` requests are already in progress.
+    private func beginRequest() throws(ProbeError) -> (any Channel)? {
         let pooled: (channel: (any Channel)?, isAllowed: Bool) = state.withLock { state in
             guard state.requests < requestsMax else { return (nil, false) }
             state.requests += 1
@@ -42,34 +75,7 @@ package final class NodeClient: Sendable {
         guard pooled.isAllowed else {
             throw ProbeError(description: "too many requests are in progress")
         }
-        let loop = pooled.channel?.eventLoop ?? MultiThreadedEventLoopGroup.singleton.next()
-        let reply = loop.makePromise(of: RESPValue.self)
-        let timeout = loop.scheduleTask(in: TimeAmount(limit)) {
-            reply.fail(ProbeError(description: "no reply in time"))
-        }
-        let connected =
-            pooled.channel.map { loop.makeSucceededFuture($0) } ?? connect(on: loop, limit)
-        connected.whenSuccess {
-            $0.writeAndFlush(Request(arguments, reply)).cascadeFailure(to: reply)
-        }
-        connected.cascadeFailure(to: reply)
-        let result: Result<RESPValue, any Error>
-        do { result = .success(try await reply.futureResult.get()) } catch {
-            result = .failure(error)
-        }
-        timeout.cancel()
-        var isReusable = false
-        // After a timeout a late reply may still arrive, and after an error reply the node may
-        // close the connection.
-        if case .success(let value) = result {
-            if case .error = value {} else { isReusable = true }
-        }
-        finish(connected, isReusable: isReusable)
-        switch result {
-        case .success(let value): return value
-        case .failure(let error as ProbeError): throw error
-        case .failure: throw ProbeError(description: "not reachable")
-        }
+        return pooled.channel
     }
 
     private func connect(on loop: any EventLoop, _ limit: Duration) -> EventLoopFuture<any Channel>
@@ -81,7 +87,7 @@ package final class NodeClient: Sendable {
     }
 
     /// Ends a request, and returns its connection to the pool or closes it.
-    private func finish(_ connected: EventLoopFuture<any Channel>, isReusable: Bool) {
+    private func endRequest(_ connected: EventLoopFuture<any Channel>, isReusable: Bool) {
         state.withLock { $0.requests -= 1 }
         connected.whenSuccess { channel in
             guard isReusable else { return channel.close(promise: nil) }
