@@ -9,6 +9,9 @@
 //
 // A crash may leave part of a batch. So a reopened trail is truncated after its last line with a
 // cursor, and the events after that are read again: none is lost or duplicated.
+//
+// A full file is renamed to `PATH.TIME`, in Unix seconds. Its successor is prepared as `PATH.new`,
+// and continues the chain with the line `audit_continued`.
 
 package import Bytes
 import Crypto
@@ -45,7 +48,7 @@ package protocol AuditLog: AnyObject {
 package final class AuditTrail: AuditLog {
     private let path: String
     /// The cursor of a reader that has read nothing yet.
-    private let start: String
+    private let startCursor: String
     /// The file is rotated when it reaches this size.
     private let bytesMax: Int
     private var file: CInt
@@ -78,7 +81,7 @@ package final class AuditTrail: AuditLog {
     package init(_ path: String, bytesMax: Int, from start: String) throws(Failure) {
         self.path = path
         self.bytesMax = bytesMax
-        self.start = start
+        startCursor = start
         file = try Self.open(path)
         cursor = start
         byteCount = 0
@@ -89,7 +92,8 @@ package final class AuditTrail: AuditLog {
         guard ftruncate(file, off_t(byteCount)) == 0 else {
             throw .file(.systemError("truncation of \(path)"))
         }
-        // Ensures that there is a cursor, even if the next batch is incomplete.
+        // The first line needs a cursor: `lastBatchEnd` refuses a file that has lines but no
+        // cursor, which a crash during the first batch would otherwise leave.
         if byteCount == 0 { try add([["event": .text("audit_begun")]], cursor: start) }
     }
 
@@ -119,13 +123,15 @@ package final class AuditTrail: AuditLog {
     }
 
     /// Returns the last line with a cursor, and the offset after it; `nil` if the file is empty or
-    /// has only part of the first line.
+    /// has only part of the first line. Throws if any other file has no cursor, so that a file
+    /// named by mistake is not truncated.
     private static func lastBatchEnd(
         of file: CInt,
         _ size: Int,
         _ path: String
     ) throws(Failure) -> (line: ArraySlice<UInt8>, cursor: String, offset: Int)? {
         guard size >= 0 else { throw .otherFile(path) }
+        // Search the end of the file, and a longer part of it each time that no cursor is found.
         var length = min(size, 64 * 1024)
         while length > 0 {
             var bytes = [UInt8](repeating: 0, count: length)
@@ -133,14 +139,14 @@ package final class AuditTrail: AuditLog {
                 throw .file(.systemError("read of \(path)"))
             }
             var rest = bytes[...]
-            while let last = rest.lastIndex(of: UInt8(ascii: "\n")) {
-                let before = rest[..<last].lastIndex(of: UInt8(ascii: "\n"))
+            while let end = rest.lastIndex(of: UInt8(ascii: "\n")) {
+                let previousEnd = rest[..<end].lastIndex(of: UInt8(ascii: "\n"))
                 // The line may begin before the part that was read.
-                guard let start = before.map({ $0 + 1 }) ?? (length == size ? 0 : nil) else {
+                guard let start = previousEnd.map({ $0 + 1 }) ?? (length == size ? 0 : nil) else {
                     break
                 }
-                if let cursor = Self.cursor(in: rest[start..<last]) {
-                    return (rest[start..<last], cursor, size - length + last + 1)
+                if let cursor = Self.cursor(in: rest[start..<end]) {
+                    return (rest[start..<end], cursor, size - length + end + 1)
                 }
                 rest = rest[..<start]
             }
@@ -156,15 +162,15 @@ package final class AuditTrail: AuditLog {
         return nil
     }
 
-    /// Returns the cursor at the end of a line. User input cannot forge a cursor, because its
-    /// quotation marks are escaped.
+    /// Returns CURSOR if the line ends with `,"cursor":"CURSOR"}`. User input cannot forge this
+    /// ending, because its quotation marks are escaped.
     private static func cursor(in line: ArraySlice<UInt8>) -> String? {
         let quote = UInt8(ascii: "\"")
         guard line.suffix(2).elementsEqual("\"}".utf8) else { return nil }
         let text = line.dropLast(2)
         let value = text[(text.lastIndex(of: quote) ?? text.endIndex)...].dropFirst()
-        let key = text[..<text.index(text.endIndex, offsetBy: -value.count)]
-        guard key.suffix(cursorKey.utf8.count).elementsEqual(cursorKey.utf8) else { return nil }
+        let key = text.dropLast(value.count).suffix(cursorKey.utf8.count)
+        guard key.elementsEqual(cursorKey.utf8) else { return nil }
         return String(decoding: value, as: UTF8.self)
     }
 
@@ -179,16 +185,16 @@ package final class AuditTrail: AuditLog {
     package func add(_ events: [JSON], cursor: String) throws(Failure) {
         var events = events
         if events.isEmpty {
-            // Store the first real cursor even without events. A later run that began at `start`
-            // again could not tell that the cluster has dropped events in between.
-            guard self.cursor == start, cursor != start else { return }
+            // Store the first real cursor even without events. A later run that began at
+            // `startCursor` again could not detect that the cluster has dropped events in between.
+            guard self.cursor == startCursor, cursor != startCursor else { return }
             events = [["event": .text("audit_nothing_yet")]]
         }
         if byteCount >= bytesMax { try rotateFile() }
         var lines: [UInt8] = []
         for (index, event) in events.enumerated() {
-            let end = index == events.count - 1 ? cursor : nil
-            lines += chain.line(event, cursor: end) + [UInt8(ascii: "\n")]
+            let lineCursor = index == events.count - 1 ? cursor : nil
+            lines += chain.line(event, cursor: lineCursor) + [UInt8(ascii: "\n")]
         }
         do {
             try DurableFile.append(lines, to: file, named: path)
@@ -239,6 +245,7 @@ package struct AuditCheck {
     package private(set) var isUnfinished = false
     /// Whether a line has the hash that was passed to the initializer.
     package private(set) var isFound = false
+    /// The hash of the last line that was checked; `nil` before the first.
     private var head: String?
     private let expectedHash: String?
 
@@ -250,7 +257,7 @@ package struct AuditCheck {
     package static func files(of path: String) -> [String] {
         let slash = path.lastIndex(of: "/")
         let directory = slash.map { String(path[...$0]) } ?? "./"
-        let start = path[(slash.map { path.index(after: $0) } ?? path.startIndex)...] + "."
+        let prefix = path[(slash.map { path.index(after: $0) } ?? path.startIndex)...] + "."
         guard let stream = opendir(directory) else { return [path] }
         defer { closedir(stream) }
         var numbers: [Int] = []
@@ -258,14 +265,15 @@ package struct AuditCheck {
             let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
                 pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
             }
-            if name.hasPrefix(start), let number = Int(name.dropFirst(start.count)) {
+            if name.hasPrefix(prefix), let number = Int(name.dropFirst(prefix.count)) {
                 numbers.append(number)
             }
         }
         return numbers.sorted().map { "\(path).\($0)" } + [path]
     }
 
-    /// Returns the number of the first line that breaks the hash chain; `nil` if none does.
+    /// Returns the number of the first line that breaks the hash chain; `nil` if none does. Call it
+    /// for each file in the order of `files(of:)`: the chain continues from one file to the next.
     package mutating func firstBreak(in path: String) throws(LogStoreError) -> Int? {
         guard let stream = fopen(path, "r") else { throw .systemError("open of \(path)") }
         defer { fclose(stream) }

@@ -1,5 +1,6 @@
 // Checks a data directory for `holdfast verify`: LogStore's files, the state machine in every
-// snapshot, and the `peers` and `founders` files. The checks are a superset of those at startup.
+// snapshot, and the files `peers` (the known nodes) and `founders` (the initial members). The
+// checks are a superset of those at startup.
 
 import ClusterConfig
 package import LogStore

@@ -3,16 +3,17 @@
 //     HANDLE [WORD ...]              the session has ended
 //     HANDLE rotated                 the session continued under another id
 //     lost N                         events are missing here
-//     # cluster ID [WORD TIME]       written by 'session events --handles' at each start:
-//                                    `since`: earlier events are missing
-//                                    `continued`: it continues an earlier run, whose lines must be
-//                                    above
+//     # cluster ID                   a run begins, with all events that the cluster ever had
+//     # cluster ID since TIME        a run begins; events before TIME are missing
+//     # cluster ID continued TIME    a run resumes an earlier run, whose lines must be above
 //     # ...                          a comment
 //
-// A handle (`SessionHandle`) is the non-secret part of a session id.
+// A handle (`SessionHandle`) is the non-secret part of a session id. A run is one execution of
+// `holdfast session events --handles`, which writes the list.
 //
 // If a line is skipped by mistake, an ended session becomes valid again. A line that cannot be
-// interpreted therefore fails the whole list, and the error gives its line number.
+// interpreted therefore fails the whole list, and the error gives its line number. The exception is
+// a partial line that a later line repeats in full: a run that was killed can leave one.
 
 package import Bytes
 import HoldfastWire
@@ -83,6 +84,7 @@ package struct EndedSessions: Hashable, Sendable {
             }
             guard first.lowercased() != "lost" else { throw .lost(line: number) }
             let normalizedLine = words.joined(separator: " ")
+            // This line may repeat earlier partial lines in full.
             fragments.removeAll { normalizedLine.hasPrefix($0.text) }
             do throws(Problem) {
                 guard let handle = SessionHandle(text: String(first)) else {
@@ -107,7 +109,7 @@ package struct EndedSessions: Hashable, Sendable {
     ) throws(Problem) -> Bool {
         guard let first = words.first else { return false }
         let isHandle = SessionHandle(text: String(first)) != nil
-        // Two lines without a newline between them.
+        // A word that ends in a handle shows two lines without a newline between them.
         let isJoined = words.contains { word in
             word.utf8.count > SessionHandle.byteCount
                 && SessionHandle(word.utf8.suffix(SessionHandle.byteCount)) != nil

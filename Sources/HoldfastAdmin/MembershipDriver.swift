@@ -2,8 +2,15 @@
 // sends the leaders the next command. The driver needs no stored state, so an interrupted command
 // can be run again.
 //
-//   absent  -- ADD -->  joining ... incoming -->  voter      done
-//   voter   -- REMOVE -->  outgoing -->  absent              done
+// The driver sends the commands in capitals; the leader takes the other steps automatically:
+//
+//   absent   -- ADD -->          joining --> incoming --> voter
+//   absent   -- ADD LEARNER -->  learner
+//   learner  -- PROMOTE -->      incoming --> voter
+//   voter    -- REMOVE -->       outgoing --> absent
+//
+// `joining` is a learner that the leader promotes once it has caught up. `incoming` and `outgoing`
+// are the roles during joint consensus: a voter of only the new, or only the old configuration.
 //
 // A group is done when its leader reports the target membership and has committed it.
 // `MembershipWatch` decides how long to continue.
@@ -260,8 +267,9 @@ package struct MembershipDriver {
             let problem = view.problems[node.id] ?? "not asked"
             return "\(node.name) does not answer (\(problem)); start it with holdfastd --join"
         }
-        // A node that lists itself as joining was added by a leader that was cut off: the group
-        // does not know it, and it can be added again.
+        // The group does not know the node. If the node lists itself as a voter, it has formed a
+        // cluster of its own. If it lists itself as a learner or as joining, a leader added it and
+        // was cut off before the change was committed; the node can be added again.
         let hasBootstrapped = nodeReport[group.group].members.contains { member in
             member.id == node.id && ![.learner, .joining].contains(member.role)
         }
@@ -291,6 +299,7 @@ package struct MembershipDriver {
         }
     }
 
+    /// Returns an error message if the group knows the node under another name or address.
     private func addressConflict(_ node: NodeConfiguration, _ member: ListedMember) -> String? {
         guard let known = member.node, known.contact != node.contact else { return nil }
         return "it is a member already, as '\(known.contact)'; the configuration says "

@@ -7,7 +7,7 @@
 //     it is renamed to DIR         a crash before that leaves nothing that could start
 //
 // The new cluster needs a new id: otherwise the old and new clusters would accept each other's
-// nodes as members. A restore must never write into an existing directory.
+// nodes as members. A restore must never write into a directory that is not empty.
 
 import Bytes
 package import ClusterConfig
@@ -214,6 +214,7 @@ package struct Restore {
             groupCount: backup.header.groupCount
         )
         var batches: [(group: GroupID, batch: PersistBatch)] = []
+        // The input of the fingerprint, by which nodes check that they were restored alike.
         var state = ByteWriter(capacity: 1_024)
         state.write(members.encoded)
         for group in groups {

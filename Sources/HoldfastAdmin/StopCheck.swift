@@ -22,11 +22,10 @@ package enum StopCheck {
                 reasons[reason, default: []].append(number)
             }
         }
-        return reasons.sorted { ($0.value[0], $0.key) < ($1.value[0], $1.key) }.map {
-            reason,
-            groups in
-            let numbers = groups.map { "\($0)" }.joined(separator: ", ")
-            return "\(reason) (groups \(numbers))"
+        // Order the reasons by the first group that each one concerns.
+        return reasons.sorted { ($0.value[0], $0.key) < ($1.value[0], $1.key) }.map { entry in
+            let numbers = entry.value.map { "\($0)" }.joined(separator: ", ")
+            return "\(entry.key) (groups \(numbers))"
         }
     }
 

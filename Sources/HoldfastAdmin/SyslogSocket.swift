@@ -86,7 +86,8 @@ package final class SyslogSocket {
         socket = -1
     }
 
-    /// Sends a prefix of `messages`. Returns how many count as sent, at least one.
+    /// Sends a prefix of `messages`, which must not be empty. Returns how many count as sent, at
+    /// least one.
     package func send(_ messages: ArraySlice<[UInt8]>) throws(Failure) -> Int {
         let deadline = ContinuousClock.now + .milliseconds(timeoutMilliseconds)
         do throws(Failure) {

@@ -2,8 +2,8 @@
 // and the cursor of the event reader:
 //
 //     sent 0000000002          how many of the messages below were sent
-//     HASH                     of the last line
-//     CURSOR                   after the last message
+//     HASH                     the hash of the last audit line, which the next one must contain
+//     CURSOR                   the position in the cluster's event stream after the last message
 //     <86>1 ...                the messages, one per line
 //
 // The file is replaced before its first message is sent, so no message is lost. The sent count is

@@ -1,10 +1,14 @@
-// One client of a load test.
+// Runs one client of a load test, which passes through these stages:
 //
-//     greeting -> filling -> ready -> running -> finished
+//     greeting   sends a first request, and logs in if the node requires it
+//     filling    writes initial values to its share of the keys, so that reads find a value
+//     ready      waits until all clients have written theirs
+//     running    sends the load and records latencies
+//     finished   has reported its result, or was replaced by a new connection
 //
-// It sends a batch of requests, waits for all replies, and sends the next batch. At a fixed rate,
-// latency is measured from the batch's scheduled send time, so a cluster stall shows up in every
-// request that it delayed.
+// The client sends a batch of requests, waits for all replies, and sends the next batch. At a fixed
+// rate, latency is measured from the batch's scheduled send time, so a cluster stall shows up in
+// every request that it delayed.
 
 import HoldfastWire
 import Links
@@ -96,14 +100,14 @@ final class LoadConnection: ChannelInboundHandler {
         if stage == .filling {
             let batch = unfilled.prefix(Self.fillingBatch)
             unfilled = unfilled.dropFirst(batch.count)
-            for key in batch { write(key, into: &bytes) }
+            for key in batch { encodeWrite(key, into: &bytes) }
         } else {
             let keys = target.keys
             guard !keys.isEmpty else { return waitForKeys(context) }
             for _ in 0..<plan.pipeline {
                 let key = keys[nextRandom(keys.count)]
                 if nextRandom(100) < plan.writes {
-                    write(key, into: &bytes)
+                    encodeWrite(key, into: &bytes)
                 } else {
                     RequestEncoder.encode([Self.get, key], into: &bytes)
                     inFlight.append(false)
@@ -126,7 +130,7 @@ final class LoadConnection: ChannelInboundHandler {
     private static let set = Array("SET".utf8)
     private static let expiry = [Array("EX".utf8), Array(lifetime.utf8)]
 
-    private func write(_ key: [UInt8], into bytes: inout ByteBuffer) {
+    private func encodeWrite(_ key: [UInt8], into bytes: inout ByteBuffer) {
         RequestEncoder.encode([Self.set, key, value] + Self.expiry, into: &bytes)
         inFlight.append(true)
     }
@@ -150,21 +154,7 @@ final class LoadConnection: ChannelInboundHandler {
     }
 
     private func handleReply(_ reply: RESPValue, _ context: ChannelHandlerContext) {
-        if stage == .greeting {
-            if let next = login.next(after: reply, to: greeting, &loginStep) {
-                return send(next, context)
-            }
-            // A group may have no leader at the moment. Any other error is permanent.
-            if case .error(let text) = reply,
-                !text.hasPrefix("MOVED"), !text.hasPrefix("UNAVAILABLE")
-            {
-                milestones.connected.fail(ProbeError(description: text))
-                return finish(context)
-            }
-            milestones.connected.succeed()
-            stage = .filling
-            return proceed(context)
-        }
+        guard stage != .greeting else { return handleGreetingReply(reply, context) }
         guard let isWrite = inFlight.popFirst() else { return }
         defer { if inFlight.isEmpty { proceed(context) } }
         if case .error(let text) = reply {
@@ -184,6 +174,21 @@ final class LoadConnection: ChannelInboundHandler {
                 result.reads.add(microseconds: time)
             }
         }
+    }
+
+    private func handleGreetingReply(_ reply: RESPValue, _ context: ChannelHandlerContext) {
+        if let next = login.next(after: reply, to: greeting, &loginStep) {
+            return send(next, context)
+        }
+        // Another node may lead the key's group, or none at the moment. Any other error ends the
+        // test.
+        if case .error(let text) = reply, !text.hasPrefix("MOVED"), !text.hasPrefix("UNAVAILABLE") {
+            milestones.connected.fail(ProbeError(description: text))
+            return finish(context)
+        }
+        milestones.connected.succeed()
+        stage = .filling
+        proceed(context)
     }
 
     /// Continues after all replies of a batch.

@@ -119,20 +119,21 @@ package struct LoadTest: Sendable {
         }
     }
 
+    /// Connects client `number`, with up to `attempts` attempts. Clients are assigned round-robin
+    /// to the nodes that serve keys.
     private func connect(
         _ number: Int,
         on loop: any EventLoop,
         _ milestones: LoadConnection.Milestones,
         attempts: Int = Self.attempts
     ) {
-        // A node that leads no group has nothing to answer.
         let leading = targets.filter { !$0.keys.isEmpty }
         let targets = leading.isEmpty ? targets : leading
-        let target = targets[number % targets.count]
+        let targetIndex = number % targets.count
+        let target = targets[targetIndex]
         // The clients of a node share the work of writing initial values to its keys.
         let index = number / targets.count
-        let clientsOfNode =
-            (plan.clients - number % targets.count + targets.count - 1) / targets.count
+        let clientsOfNode = (plan.clients - targetIndex + targets.count - 1) / targets.count
         let keys = target.keys
         let keysToFill = keys[
             keys.count * index / clientsOfNode..<keys.count * (index + 1) / clientsOfNode
