@@ -144,6 +144,7 @@ struct AuditFollow: AsyncParsableCommand {
         if isWaiting { reportError("syslog: the server has accepted all messages") }
     }
 
+    /// Prints the hash of the trail's last line, for `audit verify --head`.
     private func printHead(_ head: String) {
         let line: JSON = [
             "time": .text(timestamp(CreationTime.now.unixSeconds * 1_000)), "head": .text(head),
@@ -227,6 +228,7 @@ struct AuditVerify: ParsableCommand {
 /// Formats a time as RFC 3339, in UTC.
 private func timestamp(_ milliseconds: Int64) -> String {
     let second = CreationTime(unixSeconds: milliseconds / 1_000) ?? .now
+    // Adding 1,000 and dropping the first digit pads the fraction to three digits.
     let fraction = "\(1_000 + milliseconds % 1_000)".dropFirst()
     return "\(second)".dropLast() + "." + fraction + "Z"
 }
@@ -240,7 +242,7 @@ private func hostName() -> String {
 }
 
 extension AuditEvent {
-    /// The event's name in the OWASP logging vocabulary, if it has one.
+    /// The event's name in the trail: from the OWASP logging vocabulary, or else in its style.
     private var name: String {
         switch kind {
         case "created": "session_created"

@@ -114,7 +114,8 @@ struct ClusterOptions: ParsableArguments {
         }
     }
 
-    /// Finds the members of the cluster. Ends the process if no node answers.
+    /// Returns the nodes of the configuration, without contacting them. With `--node`, asks those
+    /// addresses for the members instead, and ends the process if none answers.
     func discover() async -> KnownCluster {
         guard nodes.isEmpty else {
             do {

@@ -1,5 +1,6 @@
-// Prints the tool's output. All output passes through here, so that untrusted text cannot control
-// the operator's terminal.
+// Prints the tool's output with control characters escaped, so that untrusted text cannot control
+// the operator's terminal. Only progress displays, screen clearing, `session events` and the hashes
+// of `audit follow` bypass this file. They print untrusted text only as JSON, which is escaped too.
 
 import Bytes
 import Glibc

@@ -59,7 +59,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
                     [position] () async throws(HoldfastError) in
                     try await client.sessions.eventPage(after: position, limit: 1_000)
                 }
-                // A run that was killed may have left a partial line.
+                // The leading newline ends a partial line that a killed run may have left.
                 if handles, !hasStarted { try write("\n" + (await header(position, page, client))) }
                 hasStarted = true
                 try write(text(of: page))
@@ -92,6 +92,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
     }
 
     /// Returns the time since which no event is missing; `nil` if the cluster has dropped none.
+    /// `page` only supplies the form of a cursor: a prefix, then `.INDEX-ORDINAL` for each group.
     private func completeSince(
         _ page: EventPage,
         _ client: HoldfastClient
@@ -103,6 +104,8 @@ struct SessionEventsCommand: AsyncParsableCommand {
         let beginning = EventCursor(rawValue: cursor.joined(separator: "."))
         let oldest = try await client.sessions.eventPage(after: beginning, limit: 1)
         guard oldest.lostGroups > 0 else { return nil }
+        // The limit applies per group, so these are the oldest events that each group still has.
+        // All groups are complete after the latest of them; round its time up to a second.
         let latest = oldest.events.map(\.at.millisecondsSince1970).max()
         return latest.flatMap { CreationTime(unixSeconds: $0 / 1_000 + 1) } ?? .now
     }
