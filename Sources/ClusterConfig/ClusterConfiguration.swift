@@ -178,8 +178,8 @@ package struct FreeSpaceThresholds: Hashable, Sendable {
     /// Size of the ballast file, which reserves space to free when the disk is full; 0 for none.
     package var ballast: UInt64
 
-    /// Returns the free space that is required if `reusable` bytes in the log file can be reused,
-    /// and a snapshot of `snapshot` bytes may have to be written.
+    /// Returns `low` adjusted to a node: reduced by the `reusable` bytes inside its log file, but
+    /// at least `reserve`, and at least the size of a `snapshot` that it may have to write.
     package func low(reusable: UInt64, snapshot: UInt64) -> UInt64 {
         max(low - min(low, reusable), reserve, snapshot)
     }

@@ -37,10 +37,9 @@ package enum HostName {
     /// Returns whether the host is a loopback name or address, which other machines cannot reach.
     package static func isLoopback(_ host: String) -> Bool {
         guard let bytes = bytes(of: host) else { return host.lowercased() == "localhost" }
-        return bytes.count == 4
-            ? bytes[0] == 127
-            : bytes.dropLast().allSatisfy { $0 == 0 }
-                && bytes[15] == 1
+        // 127.0.0.0/8 or ::1.
+        if bytes.count == 4 { return bytes[0] == 127 }
+        return bytes.dropLast().allSatisfy { $0 == 0 } && bytes[15] == 1
     }
 
     /// Returns whether a connection between two addresses stays on one machine.
