@@ -50,7 +50,7 @@ package struct Replica: Sendable {
     package var space = SpaceLevel.ample { didSet { raft.isDiskFull = space == .exhausted } }
     /// Whether the node's memory is full: then a leader refuses commands that add to the state.
     package var isMemoryFull = false
-    /// Whether the group was created by this process, so that no earlier release has served it.
+    /// Whether the cluster is being created, so that no earlier release has served the group.
     /// Cleared if a peer turns out to run the first release.
     package var isNewCluster = false
     /// Whether a new cluster serves only local clients until a user is created.

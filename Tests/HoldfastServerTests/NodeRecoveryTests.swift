@@ -1,4 +1,5 @@
-// Startup with unusable snapshots: an older one is used, or the node does not start.
+// Startup with unusable snapshots: an older one is used, or the node does not start. Also a restart
+// while the node of a new cluster waits for the others.
 
 import ClusterConfig
 import Foundation
@@ -20,8 +21,8 @@ private final class Directory {
     let words = RecordedLog()
     let group = GroupID(0)
 
-    init() throws {
-        configuration = try Bench.configuration()
+    init(peers: [Int] = []) throws {
+        configuration = try Bench.configuration(peers: peers)
         let node = try open()
         var encoder = SnapshotEncoder(node.replicas[0].machine)
         var sections: [[UInt8]] = []
@@ -139,5 +140,29 @@ struct NodeRecoveryTests {
             #expect(text.contains(directory.file(3)), "\(text)")
         }
         #expect(try directory.files == before)
+    }
+}
+
+@Suite("A restart while a new cluster waits for its nodes")
+struct RestartedBootstrapTests {
+    private func isNewCluster(_ directory: Directory) throws -> [Bool] {
+        let node = try directory.open()
+        try node.store.close()
+        return node.replicas.map(\.isNewCluster)
+    }
+
+    @Test("the cluster stays new until all nodes have agreed, so it starts in protected mode")
+    func staysNew() throws {
+        let directory = try Directory(peers: [5, 6])
+        #expect(try isNewCluster(directory) == [true, true])
+        try BootstrapMark(directory: directory.path).remove()
+        #expect(try isNewCluster(directory) == [false, false])
+    }
+
+    @Test("a cluster that the first release began is not new")
+    func firstRelease() throws {
+        let directory = try Directory(peers: [5, 6])
+        try DurableFile.replace(directory.path + "/founding", with: [])
+        #expect(try isNewCluster(directory) == [false, false])
     }
 }

@@ -228,10 +228,11 @@ struct NodeRecovery {
             incarnation: hello.incarnation,
             others: configuration.nodes.map(\.id).filter { $0 != localNode.id }
         )
-        // The cluster counts as new only if this process creates first snapshots with members. The
-        // bootstrap mark is not enough: an earlier release may have left it while the other nodes
-        // continued.
-        let isNewCluster = isNew && !initialMembers.members.isEmpty
+        // The cluster is new if this process creates first snapshots with members, or if the node
+        // was restarted while it waited for the others. A mark of the first release does not count:
+        // the other nodes may have served clients with that release meanwhile.
+        let isStillWaiting = try BootstrapMark(directory: directory).isOfLaterRelease
+        let isNewCluster = isStillWaiting || (isNew && !initialMembers.members.isEmpty)
         var replicas: [Replica] = []
         for group in contents.groups {
             var replica = try makeReplica(

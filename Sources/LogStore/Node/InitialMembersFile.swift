@@ -64,7 +64,8 @@ package struct InitialMembersFile {
     }
 }
 
-/// The file `founding`: while it exists, the node of a new cluster waits for the others.
+/// The file `founding`: while it exists, the node of a new cluster waits for the others. It
+/// contains one byte, 1. The first release leaves it empty.
 package struct BootstrapMark: Sendable {
     private let path: String
 
@@ -72,7 +73,12 @@ package struct BootstrapMark: Sendable {
 
     package var exists: Bool { access(path, F_OK) == 0 }
 
-    package func make() throws(LogStoreError) { try DurableFile.replace(path, with: []) }
+    /// Whether the file exists, and was made by a release later than the first.
+    package var isOfLaterRelease: Bool {
+        get throws(LogStoreError) { try DurableFile.read(path, bytesMax: 1)?.isEmpty == false }
+    }
+
+    package func make() throws(LogStoreError) { try DurableFile.replace(path, with: [1]) }
 
     /// Removes the file durably.
     package func remove() throws(LogStoreError) { try DurableFile.remove(path) }
