@@ -12,7 +12,7 @@ extension HoldfastClient.Configuration {
     /// - `tls` (Boolean): Encrypts connections. Defaults to `true` if `certificateAuthority` is
     ///   set, and to `false` otherwise.
     /// - `certificateAuthority` (path): A PEM file of authorities to trust instead of the system's.
-    /// - `user` (string): The user to log in as. Needs `password` or `passwordFile`.
+    /// - `user` (string): The user to log in as. Ignored without `password` or `passwordFile`.
     /// - `password` (string): The password of `user`. Ignored without `user`.
     /// - `passwordFile` (path): A file with the password of `user`. Overrides `password`. Ignored
     ///   without `user`.
@@ -76,13 +76,16 @@ extension HoldfastClient.Configuration {
     ) throws(HoldfastError) -> HoldfastClient.Credentials? {
         // A password without a user is not an error, because it may belong to another program: the
         // `holdfast` command reads HOLDFAST_PASSWORD too. A cluster that needs a login refuses the
-        // client's calls with NOAUTH.
+        // client's calls with NOAUTH. The same holds for a user without a password: an unscoped
+        // reader of the environment finds the shell's USER.
+        guard reader.hasValue(ConfigKey("password")) || reader.hasValue(ConfigKey("passwordFile"))
+        else { return nil }
         guard let user = try reader.checkedString("user") else { return nil }
         if let file = try reader.checkedString("passwordFile") {
             return HoldfastClient.Credentials(user: user, passwordFile: file)
         }
         guard let password = try reader.checkedString("password", isSecret: true) else {
-            throw .invalid("'user' needs 'password' or 'passwordFile'")
+            return nil
         }
         return HoldfastClient.Credentials(user: user, password: password)
     }
@@ -133,7 +136,7 @@ extension ConfigReader {
 
     /// Returns whether the key has a value of any type. The reader can only be asked type by type.
     /// The value may be a password, so each lookup is marked as secret.
-    private func hasValue(_ key: ConfigKey) -> Bool {
+    fileprivate func hasValue(_ key: ConfigKey) -> Bool {
         if string(forKey: key, isSecret: true) != nil { return true }
         if int(forKey: key, isSecret: true) != nil { return true }
         if double(forKey: key, isSecret: true) != nil { return true }

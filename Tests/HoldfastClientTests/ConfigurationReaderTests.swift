@@ -84,6 +84,17 @@ struct ConfigurationReaderTests {
         #expect(found.credentials?.user == nil)
     }
 
+    @Test("a user without a password is ignored, such as the shell's USER")
+    func userWithoutPassword() throws {
+        let provider = EnvironmentVariablesProvider(environmentVariables: [
+            "NODES": "a:1", "USER": "ann",
+        ])
+        let found = try HoldfastClient.Configuration(reader: ConfigReader(provider: provider))
+        #expect(found.credentials?.user == nil)
+        let numeric = try settings(["user": 17])
+        #expect(numeric.credentials?.user == nil)
+    }
+
     @Test(
         "an invalid value is an error that names the setting",
         arguments: [
