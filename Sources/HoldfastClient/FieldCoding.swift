@@ -24,8 +24,11 @@ enum FieldCoding {
     /// Returns one field for each property. Throws if the value is not a JSON object, such as an
     /// array.
     static func fields(of value: some Encodable) throws(HoldfastError) -> [String: [UInt8]] {
+        let encoder = JSONEncoder()
+        // An update compares encodings, so the order of keys must not vary.
+        encoder.outputFormatting = .sortedKeys
         do {
-            var members = JSONMembers(Array(try JSONEncoder().encode(value)))
+            var members = JSONMembers(Array(try encoder.encode(value)))
             var fields: [String: [UInt8]] = [:]
             while let (name, value) = try members.next() { fields[name] = value }
             return fields

@@ -60,6 +60,18 @@ struct AttributesTests {
         var coupon: String?
     }
 
+    @Test("keys are stored in order, so an update does not rewrite an unchanged dictionary")
+    func keyOrder() async throws {
+        let names = "abcdefghijkl".map { String($0) }
+        let basket = Basket(amounts: Dictionary(uniqueKeysWithValues: names.map { ($0, 1) }))
+        let token = try await sessions.create(for: "alice", attributes: basket).token
+        try await sessions.update(Basket.self, of: token) { $0.amounts.reserveCapacity(1_000) }
+        let members: [String] = names.map { "\"\($0)\":1" }
+        let expected = "{\(members.joined(separator: ","))}"
+        let fields = try #require(try await sessions.fields(of: token))
+        #expect(fields["amounts"] == Array(expected.utf8))
+    }
+
     /// `logIn` in HoldfastHummingbird creates such sessions.
     @Test("after a login without attributes, lists are empty")
     func lists() async throws {
