@@ -33,7 +33,7 @@ enum FieldCoding {
             while let (name, value) = try members.next() { fields[name] = value }
             return fields
         } catch {
-            throw .invalid("the attributes cannot be encoded as fields: \(error)")
+            throw .invalid("the attributes cannot be encoded as fields: \(summary(of: error))")
         }
     }
 
@@ -54,7 +54,7 @@ enum FieldCoding {
                 .undecodable,
                 outcome: .notDone,
                 message:
-                    "the session's fields do not decode to \(type): \(error). "
+                    "the session's fields do not decode to \(type): \(summary(of: error)). "
                     + "If the session lacks some, pass an initial value instead of the type"
             )
         }
@@ -107,6 +107,39 @@ enum FieldCoding {
 }
 
 extension FieldCoding {
+    /// Returns the kind and coding path of an error. The error's own text may quote a value.
+    private static func summary(of error: any Error) -> String {
+        switch error {
+        case DecodingError.keyNotFound(let key, let context):
+            return "missing key at \(location(context.codingPath + [key]))"
+        case DecodingError.valueNotFound(_, let context):
+            return "missing value at \(location(context.codingPath))"
+        case DecodingError.typeMismatch(_, let context):
+            return "wrong type at \(location(context.codingPath))"
+        case DecodingError.dataCorrupted(let context):
+            return "invalid value at \(location(context.codingPath))"
+        case EncodingError.invalidValue(_, let context):
+            return "invalid value at \(location(context.codingPath))"
+        case is JSONMembers.NotAnObject:
+            return "their JSON is not an object; use a struct or a dictionary"
+        default:
+            return "an error of type \(type(of: error))"
+        }
+    }
+
+    /// Formats a coding path, such as `'books.*.title'`. Inside a field, `*` replaces array indexes
+    /// and dictionary keys, because a dictionary's keys are part of the field's value.
+    private static func location(_ path: [any CodingKey]) -> String {
+        guard let field = path.first else { return "the top level" }
+        var names = [field.stringValue]
+        for key in path.dropFirst() {
+            // A collection's key type accepts any name; a struct's accepts only its properties.
+            let isProperty = type(of: key).init(stringValue: "*") == nil
+            names.append(isProperty ? key.stringValue : "*")
+        }
+        return "'\(names.joined(separator: "."))'"
+    }
+
     /// Accepts any JSON value, so decoding it only checks the syntax.
     private struct AnyJSONValue: Decodable {
         init(from decoder: any Decoder) {}
@@ -122,7 +155,7 @@ private struct JSONMembers {
     private let text: [UInt8]
     private var position = 0
 
-    private struct NotAnObject: Error {}
+    struct NotAnObject: Error {}
 
     init(_ text: [UInt8]) { self.text = text }
 

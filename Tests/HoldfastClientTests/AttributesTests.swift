@@ -72,6 +72,30 @@ struct AttributesTests {
         #expect(fields["amounts"] == Array(expected.utf8))
     }
 
+    private struct Order: Codable, Sendable {
+        enum Size: String, Codable, Sendable { case small }
+        struct Item: Codable, Sendable { var size: Size }
+
+        var items: [String: Item]
+    }
+
+    @Test("a coding error names the kind and the path, and no part of a value")
+    func codingErrors() async throws {
+        let stored = ["items": ["secret-key": ["size": "secret-size"]]]
+        let token = try await sessions.create(for: "alice", attributes: stored).token
+        let decoding = await #expect(throws: HoldfastError.self) {
+            try await sessions.update(Order.self, of: token) { _ in }
+        }
+        let message = decoding?.message ?? ""
+        #expect(message.contains("invalid value at 'items.*.size'"))
+        #expect(!message.contains("secret"))
+        let encoding = await #expect(throws: HoldfastError.self) {
+            try await sessions.create(for: "alice", attributes: ["price": Double.infinity])
+        }
+        #expect(encoding?.message.contains("invalid value at") == true)
+        #expect(encoding?.message.contains("inf") == false)
+    }
+
     /// `logIn` in HoldfastHummingbird creates such sessions.
     @Test("after a login without attributes, lists are empty")
     func lists() async throws {
