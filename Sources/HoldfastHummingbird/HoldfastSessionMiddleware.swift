@@ -18,6 +18,9 @@ public protocol HoldfastRequestContext: RequestContext {
 
 /// Loads the session of each request.
 ///
+/// If the store cannot be reached, the request fails with 503. The cause, such as a wrong password,
+/// is logged as a warning with the label `holdfast`, at most once in ten seconds.
+///
 /// ```swift
 /// router.add(middleware: HoldfastSessionMiddleware(client: client))
 /// router.post("login") { request, context in

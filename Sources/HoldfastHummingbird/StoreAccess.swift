@@ -3,6 +3,7 @@
 
 import HoldfastClient
 import Hummingbird
+import Logging
 import NIOConcurrencyHelpers
 
 /// Chooses the timeout of the next call. After a call has timed out, others wait only briefly until
@@ -35,11 +36,24 @@ struct CallTimeout {
 
 /// Runs client calls with an adaptive timeout, and converts outages to HTTP 503 errors.
 final class StoreAccess: Sendable {
+    /// The minimum time between two warnings: during an outage, every request fails.
+    private static let warningInterval = Duration.seconds(10)
+
     let sessions: Sessions
     private let timeout: NIOLockedValueBox<CallTimeout>
+    private let logger: Logger
+    private let warnedAt = NIOLockedValueBox<ContinuousClock.Instant?>(nil)
 
-    /// - Parameter deadline: The timeout of each call, unless the client's own is shorter.
-    init(_ client: HoldfastClient, deadline: Duration) {
+    /// - Parameters:
+    ///   - deadline: The timeout of each call, unless the client's own is shorter.
+    ///   - logger: Receives the cause of a 503. The client's logger must not get warnings, and a
+    ///     persist driver has no request with a logger.
+    init(
+        _ client: HoldfastClient,
+        deadline: Duration,
+        logger: Logger = Logger(label: "holdfast")
+    ) {
+        self.logger = logger
         sessions = client.sessions
         precondition(deadline > .zero, "the deadline must be above zero")
         timeout = NIOLockedValueBox(CallTimeout(min(deadline, client.configuration.deadline)))
@@ -68,8 +82,27 @@ final class StoreAccess: Sendable {
             case .deadlineExceeded: recordResult(isAnswered: false)
             default: break
             }
+            logFailure(error, at: .now)
             throw HTTPError(.serviceUnavailable, message: "the session store cannot be reached")
         }
+    }
+
+    /// Logs the cause of a 503, at most once per `warningInterval`. Skips a cancellation, which is
+    /// no failure of the store.
+    func logFailure(_ error: HoldfastError, at now: ContinuousClock.Instant) {
+        guard error.code != .cancelled else { return }
+        let isDue: Bool = warnedAt.withLockedValue { last in
+            if let previous = last, previous.duration(to: now) < Self.warningInterval {
+                return false
+            }
+            last = now
+            return true
+        }
+        guard isDue else { return }
+        logger.warning(
+            "a call to the session store failed; check the cluster and the client's settings",
+            metadata: ["error": "\(error)"]
+        )
     }
 
     private func recordResult(isAnswered: Bool) {
