@@ -6,7 +6,7 @@ import NIOPosix
 
 extension HoldfastClient {
     /// A user of the cluster, with the password.
-    public struct Credentials: Sendable, CustomStringConvertible {
+    public struct Credentials: Sendable, CustomStringConvertible, CustomReflectable {
         private enum Source: Sendable {
             case text(String)
             case file(String)
@@ -40,6 +40,9 @@ extension HoldfastClient {
 
         /// The user's name, without the password.
         public var description: String { user }
+
+        /// A mirror without the password, for `dump` and the like.
+        public var customMirror: Mirror { Mirror(self, children: ["user": user]) }
 
         /// Returns the HELLO command that opens a connection.
         func helloCommand(on loop: any EventLoop) -> EventLoopFuture<[String]> {
