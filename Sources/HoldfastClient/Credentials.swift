@@ -1,5 +1,6 @@
 // The user and password that the client sends on each connection.
 
+import Bytes
 import FoundationEssentials
 import NIOCore
 import NIOPosix
@@ -27,7 +28,8 @@ extension HoldfastClient {
         }
 
         /// Creates credentials with a password in a file, such as a mounted secret. The password is
-        /// the file's first line. Each connection reads it again, so it may change while the
+        /// the file's first line, without spaces and tabs at its end. The file is UTF-8, or UTF-16
+        /// with a byte order mark. Each connection reads it again, so it may change while the
         /// program runs.
         ///
         /// - Parameters:
@@ -52,11 +54,27 @@ extension HoldfastClient {
                 return loop.makeSucceededFuture(["HELLO", "3", "AUTH", user, password])
             case .file(let path):
                 return NIOThreadPool.singleton.runIfActive(eventLoop: loop) {
-                    let text = try String(contentsOfFile: path, encoding: .utf8)
-                    let password = String(text.prefix { !$0.isNewline })
+                    let password = try Self.readPassword(path)
                     return ["HELLO", "3", "AUTH", user, password]
                 }
             }
         }
+
+        /// Returns the first line of a file, decoded as the `holdfast` command decodes it.
+        private static func readPassword(_ path: String) throws -> String {
+            do {
+                let data = try Data(contentsOf: URL(fileURLWithPath: path))
+                let text = try UserText.string([UInt8](data))
+                return String(text.prefix { !$0.isNewline })
+            } catch {
+                throw PasswordFileError(
+                    description: "the password file \(path) cannot be read: \(error)"
+                )
+            }
+        }
     }
+}
+
+private struct PasswordFileError: Error, CustomStringConvertible {
+    let description: String
 }

@@ -1,5 +1,8 @@
 // Tests how the client reads and hides a password.
 
+import FoundationEssentials
+import NIOCore
+import NIOPosix
 import Testing
 
 @testable import HoldfastClient
@@ -14,5 +17,40 @@ struct CredentialsTests {
         dump(settings, to: &text)
         #expect(text.contains("shop"))
         #expect(!text.contains("hunter2"))
+    }
+
+    /// Returns the password that the client sends if its password file has these bytes.
+    private func password(inFile bytes: [UInt8]) async throws -> String? {
+        let file = FileManager.default.temporaryDirectory
+            .appendingPathComponent("password-\(UUID().uuidString)")
+        try Data(bytes).write(to: file)
+        defer { try? FileManager.default.removeItem(at: file) }
+        let credentials = HoldfastClient.Credentials(user: "shop", passwordFile: file.path)
+        let loop = MultiThreadedEventLoopGroup.singleton.any()
+        return try await credentials.helloCommand(on: loop).get().last
+    }
+
+    @Test(
+        "a password file is UTF-8, or UTF-16 with a byte order mark",
+        arguments: [
+            [0x70, 0x77], [0xef, 0xbb, 0xbf, 0x70, 0x77, 0x20, 0x0d, 0x0a],
+            [0xff, 0xfe, 0x70, 0, 0x77, 0, 0x0a, 0], [0xfe, 0xff, 0, 0x70, 0, 0x77],
+        ] as [[UInt8]]
+    )
+    func encodings(bytes: [UInt8]) async throws {
+        let found = try await password(inFile: bytes)
+        #expect(found == "pw")
+    }
+
+    @Test("the error for another encoding names the file and the cause")
+    func otherEncoding() async {
+        do {
+            _ = try await password(inFile: [0x70, 0xe4])
+            Issue.record("no error was thrown")
+        } catch {
+            let message = "\(error)"
+            #expect(message.contains("the password file"))
+            #expect(message.contains("line 1 is not UTF-8"))
+        }
     }
 }
