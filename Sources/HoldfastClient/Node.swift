@@ -97,6 +97,7 @@ final class Node: Sendable {
         timeout: Duration
     ) async -> Result<RESPValue, AttemptFailure> {
         let connection = makeSeparateConnection(timeout: timeout)
+        open(connection, TimeAmount(timeout))
         let reply = await connection.request(
             Self.encode(arguments),
             deadline: .now() + TimeAmount(timeout)
@@ -166,6 +167,8 @@ final class Node: Sendable {
             connection.close("done")
             self?.handleProbeResult(index, reply)
         }
+        // Open only now: a request learns why a connection failed only if it is already queued.
+        open(connection, TimeAmount(configuration.probeTimeout))
     }
 
     /// Closes all connections to the node if the PING got no reply.
@@ -175,19 +178,24 @@ final class Node: Sendable {
             guard case .failure = reply else { return [] }
             return state.connections.compactMap { $0 }
         }
-        for connection in unresponsive { connection.close("the node does not answer a PING") }
+        let reason: String
+        switch reply {
+        case .failure(.notSent(let cause)), .failure(.lost(let cause)):
+            reason = "a reply is overdue, and a PING on a new connection failed: \(cause)"
+        default: reason = "the node does not answer a PING"
+        }
+        for connection in unresponsive { connection.close(reason) }
     }
 
     private func open(_ connection: Connection, _ timeout: TimeAmount) {
         connection.open(timeout: timeout, tls: tls, credentials: configuration.credentials)
     }
 
+    /// Creates a connection outside the pool. The caller opens it.
     private func makeSeparateConnection(timeout: Duration) -> Connection {
         var bounds = ConnectionMachine<RequestCompletion>.Bounds(configuration)
         bounds.connect = TimeAmount(timeout)
-        let connection = Connection(to: address, on: group.next(), bounds: bounds) { _ in }
-        open(connection, bounds.connect)
-        return connection
+        return Connection(to: address, on: group.next(), bounds: bounds) { _ in }
     }
 
     private static func encode(_ arguments: [String]) -> ByteBuffer {

@@ -257,6 +257,24 @@ import Testing
         }
     }
 
+    @Test func `If the HELLO of a probe is refused, the error names the refusal`() async throws {
+        try await withNodes(1) { nodes in
+            nodes[0].rescript { words in
+                guard words[0] == "SET" else { return slots(ledBy: nodes[0]) }
+                nodes[0].greet(.error("WRONGPASS invalid password"))
+                return .silence
+            }
+            var impatient = configuration(nodes)
+            impatient.silenceTimeout = .milliseconds(30)
+            try await withClient(impatient) { client in
+                let error = await failure { () throws(HoldfastError) in
+                    try await client.set("k", [1])
+                }
+                #expect(error?.message.contains("refused HELLO: WRONGPASS") == true)
+            }
+        }
+    }
+
     @Test func `A connection is closed if a reply is outstanding for too long`() async throws {
         try await withNodes(1) { nodes in
             nodes[0].rescript { words in
