@@ -86,6 +86,7 @@ extension HoldfastClient {
         _ initialProgress: CallProgress
     ) async throws(HoldfastError) -> RESPValue {
         var progress = initialProgress
+        guard !Task.isCancelled else { throw progress.cancelled() }
         while true {
             let address = configuration.seeds[0]
             switch progress.handleReply(

@@ -275,6 +275,17 @@ import Testing
         }
     }
 
+    @Test func `The in-memory client does not execute the call of a cancelled task`() async {
+        let client = HoldfastClient(inMemoryHandler: { _ in .status("OK") })
+        let task = Task { () async -> HoldfastError? in
+            withUnsafeCurrentTask { $0?.cancel() }
+            return await failure { () throws(HoldfastError) in try await client.set("k", [1]) }
+        }
+        let error = await task.value
+        #expect(error?.code == .cancelled)
+        #expect(error?.outcome == .notDone)
+    }
+
     @Test func `A connection is closed if a reply is outstanding for too long`() async throws {
         try await withNodes(1) { nodes in
             nodes[0].rescript { words in
