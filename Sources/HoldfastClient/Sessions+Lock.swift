@@ -13,6 +13,7 @@ extension Sessions {
     ///   - token: The session's token.
     ///   - lease: The longest time to hold the lock, up to ten minutes, rounded up to milliseconds.
     ///   - timeout: How long to wait while others hold the lock. Waiting callers get it in order.
+    ///     A negative value counts as zero.
     ///   - deadline: Time limit for each request. The whole call takes at most `timeout` plus
     ///     `deadline`.
     /// - Returns: The lock; `held` if others held it for all of `timeout`.
@@ -33,7 +34,7 @@ extension Sessions {
         let request = LockRequest(sessions: self, token: token)
         do throws(HoldfastError) {
             let lease = Int64(milliseconds.rounded(.up))
-            return try await acquire(request, lease, waiting: timeout, deadline)
+            return try await acquire(request, lease, waiting: max(timeout, .zero), deadline)
         } catch {
             if error.code == .cancelled {
                 await Self.withoutCancellation { await request.withdraw() }

@@ -36,6 +36,14 @@ import Testing
         #expect(try await isFree(token))
     }
 
+    @Test func `A negative waiting time counts as zero`() async throws {
+        let token = try await sessions.create(for: "alice").token
+        let first = try await sessions.lock(token, lease: lease, waiting: .seconds(-60))
+        #expect(first == .locked(SessionLock(token: token, fence: 1)))
+        let second = try await sessions.lock(token, lease: lease, waiting: .seconds(-60))
+        #expect(second == .held)
+    }
+
     @Test(arguments: [true, false])
     func `A cancelled task releases its lock`(throwing: Bool) async throws {
         let token = try await sessions.create(for: "alice").token
