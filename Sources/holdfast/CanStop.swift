@@ -22,7 +22,7 @@ struct CanStop: AsyncParsableCommand {
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
-    @Argument(help: "The node's name or id.")
+    @Argument(help: "The node's name or id; also name:NAME or id:ID.")
     var node: String
 
     func run() async throws {
@@ -30,8 +30,9 @@ struct CanStop: AsyncParsableCommand {
         let view = await MembershipView.fetch(knownCluster)
         let reports = await ClusterStatus.fetch(knownCluster).nodes
         let unfit = reports.filter { $0.repairing > 0 || ![.ok, .low].contains($0.disk) }
-        guard let target = view.nodes.first(where: { $0.name == node || "\($0.number)" == node })
-        else {
+        let argument = NodeArgument(node, among: view.nodes, highestID: 0)
+        if case .ambiguous(let message) = argument { fail(.usage(message)) }
+        guard case .node(let id) = argument, let target = view.node(id) else {
             fail(.usage("no node '\(node)'; 'holdfast members list' lists the nodes"))
         }
         let obstacles = StopCheck.obstacles(

@@ -65,12 +65,12 @@ struct MembersRemove: AsyncParsableCommand {
 
     @OptionGroup var change: ChangeOptions
 
-    @Option(help: "The node's name in the configuration, or its id.")
+    @Option(help: "The node's name in the configuration, or its id; also name:NAME or id:ID.")
     var node: String
 
     func run() async throws {
         let configuration = change.cluster.load()
-        let id = UInt64(node).map { NodeID($0) } ?? find(node, in: configuration).id
+        let id = await change.findID(node, in: configuration)
         try await change.applyChange(configuration, to: .absent(id), "\(node) is not a member")
     }
 }
@@ -84,7 +84,7 @@ struct MembersReplace: AsyncParsableCommand {
 
     @OptionGroup var change: ChangeOptions
 
-    @Option(help: "The old node's name in the configuration, or its id.")
+    @Option(help: "The old node's name in the configuration, or its id; also name:NAME or id:ID.")
     var node: String
 
     @Option(help: "The new node's name in the configuration.")
@@ -92,7 +92,7 @@ struct MembersReplace: AsyncParsableCommand {
 
     func run() async throws {
         let configuration = change.cluster.load()
-        let old = UInt64(node).map { NodeID($0) } ?? find(node, in: configuration).id
+        let old = await change.findID(node, in: configuration)
         let new = find(by, in: configuration)
         guard old != new.id else {
             fail(.usage("a node cannot replace itself; the new node needs a new id"))
@@ -136,6 +136,28 @@ struct ChangeOptions: ParsableArguments {
     private static let checksWithoutWait = 5
     /// How long the command waits without progress before it gives up.
     private static let idleMax = Duration.seconds(60)
+
+    /// Returns the id of the node that `text` means. Ends the process if it means none, or two.
+    fileprivate func findID(
+        _ text: String,
+        in configuration: ClusterConfiguration
+    ) async -> NodeID {
+        // The configuration may lack members, so any id may be in use until all leaders answer.
+        var argument = NodeArgument(text, among: configuration.nodes, highestID: .max)
+        if case .ambiguous = argument {
+            let known = KnownCluster(configuration, login.encryption(of: configuration))
+            let view = await MembershipView.fetch(known)
+            if view.groups.allSatisfy({ $0 != nil }) {
+                argument = NodeArgument(text, among: configuration.nodes, highestID: view.highestID)
+            }
+        }
+        switch argument {
+        case .node(let id): return id
+        // `find` reports the unknown name.
+        case .unknown: return find(text, in: configuration).id
+        case .ambiguous(let message): fail(.usage(message))
+        }
+    }
 
     /// Polls and advances the change until it ends. `result` is the message for success.
     fileprivate func applyChange(

@@ -205,6 +205,23 @@ struct MembershipDriverTests {
         #expect(outcome.contains("the backup was cancelled"))
     }
 
+    @Test("a number that is one node's name and another's id is refused")
+    func numericNames() {
+        var nodes = configuration.nodes
+        for (index, name) in ["0", "1", "3", "7"].enumerated() { nodes[index].name = name }
+        func meaning(_ text: String, highestID: UInt64 = 4) -> NodeArgument {
+            NodeArgument(text, among: nodes, highestID: highestID)
+        }
+        let ids: [String: UInt64] = [
+            "0": 1, "2": 2, "3": 3, "7": 4, "9": 9, "id:1": 1, "name:1": 2,
+        ]
+        for (text, id) in ids { #expect(meaning(text) == .node(NodeID(id)), "\(text)") }
+        for text in ["n1", "name:2", "id:x", ""] { #expect(meaning(text) == .unknown) }
+        // The second one may be the id of a member that the configuration lacks.
+        let refused = [meaning("1", highestID: 0), meaning("7", highestID: 7)]
+        #expect(refused.allSatisfy { if case .ambiguous = $0 { true } else { false } })
+    }
+
     @Test("removing or replacing a node id that never existed is refused")
     func unheardOf() {
         let groups = [0, 1].map { group($0, highest: 3, [voter(1), voter(2), voter(3)]) }
