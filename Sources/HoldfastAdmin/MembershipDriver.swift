@@ -38,6 +38,9 @@ package enum GroupProgress: Hashable, Sendable {
     case done
     /// In progress. Carries the new member's progress if the group is waiting for it to catch up.
     case waiting(CatchingUp?)
+    /// Like `waiting`, but the group does not reach the goal unless the driver sends another
+    /// command later.
+    case needsCommand(CatchingUp?)
     /// The leader could not start the change now, and is asked again.
     case notBegun
     /// No leader is known, or the leader did not answer the command.
@@ -109,7 +112,12 @@ package struct MembershipDriver {
                 progress.append(.noLeader)
                 continue
             }
-            progress.append(await step(number, group, view))
+            let state = await step(number, group, view)
+            if case .waiting(let member) = state, needsLaterCommand(group) {
+                progress.append(.needsCommand(member))
+            } else {
+                progress.append(state)
+            }
         }
         return progress
     }
@@ -156,7 +164,9 @@ package struct MembershipDriver {
             switch text.prefix(while: { $0 != " " }) {
             case "NOTLEADER", "INPROGRESS": return .notBegun
             // The change has advanced since the check.
-            case "NOTCAUGHTUP", "ALREADYVOTER": return .waiting(nil)
+            case "ALREADYVOTER": return .waiting(nil)
+            // The learner has fallen behind since the check.
+            case "NOTCAUGHTUP": return .needsCommand(nil)
             default: return .refused(text)
             }
         } catch {
@@ -174,6 +184,28 @@ package struct MembershipDriver {
         case .learner(let node): actionForLearner(node, group, view)
         case .absent(let id): actionForRemoval(id, group, view)
         case .replaced(let old, let node): actionForReplacement(old, node, group, view)
+        }
+    }
+
+    /// Returns whether the group needs a further command after the action that `next` returns.
+    func needsLaterCommand(_ group: GroupMembers) -> Bool {
+        func isLaggingLearner(_ id: NodeID) -> Bool {
+            guard let member = group[id] else { return false }
+            return member.role == .learner && !member.isCaughtUp
+        }
+        switch goal {
+        case .learner, .absent: return false
+        case .voter(let node): return isLaggingLearner(node.id)
+        case .replaced(let old, let node):
+            if isLaggingLearner(node.id) { return true }
+            guard let oldRole = group[old]?.role, oldRole != .outgoing else { return false }
+            // The leader removes the old node automatically only after `ADD ... REPLACES`, which
+            // the driver sends only for a voter.
+            guard let newRole = group[node.id]?.role, newRole != .joining else {
+                return oldRole != .voter
+            }
+            // Otherwise the next action is `REMOVE` only once the new node's promotion is complete.
+            return newRole != .voter || group.isJoint
         }
     }
 

@@ -2,7 +2,7 @@
 // and no connections: the caller passes the time and the result of each check.
 //
 //   --wait       checkAgain ... -> done | refused | stuck | notBegun
-//   --no-wait    checkAgain ... -> done | refused | begun | partlyBegun | notBegun
+//   --no-wait    checkAgain ... -> done | refused | begun | partlyBegun | needsCommand | notBegun
 //
 // Even `--no-wait` allows a few checks, so that a leader that was just elected is asked again.
 
@@ -27,6 +27,8 @@ package struct MembershipWatch {
         case begun
         /// Some groups have accepted the change; the others will not be asked again.
         case partlyBegun
+        /// A group needs a further command, which cannot be sent yet.
+        case needsCommand
         /// A group has accepted the change, but there is no more progress.
         case stuck
         /// No group has accepted the change.
@@ -43,6 +45,8 @@ package struct MembershipWatch {
     private var checks = 0
     /// The groups that have accepted the change at any check.
     private var accepted: Set<Int> = []
+    /// The groups that do not finish without a further command.
+    private var needingCommand: Set<Int> = []
     private var lastProgressAt: ContinuousClock.Instant
     /// The highest number of groups that were done at any check.
     private var doneMax = 0
@@ -66,12 +70,18 @@ package struct MembershipWatch {
         if progress.allSatisfy({ $0 == .done }) { return .done }
         for (group, state) in progress.enumerated() where state.isAccepted {
             accepted.insert(group)
+            if case .needsCommand = state {
+                needingCommand.insert(group)
+            } else {
+                needingCommand.remove(group)
+            }
         }
         if hasAdvanced(progress) { lastProgressAt = now }
         switch limit {
         case .checks(let count):
-            if accepted.count == progress.count { return .begun }
+            if accepted.count == progress.count, needingCommand.isEmpty { return .begun }
             guard checks >= count else { return .checkAgain }
+            guard needingCommand.isEmpty else { return .needsCommand }
             return accepted.isEmpty ? .notBegun : .partlyBegun
         case .untilIdle(let limit):
             guard lastProgressAt.duration(to: now) >= limit else { return .checkAgain }
@@ -88,7 +98,7 @@ package struct MembershipWatch {
         var hasAdvanced = done > doneMax
         doneMax = max(doneMax, done)
         for (group, state) in progress.enumerated() {
-            guard case .waiting(let member?) = state else { continue }
+            guard let member = state.catchingUp else { continue }
             if member.match > best[group].match {
                 // A later snapshot transfer starts from zero.
                 best[group] = BestProgress(match: member.match)
@@ -105,10 +115,18 @@ package struct MembershipWatch {
 }
 
 extension GroupProgress {
+    /// The progress of the member that the group is waiting for, if any.
+    fileprivate var catchingUp: CatchingUp? {
+        switch self {
+        case .waiting(let member), .needsCommand(let member): member
+        case .done, .notBegun, .noLeader, .refused: nil
+        }
+    }
+
     /// Whether the group has accepted the change.
     fileprivate var isAccepted: Bool {
         switch self {
-        case .done, .waiting: true
+        case .done, .waiting, .needsCommand: true
         case .notBegun, .noLeader, .refused: false
         }
     }
@@ -123,7 +141,7 @@ extension [GroupProgress] {
         let notBegun = count { $0 == .notBegun }
         if notBegun > 0 { parts.append("\(notBegun) not started") }
         let missing = enumerated().compactMap { group, state -> String? in
-            guard case .waiting(let member?) = state, member.lacks > 0 else { return nil }
+            guard let member = state.catchingUp, member.lacks > 0 else { return nil }
             let bytes = member.snapshotBytes.map { " (\($0) bytes of a snapshot received)" } ?? ""
             return "\(group): \(member.lacks)\(bytes)"
         }

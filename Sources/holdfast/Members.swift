@@ -16,8 +16,8 @@ struct Members: AsyncParsableCommand {
 
             Exit codes: 0 done (with --no-wait: begun), 1 refused, or no group has accepted the \
             command, 64 wrong arguments, 75 still in progress (there was no progress for a minute, \
-            or with --no-wait some groups have not accepted it): run it again, 78 an error in the \
-            configuration.
+            or with --no-wait some groups have not accepted all of its steps): run it again, 78 an \
+            error in the configuration.
             """,
         subcommands: [MembersList.self, MembersAdd.self, MembersRemove.self, MembersReplace.self]
     )
@@ -196,6 +196,12 @@ struct ChangeOptions: ParsableArguments {
         case .begun: printOutput("begun; 'holdfast members list' shows the progress")
         case .partlyBegun:
             reportError("not all groups have accepted the change; run this command again")
+            throw ExitCode(75)
+        case .needsCommand:
+            reportError(
+                "the change does not finish automatically: the new node must catch up before the "
+                    + "next step; run this command again without --no-wait"
+            )
             throw ExitCode(75)
         case .refused(let group, let text):
             reportError("group \(group): \(text)")

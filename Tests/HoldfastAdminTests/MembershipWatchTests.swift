@@ -100,6 +100,8 @@ struct MembershipWatchTests {
             ([silent, [.noLeader, .waiting(nil)], silent], .partlyBegun),
             ([silent, [.done, .noLeader], silent], .partlyBegun),
             ([silent, [.done, .noLeader], [.noLeader, .waiting(nil)]], .begun),
+            ([silent, [.done, .needsCommand(nil)], [.done, .noLeader]], .needsCommand),
+            ([[.done, .needsCommand(nil)], [.done, .waiting(nil)]], .begun),
             ([silent, [.done, .done]], .done),
             ([silent, [.noLeader, .refused("no")]], .refused(group: 1, "no")),
         ] {
@@ -284,6 +286,35 @@ struct MembershipDriverTests {
             return #expect(Bool(false), "a founder of another cluster was added")
         }
         #expect(text.contains("without --join"))
+    }
+
+    @Test("a lagging learner, or one that replaces a node, needs a later command")
+    func laterCommand() {
+        let fourth = configuration.nodes[3]
+        func needs(
+            _ goal: MembershipGoal,
+            new role: MemberRole,
+            isCaughtUp: Bool = false,
+            old oldRole: MemberRole = .voter
+        ) -> Bool {
+            var (old, new) = (voter(3), voter(4))
+            old.role = oldRole
+            new.role = role
+            new.isCaughtUp = isCaughtUp
+            let driver = MembershipDriver(KnownCluster(configuration), goal: goal)
+            return driver.needsLaterCommand(group(0, highest: 4, [voter(1), voter(2), old, new]))
+        }
+        #expect(needs(.voter(fourth), new: .learner))
+        #expect(!needs(.voter(fourth), new: .learner, isCaughtUp: true))
+        #expect(!needs(.voter(fourth), new: .joining))
+        #expect(!needs(.learner(fourth), new: .learner))
+        let replaced = MembershipGoal.replaced(NodeID(3), by: fourth)
+        #expect(needs(replaced, new: .learner, isCaughtUp: true))
+        #expect(needs(replaced, new: .incoming))
+        #expect(needs(replaced, new: .joining, old: .learner))
+        #expect(!needs(replaced, new: .joining))
+        #expect(!needs(replaced, new: .incoming, old: .outgoing))
+        #expect(!needs(replaced, new: .voter))
     }
 
     @Test("while a member catches up, its progress is reported")
