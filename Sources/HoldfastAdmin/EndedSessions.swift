@@ -188,7 +188,9 @@ extension EndedSessions.Problem: CustomStringConvertible {
         case .startsLate(let line, let start, let taken):
             "line \(line) says that the list starts again at \(start), but the backup was taken "
                 + "at \(taken): sessions that ended in between would become valid again. Add an "
-                + "earlier list, or use --end-all; or remove the line to accept that"
+                + "earlier list, or use --end-all; or remove the line to accept that. A backup "
+                + "made with --from has the time of its least recently written group, which may "
+                + "only have been idle"
         }
     }
 }

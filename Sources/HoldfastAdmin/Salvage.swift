@@ -52,8 +52,11 @@ package struct Salvage {
             let header = BackupHeader(
                 cluster: contents.node.cluster,
                 groupCount: parts.count,
-                // The time of the latest entry: later acknowledged writes are missing.
-                takenAt: parts.map(\.machine.time.millisecondsSince1970).max() ?? 0
+                takenAt: Self.takenAt(
+                    parts.map { part in
+                        (part.machine.time.millisecondsSince1970, part.machine.gauges.sessions)
+                    }
+                )
             )
             let writer = try BackupWriter(path: path, header)
             for (index, part) in parts.enumerated() {
@@ -69,6 +72,15 @@ package struct Salvage {
         } catch {
             throw .reason(.damage("\(directory) has an entry that cannot be read: \(error)"))
         }
+    }
+
+    /// Returns the time from which a list of ended sessions must be complete: the earliest time of
+    /// a group with sessions. One node's data does not show whether such a group was idle or
+    /// lagging. A group without sessions has none that could become valid again, so it counts only
+    /// if no group has any.
+    static func takenAt(_ groups: [(time: UInt64, sessions: Int)]) -> UInt64 {
+        let earliest = groups.filter { $0.sessions > 0 }.map { $0.time }.min()
+        return earliest ?? groups.map { $0.time }.max() ?? 0
     }
 
     private func check(_ contents: DirectoryContents) throws(StartError) {

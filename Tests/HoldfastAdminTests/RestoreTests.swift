@@ -79,6 +79,12 @@ struct RestoreTests {
         for text in ["", "\n\n", "# nothing\n"] { #expect(problem(text) == .empty) }
     }
 
+    @Test("salvaged data has the time of the earliest group with sessions")
+    func salvagedTime() {
+        #expect(Salvage.takenAt([(11, 5), (10, 1), (0, 0), (3, 0)]) == 10)
+        #expect(Salvage.takenAt([(11, 0), (0, 0)]) == 11)
+    }
+
     @Test("a list of another cluster, or one that begins after the backup, is refused")
     func otherBackup() throws {
         func hour(_ hour: Int) throws -> CreationTime {

@@ -24,8 +24,8 @@ package struct BackupHeader: Hashable, Sendable {
     package var cluster: ClusterID
     package var groupCount: Int
     /// When the backup started, in milliseconds since 1970. The backup contains every write
-    /// acknowledged before then. For data salvaged from a stopped node, this is the latest time of
-    /// its state machines instead.
+    /// acknowledged before then. For data salvaged from a stopped node, this is the earliest time
+    /// of its state machines that have sessions instead.
     package var takenAt: UInt64
 
     package init(cluster: ClusterID, groupCount: Int, takenAt: UInt64) {
