@@ -53,6 +53,8 @@ package struct EndedSessions: Hashable, Sendable {
         case severalHandles(line: Int)
         /// The second word may be the beginning of `rotated`.
         case truncatedWord(line: Int)
+        /// A `# cluster` header does not end in a valid time.
+        case invalidTime(line: Int)
         case lost(line: Int)
         case empty
         case otherCluster(String)
@@ -74,16 +76,27 @@ package struct EndedSessions: Hashable, Sendable {
         let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         let last = lines.lastIndex { !$0.allSatisfy(\.isWhitespace) }
         var fragments: [Fragment] = []
+        var partialHeader: Fragment?
         for (index, line) in lines.enumerated() {
             let words = line.split(whereSeparator: \.isWhitespace)
             guard let first = words.first else { continue }
             let number = index + 1
+            let normalizedLine = words.joined(separator: " ")
+            // A run that was killed in its header wrote nothing else, so the next header follows.
+            if let header = partialHeader, !normalizedLine.hasPrefix(header.text) {
+                throw header.problem
+            }
+            partialHeader = nil
+            if Self.isHeaderWithoutTime(words) {
+                let text = words.prefix(4).joined(separator: " ")
+                partialHeader = Fragment(text: text, problem: .invalidTime(line: number))
+                continue
+            }
             if first.hasPrefix("#") {
                 readComment(words, number)
                 continue
             }
             guard first.lowercased() != "lost" else { throw .lost(line: number) }
-            let normalizedLine = words.joined(separator: " ")
             // This line may repeat earlier partial lines in full.
             fragments.removeAll { normalizedLine.hasPrefix($0.text) }
             do throws(Problem) {
@@ -97,7 +110,7 @@ package struct EndedSessions: Hashable, Sendable {
                 fragments.append(Fragment(text: normalizedLine, problem: error))
             }
         }
-        if let fragment = fragments.first { throw fragment.problem }
+        if let fragment = fragments.first ?? partialHeader { throw fragment.problem }
         guard !ids.isEmpty else { throw .empty }
     }
 
@@ -119,6 +132,15 @@ package struct EndedSessions: Hashable, Sendable {
         guard word != "rotated" else { return true }
         guard !"rotated".hasPrefix(word) else { throw .truncatedWord(line: line) }
         return false
+    }
+
+    /// Returns whether the line is a `# cluster` header with `since` or `continued`, or the
+    /// beginning of either word, that is not followed by exactly one valid time.
+    private static func isHeaderWithoutTime(_ words: [Substring]) -> Bool {
+        guard words.count >= 4, words[0] == "#", words[1] == "cluster" else { return false }
+        let kinds: [Start.Kind] = [.new, .continued]
+        guard kinds.contains(where: { $0.rawValue.hasPrefix(words[3]) }) else { return false }
+        return words.count != 5 || CreationTime(String(words[4])) == nil
     }
 
     /// Records the cluster and start time of a `# cluster` header; ignores other comments.
@@ -156,7 +178,7 @@ extension EndedSessions.Problem {
     fileprivate var mayBeFragment: Bool {
         switch self {
         case .noHandle, .truncatedWord: true
-        case .severalHandles, .lost, .empty, .otherCluster, .startsLate: false
+        case .severalHandles, .invalidTime, .lost, .empty, .otherCluster, .startsLate: false
         }
     }
 }
@@ -176,6 +198,10 @@ extension EndedSessions.Problem: CustomStringConvertible {
         case .truncatedWord(let line):
             "line \(line) is incomplete: its second word may have been 'rotated', and no later "
                 + "line repeats it in full. Complete the word"
+        case .invalidTime(let line):
+            "line \(line) does not end in a time such as 2026-12-20T08:00:00Z, so the list may "
+                + "begin after the backup. Correct the time, or use --end-all; or remove the line "
+                + "to accept that"
         case .lost(let line):
             "line \(line) says that the cluster dropped events before they were read: "
                 + "sessions that ended then would become valid again. Use --end-all; or "

@@ -64,6 +64,18 @@ struct RestoreTests {
         #expect(problem("\(two)\n\(one) rotate") == .truncatedWord(line: 2))
     }
 
+    @Test(
+        "a header without a valid time is refused, unless the next line repeats it",
+        arguments: ["since 2026-12", "since", "sin", "since 2026-12-20T01:00:00Z x"]
+    )
+    func invalidTime(end: String) {
+        let header = "# cluster aa \(end)"
+        #expect(problem("\(header)\n\(handles[0])") == .invalidTime(line: 1))
+        #expect(problem("\(handles[0])\n\(header)\n") == .invalidTime(line: 2))
+        let whole = "# cluster aa since 2026-12-20T02:00:00Z"
+        #expect(problem("\(header)\n\n\(whole)\n\(handles[0])") == nil)
+    }
+
     @Test("two handles on a line are refused, since the second would be ignored")
     func severalHandles() {
         let (one, two) = ("\(handles[0])", "\(handles[1])")
