@@ -87,7 +87,8 @@ package struct BackupRun {
 
     /// Copies a group's snapshot from its leader, with retries. Returns the name of that node.
     private func copy(_ group: Int, to writer: BackupWriter) async throws(BackupError) -> String {
-        var reason = "no node leads it"
+        var copyFailure: String?
+        var status = ClusterStatus(nodes: [], groupCount: cluster.groupCount)
         for attempt in 0..<Self.attemptsMax {
             if attempt > 0 {
                 progress(
@@ -98,7 +99,7 @@ package struct BackupRun {
                 await waitBeforeRetry()
             }
             guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
-            let status = await ClusterStatus.fetch(cluster)
+            status = await ClusterStatus.fetch(cluster)
             guard let leader = status.leader(of: group),
                 let node = cluster.nodes.first(where: { $0.number == leader.id })
             else { continue }
@@ -116,11 +117,21 @@ package struct BackupRun {
             } catch {
                 switch error {
                 case .reason(let reason): throw .reason(reason)
-                case .retryable(let text): reason = "\(node.name): \(text)"
+                case .retryable(let text): copyFailure = "\(node.name): \(text)"
                 }
             }
         }
+        let reason = copyFailure ?? Self.noLeaderReason(status)
         throw .cluster("group \(group) cannot be read: \(reason)")
+    }
+
+    /// Returns the error text for a group without a known leader, with each node's problem.
+    static func noLeaderReason(_ status: ClusterStatus) -> String {
+        let problems = status.nodes.compactMap { node in
+            node.problem.map { "\(node.name): \($0)" }
+        }
+        guard !problems.isEmpty else { return "no node leads it" }
+        return "no node that answers leads it (\(problems.joined(separator: "; ")))"
     }
 
     private func waitBeforeRetry() async {

@@ -73,6 +73,8 @@ package struct MembershipDriver {
     /// For each group, the leader's term and last index when it first reported the target
     /// membership.
     private var pendingCommits: [Int: LeaderPosition] = [:]
+    /// The name and error of each node that gave no report in the last step.
+    package private(set) var problems: [String] = []
 
     package enum Safety: Hashable, Sendable {
         case checked
@@ -106,6 +108,9 @@ package struct MembershipDriver {
     /// Checks all groups, sends the next commands, and returns the progress of each group.
     package mutating func step() async -> [GroupProgress] {
         let view = await MembershipView.fetch(cluster)
+        problems = view.nodes.compactMap { node in
+            view.problems[node.id].map { "\(node.name): \($0)" }
+        }
         var progress: [GroupProgress] = []
         for (number, group) in view.groups.enumerated() {
             guard let group else {

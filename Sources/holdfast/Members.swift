@@ -185,17 +185,26 @@ struct ChangeOptions: ParsableArguments {
                 continue
             }
             line.end()
-            return try reportOutcome(verdict, "\(result) in all \(progress.count) groups")
+            return try reportOutcome(
+                verdict,
+                "\(result) in all \(progress.count) groups",
+                problems: driver.problems
+            )
         }
     }
 
-    private func reportOutcome(_ verdict: MembershipWatch.Verdict, _ result: String) throws {
+    private func reportOutcome(
+        _ verdict: MembershipWatch.Verdict,
+        _ result: String,
+        problems: [String]
+    ) throws {
+        let causes = problems.isEmpty ? "" : " (\(problems.joined(separator: "; ")))"
         switch verdict {
         case .checkAgain: break
         case .done: printOutput("done: \(result)")
         case .begun: printOutput("begun; 'holdfast members list' shows the progress")
         case .partlyBegun:
-            reportError("not all groups have accepted the change; run this command again")
+            reportError("not all groups have accepted the change\(causes); run this command again")
             throw ExitCode(75)
         case .needsCommand:
             reportError(
@@ -208,12 +217,14 @@ struct ChangeOptions: ParsableArguments {
             throw ExitCode(1)
         case .notBegun:
             reportError(
-                "no group has accepted the change; check 'holdfast status', then run this again"
+                "no group has accepted the change\(causes); check 'holdfast status', then run "
+                    + "this again"
             )
             throw ExitCode(1)
         case .stuck:
             reportError(
-                "no progress for a minute; check 'holdfast status', then run this command again"
+                "no progress for a minute\(causes); check 'holdfast status', then run this "
+                    + "command again"
             )
             throw ExitCode(75)
         }

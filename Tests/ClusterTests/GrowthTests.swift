@@ -116,7 +116,7 @@ struct GrowthTests {
             try cluster.crash("n2")
             let (fourth, nobody) = try cluster.members(["remove", "--node", "n2", "--no-wait"])
             #expect(fourth == 1)
-            #expect(nobody.contains("no group has accepted the change"), "\(nobody)")
+            #expect(nobody.contains("no group has accepted the change (n1: "), "\(nobody)")
         }
     }
 

@@ -207,6 +207,18 @@ struct MembershipDriverTests {
         #expect(outcome.contains("the backup was cancelled"))
     }
 
+    @Test("a backup that finds no leader reports why nodes did not answer")
+    func backupWithoutLeader() {
+        var node = NodeReport()
+        node.name = "n1"
+        func reason() -> String {
+            BackupRun.noLeaderReason(ClusterStatus(nodes: [node], groupCount: 1))
+        }
+        #expect(reason() == "no node leads it")
+        node.problem = "wrong password"
+        #expect(reason() == "no node that answers leads it (n1: wrong password)")
+    }
+
     @Test("a number that is one node's name and another's id is refused")
     func numericNames() {
         var nodes = configuration.nodes
