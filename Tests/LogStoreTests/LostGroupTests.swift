@@ -121,6 +121,37 @@ struct LostGroupTests {
         }
     }
 
+    @Test("a changed version and appended bytes are repaired; another release's file is refused")
+    func version() throws {
+        for keys in [SealingKeys.none, testKeys()] {
+            let directory = try written(keys: keys)
+            let url = directory.file(file(1, 8))
+            let intact = [UInt8](try Data(contentsOf: url))
+            var changed = intact
+            changed[4] ^= 4
+            for bytes in [changed, intact + [0]] {
+                try Data(bytes).write(to: url)
+                expectLost(try begun(in: directory), snapshot: 4)
+            }
+            let fixed = Array(intact.prefix(SnapshotFormat.fixedHeaderBytes))
+            let end = fixed.count + (try SnapshotFormat.headerRestBytes(fixed))
+            var writer = ByteWriter()
+            writer.write(changed[..<(end - 4)])
+            writer.write(CRC32C.checksum(writer.bytes))
+            writer.write(changed[end...])
+            try Data(writer.bytes).write(to: url)
+            let store = try open(directory)
+            let damage = Damage.snapshot(
+                file: directory.path + "/" + file(1, 8),
+                .unknownTag(changed[4])
+            )
+            #expect(throws: LogStoreError.damage(damage)) {
+                _ = try store.recover(lostGroups: .reset)
+            }
+            store.abandon()
+        }
+    }
+
     @Test("several groups can be reset at once, also if their files are missing")
     func several() throws {
         let directory = try written()

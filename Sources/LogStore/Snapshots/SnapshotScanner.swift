@@ -62,7 +62,7 @@ struct SnapshotScanner {
         self.keys = keys
         let fixed = try Self.read(file, at: 0, count: SnapshotFormat.fixedHeaderBytes)
         do {
-            let count = try Self.headerRestBytes(fixed)
+            let count = try Self.headerRestBytes(fixed, of: file)
             let rest = try Self.read(file, at: UInt64(fixed.count), count: count)
             headerBytes = fixed + rest
             (header, sealedHead) = try SnapshotFormat.header(headerBytes)
@@ -117,15 +117,18 @@ struct SnapshotScanner {
     // The next two functions decode fields before their checksum can be verified. So they report
     // an invalid value as a checksum mismatch, which counts as a disk fault (`Damage.isDiskFault`).
     // The exception is an unknown version after correct magic bytes: another release may have
-    // written the file.
+    // written the file, unless the header's checksum shows that the version was changed.
 
-    private static func headerRestBytes(_ fixed: [UInt8]) throws(DecodeError) -> Int {
-        do {
+    private static func headerRestBytes(
+        _ fixed: [UInt8],
+        of file: ReadableFile
+    ) throws(ScanFailure) -> Int {
+        do throws(DecodeError) {
             return try SnapshotFormat.headerRestBytes(fixed)
-        } catch .unknownTag(let version) {
-            throw .unknownTag(version)
         } catch {
-            throw .checksumMismatch
+            guard case .unknownTag = error else { throw .invalid(.checksumMismatch) }
+            let isChanged = try hasChangedVersion(file)
+            throw .invalid(isChanged ? .checksumMismatch : error)
         }
     }
 
@@ -135,6 +138,17 @@ struct SnapshotScanner {
         } catch {
             throw .checksumMismatch
         }
+    }
+
+    /// Returns whether the header is valid with a known version instead of its own.
+    private static func hasChangedVersion(_ file: ReadableFile) throws(ScanFailure) -> Bool {
+        let count = Int(min(file.byteCount, UInt64(SnapshotFormat.headerBytesMax)))
+        var bytes = try read(file, at: 0, count: count)
+        for version in [SnapshotFormat.version, SnapshotFormat.sealedVersion] {
+            bytes[SnapshotFormat.magic.count] = version
+            if (try? SnapshotFormat.headerIfComplete(bytes)) != nil { return true }
+        }
+        return false
     }
 
     private func decodeSection(
@@ -162,9 +176,9 @@ struct SnapshotScanner {
             try seal?.check(tag[...], of: bytes)
             end += UInt64(tag.count)
         }
-        guard file.byteCount == end else {
-            throw DecodeError.trailingBytes(Int(clamping: file.byteCount - end))
-        }
+        // No release writes bytes after the end, so they count as a disk fault. `trailingBytes`
+        // would not: it also describes an intact section that this release cannot decode.
+        guard file.byteCount == end else { throw DecodeError.checksumMismatch }
     }
 
     /// Checks only the authentication tag at the file's end, if it has one.
