@@ -68,7 +68,7 @@ package struct DirectoryCheck {
 
     /// Reads everything in the directory at `path`; `load` receives each snapshot. Throws if the
     /// directory cannot be checked: a process has it open, its format is unknown, a key is missing,
-    /// or a file cannot be opened.
+    /// a file cannot be opened, or SQLite would have to roll back a transaction.
     package static func run(
         _ path: String,
         keys: SealingKeys,
@@ -197,15 +197,34 @@ package struct DirectoryCheck {
             addFinding(.database(reason: "\(database) is empty"), .repaired)
             return nil
         }
-        // The first startup was interrupted; opening the database would make SQLite roll it back.
-        guard access(database + "-journal", F_OK) != 0 else {
-            addFinding(.database(reason: "\(database)-journal exists"), .tolerated)
-            return nil
+        // An unreadable sidecar is reported below, before the database is opened.
+        if access(database + "-journal", F_OK) == 0,
+            let sidecar = try? Sidecar.contents(of: sidecarPath)
+        {
+            // Without a durable row, the first startup was interrupted, and the next completes it.
+            guard sidecar.row.sequence > 0 else {
+                addFinding(.database(reason: "\(database)-journal exists"), .tolerated)
+                return nil
+            }
+            try Self.requireNoRollback(of: database)
         }
         return try recordingDamage(.repaired) { check in
             let durable = try Sidecar.contents(of: sidecarPath).row
             return try Journal.inspect(database) { try check.readGroups($0, durable, identity) }
         }
+    }
+
+    /// Throws if opening the database would change it. SQLite applies the rollback file beside it,
+    /// unless that file is empty or starts with a zero byte.
+    private static func requireNoRollback(of database: String) throws(LogStoreError) {
+        guard let file = try ReadableFile(path: database + "-journal") else { return }
+        let first = try file.read(at: 0, count: 1).first ?? 0
+        guard first != 0 else { return }
+        throw .io(
+            call: "checking \(database)",
+            reason: "\(database)-journal may hold an unfinished transaction, which only a startup "
+                + "of the node rolls back"
+        )
     }
 
     /// Counts the journal's rows and entries in the report, and returns its groups.

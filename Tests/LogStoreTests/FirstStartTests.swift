@@ -91,6 +91,25 @@ struct FirstStartTests {
         #expect(completed == 7)
     }
 
+    @Test("the check skips a journal with a rollback file only if no row is durable")
+    func rollbackFile() throws {
+        let new = TemporaryDirectory()
+        try open(new).close()
+        try Data([1]).write(to: new.file("log.db-journal"))
+        #expect(try checked(new).findings.map(\.consequence) == [.tolerated])
+
+        let directory = try written(base: 0)
+        try Data([1]).write(to: directory.file("log.db-journal"))
+        let before = try directory.contents()
+        #expect(throws: LogStoreError.self) { _ = try checked(directory) }
+        #expect(try directory.contents() == before)
+        // SQLite ignores an empty rollback file.
+        try Data().write(to: directory.file("log.db-journal"))
+        #expect(try checked(directory).entries == 10)
+        try Data(repeating: 7, count: 8_192).write(to: directory.file("log.db"))
+        #expect(try !checked(directory).isReadable)
+    }
+
     @Test("a journal with rows but without a snapshot of a group is damage")
     func missing() throws {
         for group in 0..<3 {
