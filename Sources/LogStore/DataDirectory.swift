@@ -130,6 +130,7 @@ struct DataDirectory {
         where access(path + name, F_OK) == 0 {
             throw .damage(.missingFile(path + identityName))
         }
+        try syncAncestors(of: path)
         try DurableFile.replace(path + identityName, with: expected.encoded)
         return expected
     }
@@ -181,6 +182,22 @@ struct DataDirectory {
 
     /// Makes the names of the directory's files durable.
     func sync() throws(LogStoreError) { try Self.sync(path) }
+
+    /// Makes the names of the directory and of its ancestors durable, up to their mount point. The
+    /// operator, or a process that crashed, may have created them without a sync.
+    private static func syncAncestors(of path: String) throws(LogStoreError) {
+        var current = path
+        while !LogStore.isMountPoint(directory: current) {
+            current += "/.."
+            do throws(LogStoreError) {
+                try sync(current)
+            } catch {
+                // The node needs no permission to open an ancestor, but a failed sync is fatal.
+                if case .namesNotDurable = error { throw error }
+                return
+            }
+        }
+    }
 
     /// Makes the directory entry of `path` durable.
     static func sync(parentOf path: String) throws(LogStoreError) {

@@ -71,6 +71,16 @@ struct DirectoryTests {
         try open(directory).close()
     }
 
+    @Test("an existing empty directory is accepted, even if its parent cannot be read")
+    func unreadableParent() throws {
+        let parent = TemporaryDirectory()
+        let path = parent.path + "/data"
+        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+        #expect(chmod(parent.path, 0o100) == 0)
+        defer { #expect(chmod(parent.path, 0o700) == 0) }
+        try LogStore.open(directory: path, identity: testNode, groupCount: 1, keys: .none).close()
+    }
+
     @Test("only the owner can read the files")
     func modes() throws {
         let directory = TemporaryDirectory()
