@@ -148,6 +148,10 @@ extension LogStoreError: CustomStringConvertible {
             "encrypting the data in \(directory) needs \(needed) bytes of free space, but only "
                 + "\(free) are free. Free some space and start again, or start with "
                 + "'encryption: off' as before."
+        case .damage(.backup(let file, 0, .unknownTag(let version))):
+            "\(file) is a backup of format \(version), but this version only supports format "
+                + "\(BackupFormat.version). Nothing was restored from it. Restore it with the "
+                + "version of Holdfast that wrote it."
         case .damage(.backup(let file, let offset, let error)):
             "\(file) is not an intact backup: it is damaged at byte \(offset) or soon after "
                 + "(\(error)). Nothing was restored from it. Use another copy of it."

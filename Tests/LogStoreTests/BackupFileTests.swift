@@ -140,6 +140,21 @@ struct BackupFileTests {
         }
     }
 
+    @Test("a backup of another format is reported as such, not as damaged")
+    func otherFormat() throws {
+        let directory = TemporaryDirectory()
+        let path = try backup(directory)
+        var bytes = BackupFormat.encode(header)
+        bytes[4] = 3
+        var writer = ByteWriter()
+        writer.write(bytes[..<(bytes.count - 4)])
+        writer.write(CRC32C.checksum(writer.bytes))
+        try Data(writer.bytes).write(to: URL(fileURLWithPath: path))
+        let error = try #require(throws: LogStoreError.self) { _ = try readAll(path, .none) }
+        #expect(error.description.contains("is a backup of format 3"))
+        #expect(!error.description.contains("damaged"))
+    }
+
     @Test("a position that leaves no number for a next one is rejected")
     func positions() throws {
         let intact = [

@@ -44,7 +44,7 @@ struct BackupPart: Hashable {
 
 enum BackupFormat {
     private static let magic = Array("hfbk".utf8)
-    private static let version: UInt8 = 2
+    static let version: UInt8 = 2
     static let headerBytes = 35
     static let partBytes = 30
 
@@ -69,9 +69,7 @@ enum BackupFormat {
         var reader = try ByteReader(checked: bytes[...])
         _ = try reader.readBytes(count: magic.count)
         let version = try reader.readUInt8()
-        guard version == Self.version else {
-            throw .invalid("format \(Self.version), but \(version): restore it with its own build")
-        }
+        guard version == Self.version else { throw .unknownTag(version) }
         let cluster = ClusterID(high: try reader.readUInt64(), low: try reader.readUInt64())
         let groupCount = Int(try reader.readUInt16())
         guard (1...Limits.groupsMax).contains(groupCount) else { throw .tooLarge(groupCount) }
