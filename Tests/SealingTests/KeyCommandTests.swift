@@ -56,6 +56,9 @@ struct KeyCommandTests {
                 .exitCode(6),
                 "/usr/lib/vault/fetch: no /run/.../x"
             ),
+            // Base64 that starts with a slash, and the control character U+009B.
+            ("echo 'bad /k3Jd9sLq/Zm9vYmFyYmF6/cXV4cXV1' >&2; exit 7", .exitCode(7), "bad ..."),
+            ("printf 'a\\302\\23331m \\303\\233' >&2; exit 8", .exitCode(8), "a 31m \u{db}"),
             (chatter, .exitCode(1), last),
             ("printf 'a\\033[31m b\\n\\n\\tc\\000' >&2; exit 2", .exitCode(2), "a [31m b c"),
         ]
