@@ -14,7 +14,9 @@ extension String {
             }
         }
         if isShellSafe, !isEmpty { return self }
-        let parts = split(separator: "'", omittingEmptySubsequences: false)
+        // Split bytes: a quote and a combining mark after it are a single `Character`.
+        let parts = utf8.split(separator: UInt8(ascii: "'"), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
         return "'" + parts.joined(separator: "'\\''") + "'"
     }
 }

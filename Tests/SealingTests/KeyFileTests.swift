@@ -20,6 +20,12 @@ struct KeyFileTests {
         }
     }
 
+    @Test("has its path quoted for a shell, even if a combining mark follows a quote")
+    func quoting() {
+        #expect("a'b".shellWord == "'a'\\''b'")
+        #expect("a'\u{301}b".shellWord == "'a'\\''\u{301}b'")
+    }
+
     @Test("is rejected if other users have access, except read access for a group of the process")
     func modes() throws {
         let directory = try TemporaryDirectory()
