@@ -97,6 +97,7 @@ extension KeySourceError: CustomStringConvertible {
             Self.commandFailure("\(command) ended with \(exitStatus)", errorOutput)
         case .timedOut(let command, let limit, let errorOutput):
             Self.commandFailure("\(command) did not end within \(limit)", errorOutput)
+                + " It must not prompt for input: it cannot read from the terminal."
         case .tooMuchOutput(let command, let errorOutput):
             Self.commandFailure(
                 "\(command) printed more than \(Limits.commandOutputBytesMax) bytes",

@@ -95,6 +95,7 @@ struct KeyCommandTests {
                 errorOutput: "still here"
             )
             #expect(throws: error) { _ = try shell(script, limit: limit) }
+            #expect("\(error)".contains("must not prompt"))
             #expect(ContinuousClock.now - begin < .seconds(30))
             let started = try String(contentsOfFile: pids, encoding: .utf8).split(separator: "\n")
             #expect(!started.isEmpty)
