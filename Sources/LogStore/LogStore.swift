@@ -344,7 +344,13 @@ package final class LogStore {
         // After an error, SQLite must not checkpoint on close either: the sync could succeed even
         // though data was lost.
         let shouldCheckpoint = checkpointing && failure == nil
-        if shouldCheckpoint { try checkpoint() }
+        do throws(LogStoreError) {
+            if shouldCheckpoint { try checkpoint() }
+        } catch {
+            // An open database would checkpoint when it is released. The first error is reported.
+            try? journal.close(keepingWAL: true)
+            throw error
+        }
         failure = failure ?? .closed
         do {
             try journal.close(keepingWAL: !shouldCheckpoint)

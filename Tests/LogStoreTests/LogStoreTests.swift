@@ -138,6 +138,26 @@ struct LogStoreTests {
         }
     }
 
+    @Test("if the checkpoint at the end fails, the database is closed with its write-ahead log")
+    func failingClose() throws {
+        let directory = TemporaryDirectory()
+        let store = try start(directory, groups: 1).store
+        try store.store([(GroupID(0), batch(term: 1, [noop(1, 1)]))])
+        // Replace SQLite's descriptor of the database with one that cannot write.
+        let files = FileManager.default
+        let database = directory.path + "/log.db"
+        let name = try files.contentsOfDirectory(atPath: "/proc/self/fd").first {
+            (try? files.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)")) == database
+        }
+        let descriptor = try #require(name.flatMap { CInt($0) })
+        let readOnly = try FileHandle(forReadingFrom: directory.file("log.db"))
+        #expect(dup2(readOnly.fileDescriptor, descriptor) == descriptor)
+        try readOnly.close()
+        #expect(throws: LogStoreError.self) { try store.close() }
+        withExtendedLifetime(store) { #expect(directory.openFiles() == []) }
+        #expect(try found(in: directory, groups: 1)[0].entries == [noop(1, 1)])
+    }
+
     @Test("a failure in any step of the cleaner ends the store, and loses nothing")
     func failingCleaner() throws {
         var failed = 0
