@@ -209,7 +209,7 @@ extension Damage: CustomStringConvertible {
             "Row \(sequence) of the log leaves a gap before entry \(index.rawValue) of group "
                 + "\(group.rawValue)."
         case .terms(let group):
-            "The terms of group \(group.rawValue) decrease."
+            "The terms in the log of group \(group.rawValue) decrease, or exceed its current term."
         case .start:
             "The record of the log's start is unreadable."
         case .oldLog(let group, let last, let snapshot):

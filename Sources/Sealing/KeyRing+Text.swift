@@ -47,7 +47,10 @@ extension KeyRing {
         }
         let lines = Line.all(of: bytes)
         try Self.checkHeader(lines.first)
-        guard let end = lines.last?.words.first, end.equals("crc32c") else { throw .truncated }
+        guard let end = lines.lastIndex(where: { $0.words[0].equals("crc32c") }) else {
+            throw .truncated
+        }
+        guard end == lines.count - 1 else { throw .textAfterChecksum(line: lines[end + 1].number) }
         let body = lines.dropFirst().dropLast()
         guard let first = body.first, first.words.count == 2, first.words[0].equals("active"),
             let active = KeyID(first.words[1].text)

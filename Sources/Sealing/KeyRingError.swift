@@ -28,6 +28,8 @@ package enum KeyRingError: Error, Hashable, Sendable {
     case activeMissing(KeyID)
     /// The last line, with the checksum, is missing.
     case truncated
+    /// The line follows the one with the checksum.
+    case textAfterChecksum(line: Int)
     /// The checksum does not match the lines.
     case checksumMismatch
 
@@ -69,6 +71,9 @@ extension KeyRingError: CustomStringConvertible {
             "the active key \(id) is not among the keys. \(Self.restoreHint)"
         case .truncated:
             "the last line, with the checksum, is missing. \(Self.restoreHint)"
+        case .textAfterChecksum(let line):
+            "line \(line) follows the line with the checksum, which must be the last. Keep a copy, "
+                + "and remove everything after the checksum's line."
         case .checksumMismatch:
             "the checksum does not match: a line was changed or lost. \(Self.restoreHint)"
         case .unknownKey(let id):

@@ -118,6 +118,7 @@ struct RecoveryTests {
         #expect(damage([part(nil, [noop(2, 1), noop(1, 2)])]) == .terms(group))
         #expect(damage([part(.reset(position(3, 9)), [noop(2, 10)])]) == .terms(group))
         #expect(damage([part(nil, [noop(6, 1)])]) == .terms(group))
+        #expect(Damage.terms(group).description.contains("exceed its current term"))
         #expect(damage([part(nil, [noop(5, 1)])]) == nil)
     }
 

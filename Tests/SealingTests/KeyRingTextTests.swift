@@ -103,7 +103,8 @@ struct KeyRingTextTests {
             .notText(.zeroByte(line: 1)), .missingHeader, .unknownFormat(2), .tooLong,
             .invalidLine(2),
             .keyIDMismatch(line: 3), .repeatedKey(entry(1).id, line: 4), .tooManyKeys,
-            .activeMissing(entry(1).id), .truncated, .checksumMismatch,
+            .activeMissing(entry(1).id), .truncated, .textAfterChecksum(line: 5),
+            .checksumMismatch,
         ]
         for error in errors { #expect(!"\(error)".contains("keys new"), "\(error)") }
         let missing = "\(KeySourceError.missingFile("keys"))"
@@ -137,6 +138,9 @@ struct KeyRingTextTests {
             #expect(throws: error) { _ = try KeyRing(decoding: text(lines)) }
         }
         #expect(cases.count >= 14)
+        #expect(throws: KeyRingError.textAfterChecksum(line: 6)) {
+            _ = try KeyRing(decoding: text(good) + Array("done\n".utf8))
+        }
         #expect(throws: KeyRingError.truncated) {
             _ = try KeyRing(decoding: Array((good.joined(separator: "\n") + "\n").utf8))
         }
