@@ -8,6 +8,7 @@
 //
 // The first group stores the users. A node that forwards a command to it appends `SLOT 0`.
 
+import Bytes
 import HoldfastWire
 package import SessionMachine
 
@@ -103,18 +104,27 @@ extension RequestReader {
         return role
     }
 
-    /// Reads a password verifier. Checks only its length and the name of its scheme.
+    /// Reads a password verifier. Refuses a malformed one, because no password would match it.
     private func verifier(
         _ frame: RequestFrame,
         _ index: Int
     ) throws(RequestError) -> ArraySlice<UInt8> {
         let verifier = frame.bytes(index)
-        let schemes = ["sha256$", "scrypt$"].map { Array($0.utf8) }
-        guard verifier.count <= Limits.verifierBytes, schemes.contains(where: verifier.starts)
-        else {
+        guard verifier.count <= Limits.verifierBytes, Self.isVerifier(verifier) else {
             throw RequestError("ERR invalid password verifier; create it with 'holdfast users'")
         }
         return verifier[...]
+    }
+
+    /// Returns whether the text is `sha256$DIGEST` or `scrypt$SALT$DIGEST`, in lower-case
+    /// hexadecimal and with a digest of 32 bytes.
+    private static func isVerifier(_ text: [UInt8]) -> Bool {
+        let parts = text.split(separator: UInt8(ascii: "$"), omittingEmptySubsequences: false)
+        switch (String(decoding: parts[0], as: UTF8.self), parts.count) {
+        case ("sha256", 2): return Hex.bytes(parts[1])?.count == 32
+        case ("scrypt", 3): return Hex.bytes(parts[1]) != nil && Hex.bytes(parts[2])?.count == 32
+        default: return false
+        }
     }
 }
 
