@@ -359,7 +359,7 @@ package enum CommandTable {
         summary: "Manages the users of the cluster.",
         subcommands: [
             .init("list", -3, .monitor, parser: RequestReader.listUsers),
-            .init("add", -6, .admin, parser: RequestReader.addUser),
+            .init("add", 6, .admin, parser: RequestReader.addUser),
             .init("change", -4, .admin, parser: RequestReader.changeUser),
             .init("remove", -4, .admin, parser: RequestReader.removeUser),
         ]

@@ -6,7 +6,8 @@
 //     HOLDFAST USERS CHANGE name [ROLE role] [STATE ON|OFF] [VERIFIER verifier]
 //     HOLDFAST USERS REMOVE name
 //
-// The first group stores the users. A node that forwards a command to it appends `SLOT 0`.
+// The first group stores the users. A node forwards `LIST` to it with `SLOT 0`, and a change as
+// `HOLDFAST LOG`. `ADD` takes no `SLOT`, which would skip the check that the node has keys.
 
 import Bytes
 import HoldfastWire
@@ -34,14 +35,12 @@ extension RequestReader {
     }
 
     func addUser(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try trailingSlot(frame)
-        guard end == 6 else { throw .arity("holdfast|users|add") }
         let user = User(
             name: try userName(frame, 3),
             role: try role(frame, 4),
             verifier: try verifier(frame, 5)
         )
-        return try Self.operation(.command(.add(user)), slot)
+        return .multiGroup(.users(.command(.add(user))))
     }
 
     func changeUser(_ frame: RequestFrame) throws(RequestError) -> Operation {

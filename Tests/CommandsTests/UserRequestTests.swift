@@ -32,6 +32,7 @@ struct UserRequestTests {
             ("HOLDFAST USERS ADD  app sha256$\(digest)", "visible ASCII"),
             ("HOLDFAST USERS CHANGE ann STATE maybe", "syntax error"),
             ("HOLDFAST USERS CHANGE ann ROLE", "syntax error"),
+            ("HOLDFAST USERS ADD ann app sha256$\(digest) SLOT 0", "wrong number of arguments"),
             ("HOLDFAST USERS CHANGE SLOT 0", "wrong number of arguments"),
             ("HOLDFAST USERS REMOVE ann SLOT 1", "syntax error"),
         ] {
