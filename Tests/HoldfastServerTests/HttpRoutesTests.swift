@@ -1,5 +1,6 @@
-// Tests which error replies the HTTP port reports as the client's fault.
+// Tests the error replies of the HTTP port.
 
+import Commands
 import Testing
 
 @testable import HoldfastServer
@@ -15,5 +16,19 @@ struct HttpRoutesTests {
             "NOAUTH Authentication required.", "ERR max number of clients reached",
         ]
         for error in errors { #expect(!HttpRoutes.blamesRequest(error)) }
+    }
+
+    @Test("a removed node serves only monitoring, and reports its removal")
+    func removedNode() {
+        func reason(_ rule: LoginRule, _ access: Access, isRemote: Bool = false) -> String {
+            HttpLogin.outdatedUsersError(rule: rule, access: access, isRemoteWithoutUsers: isRemote)
+                ?? ""
+        }
+        #expect(reason(.removed, .checker).contains("was removed"))
+        #expect(reason(.removed, .admin).contains("was removed"))
+        #expect(reason(.removed, .monitor, isRemote: true).contains("was removed"))
+        #expect(reason(.removed, .monitor).isEmpty)
+        #expect(reason(.unknown, .admin).contains("try later"))
+        #expect(reason(.unknown, .checker).isEmpty)
     }
 }

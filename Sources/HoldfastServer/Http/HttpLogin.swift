@@ -7,7 +7,7 @@
 //
 // Just after startup, or after its removal, a node's list of users may be outdated. It then refuses
 // administrative requests. If the list is empty, it also refuses remote clients: users may have
-// been added since.
+// been added since. A removed node also refuses session checks, as its standalone port does.
 
 import ClusterConfig
 import Commands
@@ -30,14 +30,31 @@ struct HttpLogin {
 
     /// Decides whether the sender of `request` has `access`.
     func check(_ request: HttpRequest, _ access: Access) async -> Decision {
-        let mayBeOutdated = [.unknown, .removed].contains(node.users.rule)
-        if mayBeOutdated, access == .admin || !node.users.isLoginRequired && !request.isLocal {
-            return .refused(
-                HttpReply(.serviceUnavailable, "this node does not know the users yet; try later\n")
-            )
-        }
+        let error = Self.outdatedUsersError(
+            rule: node.users.rule,
+            access: access,
+            isRemoteWithoutUsers: !node.users.isLoginRequired && !request.isLocal
+        )
+        if let error { return .refused(HttpReply(.serviceUnavailable, error + "\n")) }
         guard node.users.isLoginRequired else { return checkWithoutUsers(request, access) }
         return await checkCredentials(request, access)
+    }
+
+    /// Returns the error if the request needs a current list of users and the node has none.
+    static func outdatedUsersError(
+        rule: LoginRule,
+        access: Access,
+        isRemoteWithoutUsers: Bool
+    ) -> String? {
+        switch rule {
+        case .notNeeded, .neededUnlessLocal, .needed: return nil
+        case .unknown:
+            guard access == .admin || isRemoteWithoutUsers else { return nil }
+            return "this node does not know the users yet; try later"
+        case .removed:
+            guard access != .monitor || isRemoteWithoutUsers else { return nil }
+            return "this node was removed from the cluster; connect to another one"
+        }
     }
 
     private func checkWithoutUsers(_ request: HttpRequest, _ access: Access) -> Decision {
