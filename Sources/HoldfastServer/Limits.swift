@@ -167,6 +167,9 @@ enum Limits {
     /// The timeout for connecting to a node, and again for its reply, so that the HTTP port answers
     /// within a second.
     static let probeTimeout = Duration.milliseconds(450)
+    /// The timeout for ending sessions from the dashboard: with the default timing, enough to wait
+    /// for an election.
+    static let revokeTimeout = Duration.seconds(3)
     /// The timeout for a reverse proxy's session check, which delays every page load.
     static let gatewayMilliseconds: UInt64 = 140
     /// `gatewayMilliseconds` as a duration.

@@ -1,6 +1,7 @@
 // Tests the error replies of the HTTP port.
 
 import Commands
+import NIOHTTP1
 import Testing
 
 @testable import HoldfastServer
@@ -16,6 +17,23 @@ struct HttpRoutesTests {
             "NOAUTH Authentication required.", "ERR max number of clients reached",
         ]
         for error in errors { #expect(!HttpRoutes.blamesRequest(error)) }
+    }
+
+    @Test("a session check during startup has the headers that overwrite forged ones")
+    func startupHeaders() async {
+        let request = HttpRequest(
+            method: .GET,
+            path: "/auth/nginx",
+            query: "",
+            headers: HTTPHeaders(),
+            body: [],
+            address: "127.0.0.1",
+            isLocal: true
+        )
+        let reply = await HttpRoutes(HttpServer()).reply(to: request)
+        let headers = reply.headers.map { "\($0.0): \($0.1)" }
+        #expect(reply.status == .serviceUnavailable)
+        #expect(headers == ["X-Session-Subject: -", "X-Session-Handle: -", "X-Session-Level: -"])
     }
 
     @Test("a removed node serves only monitoring, and reports its removal")

@@ -43,10 +43,10 @@ struct GatewayCheck {
         let answer: ReplyFields
         do {
             let value = try await observed.client.send(arguments, within: Limits.gatewayTimeout)
-            if case .error(let text) = value { return Self.reply(.serviceUnavailable, text) }
+            if case .error(let text) = value { return Self.unavailable(text) }
             answer = ReplyFields(value)
         } catch {
-            return Self.reply(.serviceUnavailable, "\(error)")
+            return Self.unavailable("\(error)")
         }
         guard answer.text("status") == "valid" else {
             return Self.reply(.unauthorized, answer.text("status") ?? "unknown")
@@ -114,6 +114,9 @@ struct GatewayCheck {
         guard pair.count == 2 else { return .max }
         return UInt64(pair[1]) ?? .max
     }
+
+    /// Returns the reply for a session that cannot be checked now.
+    static func unavailable(_ reason: String) -> HttpReply { reply(.serviceUnavailable, reason) }
 
     private static func reply(
         _ status: HTTPResponseStatus,

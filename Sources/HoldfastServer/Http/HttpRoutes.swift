@@ -15,8 +15,6 @@ import NIOCore
 import NIOHTTP1
 
 struct HttpRoutes {
-    /// The timeout for ending sessions: with the default timing, enough to wait for an election.
-    private static let revokeTimeout = Duration.seconds(3)
     private static let notFound = HttpReply(.notFound, "no such page\n")
 
     private let server: HttpServer
@@ -91,7 +89,7 @@ struct HttpRoutes {
 
     private func checkSession(_ request: HttpRequest) async -> HttpReply {
         guard let observed = runningNode else {
-            return HttpReply(.serviceUnavailable, "starting\n")
+            return GatewayCheck.unavailable("starting")
         }
         let check = GatewayCheck(observed)
         if !check.isTrusted(request),
@@ -99,10 +97,9 @@ struct HttpRoutes {
         {
             // Reply 503: with 401 or 403 the proxy would send its users to the login page, although
             // the proxy is at fault.
-            return HttpReply(
-                .serviceUnavailable,
-                "this proxy is not in gateway.trusted-proxies, and was refused: "
-                    + String(buffer: refusal.body)
+            let reason = String(buffer: refusal.body).prefix { $0 != "\n" }
+            return GatewayCheck.unavailable(
+                "this proxy is not in gateway.trusted-proxies, and was refused: \(reason)"
             )
         }
         return await check.reply(to: request)
@@ -136,7 +133,7 @@ struct HttpRoutes {
         default: return Self.notFound
         }
         let isWrite = request.path != "/sessions/list"
-        let timeout = isWrite ? Self.revokeTimeout : Limits.probeTimeout
+        let timeout = isWrite ? Limits.revokeTimeout : Limits.probeTimeout
         do {
             let reply = try await observed.client.send(arguments, within: timeout)
             guard case .error(let text) = reply else { return json(JSON(reply)) }
