@@ -122,6 +122,19 @@ struct PartReplyTests {
         }
         #expect(versions == [.three, .three, .two])
     }
+
+    @Test("a write that only some groups execute has an unknown outcome, and names the cause")
+    func partialWrite() throws {
+        let bench = try Bench(peers: [5, 6])
+        bench.receive("HOLDFAST POLICY SET web IDLE 60\r\n")
+        let refusal = ByteBuffer(string: "-TRYAGAIN busy; nothing was done\r\n")
+        bench.connection.complete(part: 0, with: ByteBuffer(string: "+OK\r\n"))
+        bench.connection.complete(part: 1, with: refusal)
+        let expected =
+            "-UNAVAILABLE not all groups have answered; the outcome is unknown "
+            + "(one group replied: TRYAGAIN busy)\r\n"
+        #expect(try bench.written() == expected)
+    }
 }
 
 @Suite("Reasons to stop")

@@ -248,7 +248,13 @@ extension ClientConnection {
             // One group's "nothing was done" is wrong if another group has executed its part.
             let isUnanimous = values.allSatisfy { $0 == .error(text) }
             guard completed.isWrite, !isUnanimous else { return fail(text) }
-            return fail("UNAVAILABLE not all groups have answered; the outcome is unknown")
+            // Quote only the cause: the text after a semicolon, such as "nothing was done", does
+            // not apply to the whole request.
+            let cause = text.prefix { $0 != ";" }
+            return fail(
+                "UNAVAILABLE not all groups have answered; the outcome is unknown "
+                    + "(one group replied: \(cause))"
+            )
         }
         switch completed.kind {
         case .sum, .count:
