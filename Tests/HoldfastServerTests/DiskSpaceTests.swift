@@ -1,6 +1,7 @@
 // The ballast in a real directory, with made-up numbers for the free space.
 
 import Foundation
+import NIOCore
 import Replica
 import Synchronization
 import Testing
@@ -25,7 +26,9 @@ private final class Disk {
             )
         }
         space = DiskSpace(directory: path, marks: Self.marks, logger: words.logger) { _ in
-            numbers.free.withLock { $0 }
+            let free = numbers.free.withLock { $0 }
+            guard let free else { return .failure(IOError(errnoCode: EIO, reason: "statvfs")) }
+            return .success(free)
         }
     }
 
@@ -132,5 +135,7 @@ struct DiskSpaceTests {
         #expect(disk.check(1 << 19) == .low)
         for _ in 0..<3 { #expect(disk.check(nil) == .low) }
         #expect(disk.words.all(with: "cannot read the free space").count == 1)
+        #expect(disk.words.all(with: "directory=\(disk.path) reason=statvfs").count == 1)
+        #expect(disk.words.all(with: "Input/output error").count == 1)
     }
 }

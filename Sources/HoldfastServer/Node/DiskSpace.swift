@@ -13,6 +13,7 @@ import Glibc
 import LogStore
 import Logging
 import NIOConcurrencyHelpers
+import NIOCore
 import Replica
 
 final class DiskSpace: Sendable {
@@ -42,7 +43,7 @@ final class DiskSpace: Sendable {
     /// `ballast` is the size of the ballast.
     private let thresholds: FreeSpaceThresholds
     private let logger: Logger
-    private let measure: @Sendable (String) -> UInt64?
+    private let measure: @Sendable (String) -> Result<UInt64, IOError>
     private let state = NIOLockedValueBox(State())
 
     /// `measure` returns how many bytes can still be written below a path, which need not exist.
@@ -50,7 +51,7 @@ final class DiskSpace: Sendable {
         directory: String,
         marks: FreeSpaceThresholds,
         logger: Logger,
-        measure: @escaping @Sendable (String) -> UInt64? = freeBytes
+        measure: @escaping @Sendable (String) -> Result<UInt64, IOError> = freeBytes
     ) {
         self.directory = directory
         ballastPath = directory + "/ballast"
@@ -120,8 +121,11 @@ final class DiskSpace: Sendable {
     /// Measures the free space, adding the `removable` bytes, and returns what to do about the
     /// ballast.
     private func updateLevel(adding removable: UInt64 = 0) -> SpaceWatch.Step? {
-        guard let measured = measure(directory) else {
-            reportOnce(.freeSpaceUnknown, "cannot read the free space of the disk", "statvfs")
+        let measured: UInt64
+        switch measure(directory) {
+        case .success(let bytes): measured = bytes
+        case .failure(let error):
+            reportOnce(.freeSpaceUnknown, "cannot read the free space of the disk", "\(error)")
             return nil
         }
         let free = measured + min(removable, .max - measured)
@@ -176,7 +180,9 @@ final class DiskSpace: Sendable {
     private func reportOnce(_ problem: Problem, _ text: Logger.Message, _ reason: String) {
         let isNew = state.withLockedValue { $0.reported.insert(problem).inserted }
         guard isNew else { return }
-        logger.warning(text, metadata: ["file": "\(ballastPath)", "reason": "\(reason)"])
+        let (key, path) =
+            problem == .freeSpaceUnknown ? ("directory", directory) : ("file", ballastPath)
+        logger.warning(text, metadata: [key: "\(path)", "reason": "\(reason)"])
     }
 
     // MARK: The ballast
@@ -237,10 +243,10 @@ final class DiskSpace: Sendable {
     private var lastError: String { String(cString: strerror(errno)) }
 }
 
-/// Returns how many bytes this process can still write below `directory`; `nil` if the disk does
-/// not report it.
+/// Returns how many bytes this process can still write below `directory`, or the error of
+/// `statvfs`.
 @Sendable
-private func freeBytes(below directory: String) -> UInt64? {
+private func freeBytes(below directory: String) -> Result<UInt64, IOError> {
     var path = directory
     while true {
         var status = statvfs()
@@ -248,10 +254,13 @@ private func freeBytes(below directory: String) -> UInt64? {
             let (bytes, didOverflow) = UInt64(status.f_bavail).multipliedReportingOverflow(
                 by: UInt64(status.f_frsize)
             )
-            return didOverflow ? .max : bytes
+            return .success(didOverflow ? UInt64.max : bytes)
+        }
+        let code = errno
+        guard code == ENOENT, path != ".", path != "/" else {
+            return .failure(IOError(errnoCode: code, reason: "statvfs"))
         }
         // The directory does not exist yet. It will be on the same disk as its parent.
-        guard errno == ENOENT, path != ".", path != "/" else { return nil }
         guard let slash = path.lastIndex(of: "/") else {
             path = "."
             continue
