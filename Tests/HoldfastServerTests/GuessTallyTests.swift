@@ -1,14 +1,14 @@
 // Counting unknown session ids by address.
 
-import SessionMachine
+import RaftCore
 import Testing
 
 @testable import HoldfastServer
 
 @Suite("Guesses")
 struct GuessTallyTests {
-    private func minute(_ number: UInt64) -> MachineTime {
-        MachineTime(millisecondsSince1970: 1_000_000 + number * 60_000)
+    private func minute(_ number: UInt64) -> Instant {
+        Instant(1_000_000 + number * 60_000_000_000)
     }
 
     @Test("each address with many unknown ids in a minute causes one warning")

@@ -103,11 +103,11 @@ struct LateReplyTests {
         )
         #expect(group.lateReads.count == 1)
         #expect(try bench.written() == "")
-        #expect(bench.reactor.node.guesses.report(at: now).total == 0)
+        #expect(bench.reactor.node.guesses.report(at: MonotonicClock.now()).total == 0)
         let answer = Answer.validated(validation, validUntil: .distantFuture)
         bench.reactor.reply(with: answer, to: request, group, now)
         #expect(try bench.written() == "*2\r\n$6\r\nstatus\r\n$7\r\nunknown\r\n")
-        #expect(bench.reactor.node.guesses.report(at: now).total == 1)
+        #expect(bench.reactor.node.guesses.report(at: MonotonicClock.now()).total == 1)
     }
 }
 

@@ -29,7 +29,7 @@ struct RefusalTallyTests {
         let reports = EventReports()
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let guesses = GuessWatch(.unknownIDs, reports: reports, logger: logger)
-        let now = MachineTime(millisecondsSince1970: 1_000_000)
+        let now = MonotonicClock.now()
         for number in 0..<Limits.guessesToReport + 2 {
             guesses.record(Array("192.0.2.7".utf8)[...], at: now)
             if number > 2 { guesses.record(Array("192.0.2.8".utf8)[...], at: now) }

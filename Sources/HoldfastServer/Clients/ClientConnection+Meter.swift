@@ -47,7 +47,7 @@ extension ClientConnection {
     func recordMalformedID(_ frame: RequestFrame) {
         let keywordIndex = (3..<max(3, frame.count - 1)).first { frame.equals($0, "IP") }
         let address = keywordIndex.map { frame.bytes($0 + 1)[...] } ?? []
-        reactor.node.guesses.record(address, at: WallClock.now())
+        reactor.node.guesses.record(address, at: MonotonicClock.now())
     }
 
     /// Answers SLOWLOG. Shows the command, its slot and its size instead of the arguments: keys and

@@ -6,25 +6,28 @@ import Bytes
 import Links
 import Logging
 import NIOConcurrencyHelpers
+import RaftCore
 import SessionMachine
 
-/// The counts of one minute. The caller supplies the time.
+/// The counts of one minute. The caller supplies the time, from `MonotonicClock`.
 struct GuessTally {
     struct Source: Hashable {
         var address: String
         var count: Int
     }
 
+    private static let minuteNanoseconds: UInt64 = 60_000_000_000
+
     /// The sources of the last complete minute, highest count first.
     private(set) var lastMinute: [Source] = []
     /// The count since the node started.
     private(set) var total = 0
     private var counts: [String: Int] = [:]
-    private var minuteEndsAt = MachineTime.zero
+    private var minuteEndsAt = Instant.zero
 
     /// Counts an attempt from `address`. Returns `true` when the count reaches the limit for a
     /// warning.
-    mutating func record(_ address: String, at now: MachineTime) -> Bool {
+    mutating func record(_ address: String, at now: Instant) -> Bool {
         rollOver(at: now)
         total += 1
         // A client that keeps changing its address must not exhaust memory.
@@ -38,11 +41,11 @@ struct GuessTally {
     func count(of address: String) -> Int { counts[address] ?? 0 }
 
     /// Starts a new minute if the current one is over.
-    mutating func rollOver(at now: MachineTime) {
+    mutating func rollOver(at now: Instant) {
         guard now >= minuteEndsAt else { return }
         // If a whole minute has passed since the counted one ended, the last minute had no
         // attempts.
-        let isPreviousMinute = now < minuteEndsAt.advanced(by: .seconds(60))
+        let isPreviousMinute = now < minuteEndsAt.advanced(by: Self.minuteNanoseconds)
         let sources =
             isPreviousMinute ? counts.map { Source(address: $0.key, count: $0.value) } : []
         // Highest count first; equal counts by address.
@@ -51,7 +54,7 @@ struct GuessTally {
                 .prefix(Limits.guessSourcesReported)
         )
         counts.removeAll(keepingCapacity: true)
-        minuteEndsAt = now.advanced(by: .seconds(60))
+        minuteEndsAt = now.advanced(by: Self.minuteNanoseconds)
     }
 }
 
@@ -85,7 +88,7 @@ final class GuessWatch: Sendable {
 
     /// Counts an attempt. `address` is empty if unknown. Repeated unknown session ids from one
     /// address are also reported as an event.
-    func record(_ address: ArraySlice<UInt8>, at now: MachineTime) {
+    func record(_ address: ArraySlice<UInt8>, at now: Instant) {
         let name = Self.name(of: address)
         let (shouldWarn, count) = tally.withLockedValue { tally in
             (tally.record(name, at: now), tally.count(of: name))
@@ -116,7 +119,7 @@ final class GuessWatch: Sendable {
         return String(decoding: address, as: UTF8.self)
     }
 
-    func report(at now: MachineTime) -> NodeReport.RefusedAttempts {
+    func report(at now: Instant) -> NodeReport.RefusedAttempts {
         tally.withLockedValue { tally in
             tally.rollOver(at: now)
             var report = NodeReport.RefusedAttempts()

@@ -13,7 +13,7 @@ extension NodeContext {
     static let version = "0.1.0"
 
     func report() -> NodeReport {
-        let now = WallClock.now()
+        let now = MonotonicClock.now()
         var report = NodeReport()
         report.name = localNode.name
         report.id = id.rawValue
@@ -38,7 +38,7 @@ extension NodeContext {
     }
 
     var uptimeSeconds: Int64 {
-        Int64(clamping: WallClock.now().duration(since: startedAt).count / 1_000)
+        Int64(clamping: MonotonicClock.now().milliseconds(since: startedAt) / 1_000)
     }
 
     private var keysInUse: String {

@@ -38,7 +38,7 @@ final class NodeContext: Sendable {
     let snapshots: SnapshotThread
     private let initialHello: Hello
     let logger: Logger
-    let startedAt = WallClock.now()
+    let startedAt = MonotonicClock.now()
 
     init(
         configuration: ClusterConfiguration,
@@ -84,7 +84,7 @@ final class NodeContext: Sendable {
         by user: some Collection<UInt8> = [],
         from address: String
     ) {
-        denials.record(Array(address.utf8)[...], at: WallClock.now())
+        denials.record(Array(address.utf8)[...], at: MonotonicClock.now())
         reports.record(kind, by: user, from: address.utf8)
     }
 

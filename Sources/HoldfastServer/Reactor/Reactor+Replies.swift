@@ -41,7 +41,7 @@ extension Reactor {
         case .applied(let outcome):
             guard case .write(_, let reply) = request.action else { return }
             // The session id is unknown and may be a guess. It is counted without an address.
-            if case .sessionNotFound = outcome { node.guesses.record([], at: now) }
+            if case .sessionNotFound = outcome { node.guesses.record([], at: MonotonicClock.now()) }
             render(request.target) { $0.writeOutcome(outcome, as: reply) }
         case .readable(let validUntil):
             if case .backup = request.action { return beginBackup(request.target, group) }
@@ -57,7 +57,7 @@ extension Reactor {
             }
             if case .late = completion { return group.lateReads.append(request) }
             if case .unknown = validation.status, validate.purpose == .use {
-                node.guesses.record(validate.client.ip, at: now)
+                node.guesses.record(validate.client.ip, at: MonotonicClock.now())
             }
         case .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow, .levelUnsupported, .unknown:
             guard let text = errorText(of: answer, slot: request.slot) else { return }
