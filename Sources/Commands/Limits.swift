@@ -18,6 +18,8 @@ package struct RequestBounds: Sendable {
     /// Maximum length of an IP address, device label or revocation reason: short texts for display.
     package static let labelBytesMax = 256
     package static let agentBytesMax = 1_024
+    /// Maximum length of a connection's name, which CLIENT LIST returns for each connection.
+    package static let clientNameBytesMax = 256
     /// Maximum node id, also enforced in the configuration. Ids only increase and are never reused,
     /// so a mistyped id near the maximum of the type would prevent adding nodes.
     package static let nodeIDMax = 1_000_000_000

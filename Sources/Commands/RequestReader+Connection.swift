@@ -55,15 +55,20 @@ extension RequestReader {
         .local(.client(.setName(try clientName(frame, 2))))
     }
 
-    /// Reads a connection name: at most 256 visible ASCII characters.
+    /// Reads a connection name: visible ASCII characters, up to `clientNameBytesMax`.
     private func clientName(
         _ frame: RequestFrame,
         _ index: Int
     ) throws(RequestError) -> [UInt8] {
         let name = frame.bytes(index)
-        guard name.count <= 256, name.allSatisfy({ (0x21...0x7e).contains($0) }) else {
+        guard name.allSatisfy({ (0x21...0x7e).contains($0) }) else {
             throw RequestError(
                 "ERR Client names cannot contain spaces, newlines or special characters."
+            )
+        }
+        guard name.count <= RequestBounds.clientNameBytesMax else {
+            throw RequestError(
+                "ERR client name is longer than \(RequestBounds.clientNameBytesMax) bytes"
             )
         }
         return name

@@ -82,8 +82,10 @@ extension RequestReader {
     /// Reads `n REJECT|EVICT`: the session limit of a subject, and the action at the limit.
     func cap(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> SubjectCap {
         guard index + 1 < frame.count else { throw .syntax }
-        guard let count = UInt32(exactly: try integer(frame, index)), count > 0 else {
-            throw RequestError("ERR MAX must be above 0")
+        let requested = try integer(frame, index)
+        guard requested > 0 else { throw RequestError("ERR MAX must be above 0") }
+        guard let count = UInt32(exactly: requested) else {
+            throw RequestError("ERR MAX must be at most \(UInt32.max)")
         }
         if frame.equals(index + 1, "REJECT") { return .rejectAbove(count) }
         if frame.equals(index + 1, "EVICT") { return .evictAbove(count) }

@@ -123,6 +123,17 @@ struct RequestReaderTests {
         #expect(refusal(line) == error)
     }
 
+    @Test("the error for a value that is too large names the limit")
+    func upperLimits() {
+        let create = "SESSION CREATE alice MAX"
+        #expect(refusal("\(create) 5000000000 EVICT") == "ERR MAX must be at most 4294967295")
+        #expect(refusal("\(create) 0 EVICT") == "ERR MAX must be above 0")
+        let setName = "CLIENT SETNAME " + String(repeating: "a", count: 256)
+        #expect(refusal(setName) == nil)
+        #expect(refusal("\(setName)a") == "ERR client name is longer than 256 bytes")
+        #expect(refusal("\(setName)\t")?.contains("cannot contain spaces") == true)
+    }
+
     @Test(
         "SET and GETEX accept a repeated option and read only its last value, as Redis does",
         arguments: [
