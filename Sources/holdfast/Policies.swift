@@ -41,7 +41,7 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "Maximum absolute timeout, counted from the login.")
     var ttl: Int?
 
-    @Option(help: "Maximum live sessions per subject; the oldest are ended.")
+    @Option(help: "Maximum live sessions per subject; a further login ends the oldest.")
     var maxEvict: Int?
 
     @Option(help: "Maximum live sessions per subject; further logins are refused.")
@@ -50,13 +50,13 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "Age at which a session's id should be rotated.")
     var rotate: Int?
 
-    @Option(help: "Maximum time for which a rotated id remains valid.")
+    @Option(help: "Maximum time for which a rotated id remains valid; above 600 acts as 600.")
     var grace: Int?
 
     @Option(help: "Action if a rotated id is used after that time: report, end.")
     var reuse: Policy.ReuseRule?
 
-    @Option(help: "Minimum time to remember an ended session.")
+    @Option(help: "Minimum time to remember a revoked session or a rotated id.")
     var remember: Int?
 
     @Option(help: "Network address: off, exact, or the bits that must match, such as 24/56.")

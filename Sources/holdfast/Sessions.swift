@@ -299,7 +299,7 @@ struct SessionValidate: AsyncParsableCommand {
     @Option(help: "The user agent that presented the id.")
     var agent: String?
 
-    @Flag(help: "Do not restart the idle timeout.")
+    @Flag(help: "Do not restart the idle timeout, and do not report or act on signs of theft.")
     var noTouch = false
 
     func run() async throws {
