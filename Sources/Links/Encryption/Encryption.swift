@@ -178,35 +178,57 @@ package final class Encryption: Sendable {
     /// Reads keys and certificates again, for new connections. `ring` returns the node's at-rest
     /// keys. Blocks the calling thread.
     ///
-    /// If the keys cannot be read, throws and replaces no certificate. If only the operator's
-    /// certificate cannot be loaded, keeps the previous one, applies the rest, and then throws.
+    /// If the keys cannot be read or the operator's certificate cannot be loaded, keeps the
+    /// previous value, applies the rest, and then throws.
     package func reload(atRest ring: () -> KeyRing?) throws(Failure) {
         guard let localNode, case .node(let cluster) = verification else { return }
         try reloadLock.withLock { _ throws(Failure) in
-            let keys = try transportKeys?.readForTLS() ?? ring()
-            login.use(keys)
-            guard let transport else { return }
-            guard let keys else { throw Self.noKeys }
-            let now = Date()
-            var contexts = try TLSContexts(of: localNode, in: cluster, keys, at: now)
-            guard let files = transport.files else {
-                return state.withLock { $0 = .success(contexts) }
-            }
-            // Only clients need the operator's certificate; nodes use their own.
-            let previous = try? self.contexts()
-            let problem: Failure?
+            let keys: KeyRing?
             do throws(Failure) {
-                let certificate = try OperatorCertificate(files, at: now)
-                warnIfHostMismatch(certificate, files, localNode)
-                try contexts.useForClients(certificate)
-                problem = nil
+                keys = try transportKeys?.readForTLS() ?? ring()
             } catch {
-                if let old = previous?.operatorCertificate { try contexts.useForClients(old) }
-                problem = error
+                // Certificates expire, so they are renewed even if the keys stay unreadable.
+                let keysProblem = error
+                guard let previous = login.ring else { throw keysProblem }
+                do throws(Failure) {
+                    try renewCertificates(of: localNode, in: cluster, previous)
+                } catch {
+                    throw Failure(description: "\(keysProblem); \(error)")
+                }
+                throw keysProblem
             }
-            state.withLock { $0 = .success(contexts) }
-            if let problem { throw problem }
+            login.use(keys)
+            try renewCertificates(of: localNode, in: cluster, keys)
         }
+    }
+
+    /// Issues the node's certificate and loads the operator's. The caller holds `reloadLock`.
+    private func renewCertificates(
+        of localNode: NodeConfiguration,
+        in cluster: ClusterID,
+        _ keys: KeyRing?
+    ) throws(Failure) {
+        guard let transport else { return }
+        guard let keys else { throw Self.noKeys }
+        let now = Date()
+        var contexts = try TLSContexts(of: localNode, in: cluster, keys, at: now)
+        guard let files = transport.files else {
+            return state.withLock { $0 = .success(contexts) }
+        }
+        // Only clients need the operator's certificate; nodes use their own.
+        let previous = try? self.contexts()
+        let problem: Failure?
+        do throws(Failure) {
+            let certificate = try OperatorCertificate(files, at: now)
+            warnIfHostMismatch(certificate, files, localNode)
+            try contexts.useForClients(certificate)
+            problem = nil
+        } catch {
+            if let old = previous?.operatorCertificate { try contexts.useForClients(old) }
+            problem = error
+        }
+        state.withLock { $0 = .success(contexts) }
+        if let problem { throw problem }
     }
 
     private func warnIfHostMismatch(

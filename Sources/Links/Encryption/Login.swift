@@ -34,7 +34,8 @@ package final class Login: Sendable {
     /// Replaces the keys after a reload.
     func use(_ ring: KeyRing?) { keys.withLock { $0 = ring } }
 
-    private var ring: KeyRing? { cluster.isEmpty ? nil : keys.withLock { $0 } }
+    /// The keys in use; `nil` if there are none or the cluster is unknown.
+    var ring: KeyRing? { cluster.isEmpty ? nil : keys.withLock { $0 } }
 
     /// Whether this process can create and check proofs.
     package var hasKeys: Bool { ring != nil }

@@ -1,0 +1,42 @@
+// Reloading certificates, and the errors of connections that cannot use TLS.
+
+import ClusterConfig
+import Foundation
+import Sealing
+import Testing
+
+@testable import Links
+
+@Suite("The encryption of connections")
+struct EncryptionTests {
+    private let path = NSTemporaryDirectory() + "holdfast-encryption-\(UUID().uuidString)"
+
+    @Test("a node renews its certificate with the previous keys if the keys are unreadable")
+    func unreadableKeys() throws {
+        defer { unlink(path) }
+        try KeyFile.write(KeyRing(active: .now), to: path)
+        let yaml = """
+            cluster-id: 11111111222233334444555555555555
+            groups: 1
+            at-rest: {encryption: off}
+            transport: {peers: tls, keys-file: '\(path)'}
+            nodes:
+              - {name: n1, id: 1, host: localhost, data: /d,
+                 cluster-port: 1, standalone-port: 2, peer-port: 3}
+            """
+        let configuration = try ClusterConfiguration(yaml: yaml, file: "c.yaml")
+        let encryption = try Encryption(
+            of: configuration.nodes[0],
+            in: configuration,
+            atRest: nil,
+            RecordedLog().logger
+        )
+        let before = try #require(try encryption.contexts().clientCertificateExpiresAt)
+        unlink(path)
+        let error = #expect(throws: Encryption.Failure.self) { try encryption.reload { nil } }
+        #expect(error?.description.contains(path) == true)
+        let after = try #require(try encryption.contexts().clientCertificateExpiresAt)
+        #expect(after > before)
+        #expect(encryption.login.hasKeys)
+    }
+}
