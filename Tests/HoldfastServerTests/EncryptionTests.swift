@@ -2,6 +2,8 @@
 
 import ClusterConfig
 import Foundation
+import NIOCore
+import NIOEmbedded
 import Sealing
 import Testing
 
@@ -38,5 +40,17 @@ struct EncryptionTests {
         let after = try #require(try encryption.contexts().clientCertificateExpiresAt)
         #expect(after > before)
         #expect(encryption.login.hasKeys)
+    }
+
+    @Test("a handshake that takes too long is reported as a timeout")
+    func handshakeTimeout() {
+        let loop = EmbeddedEventLoop()
+        let completion = loop.makePromise(of: Void.self)
+        let watcher = HandshakeWatcher(Encryption.none, completing: completion, limit: .seconds(1))
+        let channel = EmbeddedChannel(handler: watcher, loop: loop)
+        loop.advanceTime(by: .seconds(1))
+        _ = try? channel.finish(acceptAlreadyClosed: true)
+        let error = #expect(throws: Encryption.Failure.self) { try completion.futureResult.wait() }
+        #expect(error?.description == "the handshake timed out after 1000 ms")
     }
 }

@@ -51,7 +51,14 @@ final class HandshakeWatcher: ChannelInboundHandler, RemovableChannelHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
-        timeout = context.eventLoop.scheduleTask(in: limit) { channel.close(promise: nil) }
+        let watcher = NIOLoopBound(self, eventLoop: context.eventLoop)
+        let failure = Encryption.Failure(
+            description: "the handshake timed out after \(limit.nanoseconds / 1_000_000) ms"
+        )
+        timeout = context.eventLoop.scheduleTask(in: limit) {
+            watcher.value.finish(.failure(failure))
+            channel.close(promise: nil)
+        }
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
