@@ -85,10 +85,12 @@ package struct Ports {
         }
     }
 
-    private struct BindError: Error {
+    private struct BindError: Error, CustomStringConvertible {
         var text: String
         /// Whether the host name may resolve to this machine later.
         var isTemporary = false
+
+        var description: String { text }
     }
 
     /// Binds `port` on each address of `host` that belongs to this machine. `key` is the port's
@@ -233,7 +235,8 @@ package struct Ports {
         do {
             for socket in sockets {
                 guard Glibc.listen(socket, 1_024) == 0 else {
-                    throw BindError(text: String(cString: strerror(errno)))
+                    let reason = Self.advice(errno)
+                    throw BindError(text: "a port of this node cannot be used: \(reason)")
                 }
                 listeners.append(try await bootstrap.withBoundSocket(socket).get())
             }

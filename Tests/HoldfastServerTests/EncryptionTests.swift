@@ -53,4 +53,12 @@ struct EncryptionTests {
         let error = #expect(throws: Encryption.Failure.self) { try completion.futureResult.wait() }
         #expect(error?.description == "the handshake timed out after 1000 ms")
     }
+
+    @Test("a missing file of authorities is reported as unreadable")
+    func missingAuthorities() {
+        let error = #expect(throws: Encryption.Failure.self) {
+            _ = try Encryption(trusting: path).contexts()
+        }
+        #expect(error?.description.hasPrefix("cannot read \(path): No such file") == true)
+    }
 }

@@ -1,6 +1,7 @@
 // The addresses on which a node listens: all those of its host, once the host's name leads here.
 
 import ClusterConfig
+import Glibc
 import LogStore
 import NIOCore
 import NIOPosix
@@ -57,6 +58,37 @@ struct PortsTests {
         let ports = try await Ports.bind(node("localhost"), log.logger, lookup: two)
         defer { ports.close() }
         #expect([ports.cluster, ports.standalone, ports.peer].map(\.count) == [2, 2, 2])
+    }
+
+    @Test("report a port that another process takes between binding and listening")
+    func takenBeforeListening() async throws {
+        let first = try await Ports.bind(node("a"), log.logger, lookup: lookup([["127.0.0.1"]]))
+        defer { first.close() }
+        // A `sockaddr_in` as 16-bit words: the second is the port.
+        var bound = [UInt16](repeating: 0, count: 8)
+        var length = socklen_t(MemoryLayout<sockaddr_in>.size)
+        let result = bound.withUnsafeMutableBytes {
+            getsockname(first.cluster[0], $0.bindMemory(to: sockaddr.self).baseAddress, &length)
+        }
+        try #require(result == 0)
+        let port = Int(UInt16(bigEndian: bound[1]))
+        let address = try SocketAddress(ipAddress: "127.0.0.1", port: port)
+        let same = HostLookup(
+            addresses: { _, _ throws(HostLookup.Failure) in [address] },
+            pause: .zero
+        )
+        var other = node("a")
+        other.httpPort = 4
+        var second = try await Ports.bind(other, log.logger, lookup: same)
+        defer { second.close() }
+        try #require(Glibc.listen(first.cluster[0], 1) == 0)
+        var message = ""
+        do throws(StartError) {
+            _ = try await second.listenForHTTP(.singleton, Encryption.none) { _ in }
+        } catch {
+            if case .reason(let reason) = error { message = reason.message }
+        }
+        #expect(message.contains("failed: a port of this node cannot be used: it is in use."))
     }
 
     @Test("wait for a name that is unknown or leads elsewhere, and log that regularly")
