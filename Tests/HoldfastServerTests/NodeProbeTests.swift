@@ -1,11 +1,13 @@
 import ClusterConfig
-import Links
+import HoldfastWire
 import NIOCore
+import NIOEmbedded
 import NIOPosix
 import RaftCore
 import Testing
 
 @testable import HoldfastServer
+@testable import Links
 
 @Suite("A question to a node")
 struct NodeProbeTests {
@@ -61,5 +63,28 @@ struct NodeProbeTests {
             try await NodeProbe.send(node, ["PING"], timeout: .seconds(300))
         }
         #expect(error?.description == "127.0.0.1:\(node.clusterPort): not reachable")
+    }
+
+    @Test("a reply in another protocol is reported as such")
+    func otherProtocol() throws {
+        let channel = EmbeddedChannel(handler: RequestHandler(Encryption.none))
+        let reply = channel.eventLoop.makePromise(of: RESPValue.self)
+        try channel.writeOutbound(Links.Request(["PING"], reply))
+        try channel.writeInbound(ByteBuffer(string: "HTTP/1.1 400 Bad Request\r\n\r\n"))
+        _ = try? channel.finish(acceptAlreadyClosed: true)
+        let error = #expect(throws: ProbeError.self) { try reply.futureResult.wait() }
+        #expect(error?.description.contains("not valid RESP") == true)
+    }
+
+    @Test("a pooled client reports why TLS failed")
+    func failedTLS() async throws {
+        try await withSilentNode { node, _ in
+            let encryption = Encryption(trusting: "/nonexistent/ca.pem")
+            let client = NodeClient(node, using: encryption, requestsMax: 1)
+            let error = await #expect(throws: ProbeError.self) {
+                try await client.send(["PING"], within: .seconds(300))
+            }
+            #expect(error?.description.contains("/nonexistent/ca.pem") == true)
+        }
     }
 }

@@ -57,6 +57,7 @@ package final class NodeClient: Sendable {
         switch result {
         case .success(let value): return value
         case .failure(let error as ProbeError): throw error
+        case .failure(let error as Encryption.Failure): throw ProbeError(description: "\(error)")
         case .failure: throw ProbeError(description: "not reachable")
         }
     }
@@ -142,7 +143,7 @@ final class RequestHandler: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
         parser.feed(&bytes)
-        do {
+        do throws(ReplyError) {
             guard let value = try parser.next(), let request else { return }
             guard let next = encryption.login.next(after: value, to: request.arguments, &step)
             else {
@@ -151,7 +152,11 @@ final class RequestHandler: ChannelDuplexHandler {
             }
             context.writeAndFlush(wrapOutboundOut(encode(next, context)), promise: nil)
         } catch {
-            request?.reply.fail(error)
+            let problem =
+                error == .tooLarge
+                ? "sent a reply that is too large"
+                : "sent a reply that is not valid RESP: is it the cluster port of holdfastd?"
+            request?.reply.fail(ProbeError(description: problem))
             context.close(promise: nil)
         }
     }
