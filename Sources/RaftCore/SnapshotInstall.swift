@@ -115,6 +115,7 @@ extension RaftNode {
             becomeFollower(term: term, leader: nil)
         }
         log.restart(at: position)
+        agreed = min(agreed, log.last.index)
         history.restart(at: mark, keepingSuffix: keepsSuffix)
         snapshot = mark
         commit = position.index

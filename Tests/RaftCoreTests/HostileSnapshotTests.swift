@@ -203,6 +203,20 @@ struct HostileSnapshotTests {
         #expect(installed == 1)
     }
 
+    @Test("a heartbeat does not commit entries that a snapshot has discarded")
+    func discardedEntries() {
+        var node = Cluster(size: 3)[2]
+        var effects = Effects()
+        let entries = (1...10 as ClosedRange<UInt64>).map { command(1, $0) }
+        let request = append(from: 1, to: 2, term: 2, after: .origin, entries)
+        node.step(.received(request), into: &effects)
+        #expect(node.log.last == position(1, 10))
+        node.step(.snapshotReceived(mark(2, 5)), into: &effects)
+        node.step(.received(heartbeat(from: 1, to: 2, term: 2, commit: 10)), into: &effects)
+        #expect(node.log.last == position(2, 5))
+        #expect(node.commit == LogIndex(5))
+    }
+
     @Test("a membership without voters elects no leader and does not trap")
     func noVoters() {
         for words in ["", "~2", "~1 ~2 ~3"] {
