@@ -22,6 +22,11 @@ struct FingerprintTally: Sendable {
 
         var attestation: Attestation { Attestation(index: index.rawValue, votes: reports) }
 
+        /// Whether the digests conflict, and `takeDispute` has not returned this checkpoint.
+        var hasUnreportedConflict: Bool {
+            !isDisputeTaken && reports.contains { $0.digest != reports[0].digest }
+        }
+
         func hasTimedOut(atTick tick: Int) -> Bool {
             tick - firstReportTick >= Limits.attestTimeoutTicks
         }
@@ -41,13 +46,19 @@ struct FingerprintTally: Sendable {
     private var pending: [Checkpoint] = []
     /// The last checkpoint that `takeDecided` returned. Digests up to this index are ignored.
     private var lastDecided = LogIndex.zero
+    /// The last checkpoint that was dropped with conflicting digests and no majority, until
+    /// `takeDispute` returns it or a checkpoint is decided.
+    private var droppedDispute: LogIndex?
 
     var isEmpty: Bool { pending.isEmpty }
     var count: Int { pending.count }
 
     /// Drops the pending checkpoints after a change of leadership. They could not be completed,
     /// because a replica reports each digest only once, to the leader of that moment.
-    mutating func removeAll() { pending.removeAll() }
+    mutating func removeAll() {
+        pending.removeAll()
+        droppedDispute = nil
+    }
 
     /// Adds the digest of a voter. The caller has checked that its index is a checkpoint, and is
     /// not past the end of the log.
@@ -83,25 +94,31 @@ struct FingerprintTally: Sendable {
             let attestation = checkpoint.attestation
             guard attestation.majority(of: membership) != nil else { continue }
             lastDecided = checkpoint.index
+            droppedDispute = nil
             pending.removeFirst(offset + 1)
             return attestation
         }
-        if excess > 0 { pending.removeFirst(excess) }
+        guard excess > 0 else { return nil }
+        if let disputed = pending.prefix(excess).last(where: { $0.hasUnreportedConflict }) {
+            droppedDispute = disputed.index
+        }
+        pending.removeFirst(excess)
         return nil
     }
 
-    /// Returns the newest dispute not yet returned: a checkpoint that timed out with conflicting
-    /// digests and no majority.
+    /// Returns the newest dispute not yet returned: a checkpoint that timed out or was dropped with
+    /// conflicting digests and no majority.
     mutating func takeDispute(among membership: Membership, atTick tick: Int) -> LogIndex? {
         for offset in pending.indices.reversed() {
             let checkpoint = pending[offset]
-            guard !checkpoint.isDisputeTaken, checkpoint.hasTimedOut(atTick: tick),
-                checkpoint.reports.contains(where: { $0.digest != checkpoint.reports[0].digest }),
+            guard checkpoint.hasTimedOut(atTick: tick), checkpoint.hasUnreportedConflict,
                 checkpoint.attestation.majority(of: membership) == nil
             else { continue }
             pending[offset].isDisputeTaken = true
             return checkpoint.index
         }
-        return nil
+        let dropped = droppedDispute
+        droppedDispute = nil
+        return dropped
     }
 }

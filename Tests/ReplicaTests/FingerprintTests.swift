@@ -374,6 +374,23 @@ struct FingerprintTallyTests {
     }
 
     @Test
+    func aConflictThatIsDroppedBeforeItsTimeoutIsADispute() {
+        var tally = FingerprintTally()
+        var disputes: [LogIndex] = []
+        for round in 1...UInt64(Limits.checkpointsGathered + 2) {
+            for node in 1...2 as ClosedRange<UInt64> {
+                let fingerprint = Fingerprint(index: LogIndex(round * 8), value: node)
+                tally.add(NodeID(node), fingerprint, atTick: 0)
+                _ = tally.takeDecided(among: .of(3), atTick: 0)
+                if let index = tally.takeDispute(among: .of(3), atTick: 0) {
+                    disputes.append(index)
+                }
+            }
+        }
+        #expect(disputes == [LogIndex(8), LogIndex(16)])
+    }
+
+    @Test
     func rememberedDigestsAreLimited() {
         var checkpoints = Checkpoints(interval: 2, from: LogIndex(5))
         #expect(checkpoints.next == LogIndex(6))
