@@ -100,7 +100,9 @@ struct ClusterOptions: ParsableArguments {
     @Option(
         help: """
             A PEM file with the certificate authorities of the nodes, for TLS connections. Not \
-            needed if you use --config and can read the cluster's encryption keys.
+            needed if you use --config and can read the cluster's encryption keys. Exception: \
+            with 'clients: both', the commands 'session', 'policy', 'audit' and 'tour' use TLS \
+            only if --ca is given.
             """,
         completion: .file()
     )
@@ -135,7 +137,8 @@ struct ClusterOptions: ParsableArguments {
         return KnownCluster(configuration, encryption)
     }
 
-    /// Returns the settings for the client library.
+    /// Returns the settings for the client library. With `clients: both` they use TLS only if
+    /// `--ca` is given: some nodes may not accept TLS yet, and the library has no fallback.
     func clientConfiguration() -> HoldfastClient.Configuration {
         let configuration = nodes.isEmpty ? load() : nil
         let seeds = configuration?.nodes.map { NodeAddress(host: $0.host, port: $0.clusterPort) }
