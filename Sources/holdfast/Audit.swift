@@ -96,10 +96,14 @@ struct AuditFollow: AsyncParsableCommand {
 
     /// Adds events to `trail`; calls `flush` after each page and before the first.
     private func follow(_ trail: any AuditLog, _ flush: () async throws -> Void) async throws {
-        let startedAt = CreationTime.now.unixSeconds * 1_000
         var printedHour: Int64 = -1
         try await flush()
         try await options.run(isStreaming: true) { client in
+            // With `--once`: the position after the newest event of each group.
+            var end: String?
+            if once {
+                end = try await client.sessions.auditPage(after: .now, limit: 1).cursor.rawValue
+            }
             while true {
                 let cursor = EventCursor(rawValue: trail.cursor)
                 let page = try await client.retrying(while: { !once }) {
@@ -110,7 +114,7 @@ struct AuditFollow: AsyncParsableCommand {
                 try await flush()
                 let isCaughtUp =
                     page.events.isEmpty
-                    || page.events.contains { $0.at.millisecondsSince1970 >= startedAt }
+                    || end.map { EventProgress.hasReached($0, at: page.cursor.rawValue) } == true
                 let hour = CreationTime.now.unixSeconds / 3_600
                 if once ? isCaughtUp : hour != printedHour { printHead(trail.head) }
                 printedHour = hour

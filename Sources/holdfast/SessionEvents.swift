@@ -54,6 +54,11 @@ struct SessionEventsCommand: AsyncParsableCommand {
         var position = try savedCursor() ?? (all ? EventCursor.start : .now)
         var hasStarted = false
         try await options.run(isStreaming: true) { client in
+            // With `--once`: the position after the newest event of each group.
+            var end: String?
+            if once {
+                end = try await client.sessions.eventPage(after: .now, limit: 1).cursor.rawValue
+            }
             while !isOutputClosed() {
                 let page = try await client.retrying(while: { !once && !isOutputClosed() }) {
                     [position] () async throws(HoldfastError) in
@@ -65,6 +70,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
                 try write(text(of: page))
                 if page.cursor != position { try save(page.cursor) }
                 position = page.cursor
+                if let end, EventProgress.hasReached(end, at: position.rawValue) { return }
                 if page.events.isEmpty {
                     guard !once else { return }
                     // The server does not push events, so this polls it.
