@@ -8,6 +8,7 @@ struct BenchTests {
     private struct Report: Decodable {
         struct Requests: Decodable {
             var count: Int
+            var perSecond: Int
             var medianMicroseconds: Int
             var longestMicroseconds: Int
         }
@@ -59,6 +60,9 @@ struct BenchTests {
             let slow = try bench(["--clients", "2", "--rate", "20", "--writes", "0"])
             #expect(slow.writes.count == 0)
             #expect(1...22 ~= slow.reads.count)
+            // The client cannot keep this rate, so it sends for six seconds instead of one.
+            let behind = try bench(["--clients", "1", "--rate", "10000000", "--writes", "0"])
+            #expect(behind.reads.perSecond * 2 <= behind.reads.count)
         }
     }
 }

@@ -111,7 +111,9 @@ package struct LoadTest: Sendable {
                 result.add(try await milestones.result.futureResult.get())
             }
             result.connecting = Duration(connectTime)
-            result.running = min(Duration(.now() - loadStart), plan.duration)
+            // At a fixed rate, clients that are behind schedule keep sending after the planned end.
+            let elapsed = Duration(.now() - loadStart)
+            result.running = plan.rate == nil ? min(elapsed, plan.duration) : elapsed
             return result
         } catch {
             start.fail(error)
