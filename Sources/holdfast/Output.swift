@@ -1,16 +1,45 @@
 // Prints the tool's output with control characters escaped, so that untrusted text cannot control
-// the operator's terminal. Only progress displays, screen clearing, `session events` and the hashes
-// of `audit follow` bypass this file. They print untrusted text only as JSON, which is escaped too.
+// the operator's terminal. Only progress displays, `session events` and the hashes of
+// `audit follow` bypass this file. They print untrusted text only as JSON, which is escaped too.
 
 import Bytes
 import Glibc
 import HoldfastAdmin
 import LogStore
 
-/// Prints lines to standard output.
-func printOutput(_ lines: [String]) { for line in lines { Swift.print(TerminalText.line(line)) } }
+/// Prints lines to standard output. If that fails, ends the process with exit code 74 and an error
+/// that includes `advice`. A reader that closes the pipe, such as `head`, is not an error.
+func printOutput(
+    _ lines: [String],
+    advice: String = "if the command makes a change, check its effect before you run it again"
+) {
+    let code = writeOutput(lines.map { TerminalText.line($0) + "\n" }.joined())
+    guard code != 0, code != EPIPE else { return }
+    fail(.disk("standard output cannot be written: \(String(cString: strerror(code))); \(advice)"))
+}
 
 func printOutput(_ line: String) { printOutput([line]) }
+
+/// Clears the terminal. The next `printOutput` reports a terminal that cannot be written.
+func clearScreen() { _ = writeOutput("\u{1b}[H\u{1b}[2J") }
+
+/// Writes to standard output without buffering. Returns 0, or the `errno` of the failure.
+private func writeOutput(_ text: String) -> CInt {
+    var rest = Array(text.utf8)[...]
+    while !rest.isEmpty {
+        let count = rest.withUnsafeBytes { write(STDOUT_FILENO, $0.baseAddress, $0.count) }
+        if count >= 0 {
+            rest = rest.dropFirst(count)
+        } else if errno == EAGAIN {
+            // Another process that shares the output has made it non-blocking.
+            var output = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
+            _ = poll(&output, 1, -1)
+        } else if errno != EINTR {
+            return errno
+        }
+    }
+    return 0
+}
 
 /// Prints an error or a notice to standard error.
 func reportError(_ text: String) {

@@ -34,7 +34,7 @@ struct Top: AsyncParsableCommand {
             // This throws only when the process ends.
             try await Task.sleep(for: .seconds(interval))
             let status = await ClusterStatus.fetch(knownCluster)
-            if isTerminal { Swift.print("\u{1b}[H\u{1b}[2J", terminator: "") }
+            if isTerminal { clearScreen() }
             let now = ContinuousClock.now
             printOutput(lines(status, since: previous, (now - previousTime) / .seconds(1)))
             (previous, previousTime) = (status, now)

@@ -83,12 +83,17 @@ struct PasswordOptions: ParsableArguments {
     }
 
     static func show(_ name: String, _ password: String?, json: Bool) {
-        if json {
-            let field = password.map { ",\"password\":\($0.quoted)" } ?? ""
-            return printOutput("{\"name\":\(name.quoted)\(field)}")
+        guard let password else {
+            return printOutput(json ? "{\"name\":\(name.quoted)}" : "\(name): done")
         }
+        let line =
+            json
+            ? "{\"name\":\(name.quoted),\"password\":\(password.quoted)}"
+            : "the password of \(name), shown only now: \(password)"
         printOutput(
-            password.map { "the password of \(name), shown only now: \($0)" } ?? "\(name): done"
+            [line],
+            advice: "the new password is in effect but lost: set another with 'holdfast users "
+                + "password'"
         )
     }
 }

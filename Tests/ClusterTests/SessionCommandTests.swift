@@ -78,6 +78,13 @@ struct SessionCommandTests {
             #expect(try shell.run(["create", "alice", "--field", "cart"]).code == 64)
             #expect(try shell.run(["create", "alice", "--aal", "7"]).code == 64)
             #expect(try shell.run(["revoke", "nonsense"]).code == 64)
+            let unwritable = NodeProcess()
+            try unwritable.start(
+                ["session", "create", "alice", "--config", cluster.configurationPath],
+                log: "/dev/full",
+                program: "holdfast"
+            )
+            #expect(unwritable.wait() == 74)
             for name in cluster.names { try cluster.crash(name) }
             #expect(try shell.run(["list", "alice"]).code == 69)
         }
