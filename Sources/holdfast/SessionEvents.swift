@@ -23,7 +23,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
             it means that the cluster dropped events before they were read.
 
             Exit codes: 0 done, 1 refused, 64 wrong arguments, 69 the cluster could not be \
-            reached, 74 the output or the cursor cannot be written.
+            reached, 74 the output cannot be written, or the cursor cannot be read or written.
             """
     )
 
@@ -152,7 +152,8 @@ struct SessionEventsCommand: AsyncParsableCommand {
             let text = try FileText.read(cursor, bytesMax: 1024 * 1024)
             return EventCursor(rawValue: String(text.prefix { !$0.isNewline }))
         } catch {
-            throw ValidationError("\(cursor) cannot be read: \(error.reason)")
+            reportError("\(cursor) cannot be read: \(error.reason)")
+            throw ExitCode(74)
         }
     }
 

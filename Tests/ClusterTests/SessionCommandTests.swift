@@ -85,6 +85,7 @@ struct SessionCommandTests {
                 program: "holdfast"
             )
             #expect(unwritable.wait() == 74)
+            #expect(try shell.run(["events", "--once", "--cursor", cluster.directory]).code == 74)
             for name in cluster.names { try cluster.crash(name) }
             #expect(try shell.run(["list", "alice"]).code == 69)
         }
