@@ -72,7 +72,7 @@ struct SessionOptionsGroup: ParsableArguments {
 
 extension HoldfastError {
     /// Describes for operators what happened, whether the call took effect, and what to check.
-    fileprivate var explanation: String {
+    var explanation: String {
         let effect = outcome == .notDone ? "nothing was done" : "the outcome is unknown"
         switch code {
         case .refused, .invalidArgument: return message

@@ -6,6 +6,7 @@ import Glibc
 import HoldfastAdmin
 import HoldfastClient
 import Logging
+import Sealing
 
 struct Tour: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -30,7 +31,7 @@ struct Tour: AsyncParsableCommand {
                 try await TourSteps(client: client, script: clusterScript).run()
             }
         } catch let error as HoldfastError {
-            reportError("the cluster did not answer: \(error)")
+            reportError(error.explanation)
             throw ExitCode(1)
         } catch let broken as BrokenGuarantee {
             reportError("a guarantee was broken: \(broken.text)")
@@ -110,7 +111,7 @@ private struct TourSteps {
 
     /// Runs a command and returns the first line of its output.
     private func shell(_ arguments: [String]) throws -> String {
-        let command = arguments.map { "'\($0)'" }.joined(separator: " ")
+        let command = arguments.map(\.shellWord).joined(separator: " ")
         guard let pipe = popen(command, "r") else {
             throw BrokenGuarantee(text: "\(command) could not be run")
         }

@@ -110,6 +110,11 @@ struct SessionCommandTests {
                 let (code, text) = try cluster.holdfast(command + named)
                 #expect(code == 0, "\(command) \(text)")
             }
+            let script = cluster.directory + "/alice's script"
+            try "#!/bin/sh\necho n1\n".write(toFile: script, atomically: true, encoding: .utf8)
+            try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: script)
+            let tour = try cluster.holdfast(["tour", "--cluster-script", script] + named)
+            #expect(tour.code == 0, "\(tour.text)")
             let file = cluster.directory + "/backup"
             let backup = try cluster.holdfast(["backup", file] + named)
             #expect(backup.code == 0, "\(backup.text)")
