@@ -313,8 +313,8 @@ let package = Package(
             name: "HoldfastAdminTests",
             dependencies: [
                 "Bytes", "ClusterConfig", "HoldfastAdmin", "HoldfastWire", "Links", "RaftCore",
-                "Sealing",
-                "TestKit",
+                "Sealing", "TestKit",
+                .product(name: "NIOCore", package: "swift-nio"),
             ],
             swiftSettings: settings
         ),

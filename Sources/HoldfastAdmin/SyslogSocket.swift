@@ -4,6 +4,8 @@
 // resolving a host name, it must never wait longer than its timeout.
 
 import Glibc
+package import Links
+import NIOCore
 
 package enum SyslogAddress: Equatable, Sendable {
     case unix(String)
@@ -72,10 +74,19 @@ package final class SyslogSocket {
     private let address: SyslogAddress
     /// Timeout of each `send` call in milliseconds, excluding host name resolution.
     private let timeoutMilliseconds: Int
+    private let lookup: HostLookup
     private var socket: CInt = -1
+    /// The index of the host's address to try first. A UDP `connect` succeeds even if no server
+    /// listens, so each UDP connection starts after the address of the previous, failed one.
+    private var firstAddressIndex = 0
 
-    package init(_ address: SyslogAddress, timeoutMilliseconds: Int = 5_000) {
+    package init(
+        _ address: SyslogAddress,
+        timeoutMilliseconds: Int = 5_000,
+        lookup: HostLookup = .system
+    ) {
         self.address = address
+        self.lookup = lookup
         self.timeoutMilliseconds = timeoutMilliseconds
     }
 
@@ -145,21 +156,25 @@ package final class SyslogSocket {
         _ type: __socket_type,
         until deadline: ContinuousClock.Instant
     ) throws(Failure) {
-        var hints = addrinfo()
-        hints.ai_socktype = CInt(type.rawValue)
-        var addresses: UnsafeMutablePointer<addrinfo>?
-        let code = getaddrinfo(host, "\(port)", &hints, &addresses)
-        guard code == 0 else { throw Failure("\(host): \(String(cString: gai_strerror(code)))") }
-        defer { freeaddrinfo(addresses) }
+        let addresses: [SocketAddress]
+        do throws(HostLookup.Failure) {
+            addresses = try lookup.addresses(host, Int(port))
+        } catch {
+            throw Failure("\(host): \(error)")
+        }
         var failure = Failure("\(host) has no address")
-        var next = addresses
-        while let info = next?.pointee {
-            next = info.ai_next
+        let first = firstAddressIndex
+        for offset in addresses.indices {
+            let index = (first + offset) % addresses.count
+            if case .udp = address { firstAddressIndex = index + 1 }
             do throws(Failure) {
                 disconnect()
-                try open(info.ai_family, type)
-                if Glibc.connect(socket, info.ai_addr, info.ai_addrlen) == 0 { return }
-                guard errno == EINPROGRESS else { throw Failure("\(host):\(port)", errno) }
+                try open(addresses[index].protocol.rawValue, type)
+                let result: CInt = addresses[index].withSockAddr { name, size in
+                    Glibc.connect(socket, name, socklen_t(size)) == 0 ? 0 : errno
+                }
+                if result == 0 { return }
+                guard result == EINPROGRESS else { throw Failure("\(host):\(port)", result) }
                 try wait(for: POLLOUT, until: deadline)
                 let code = pendingError
                 if code == 0 { return }

@@ -3,6 +3,8 @@
 import Bytes
 import Foundation
 import HoldfastAdmin
+import Links
+import NIOCore
 import TestKit
 import Testing
 
@@ -158,6 +160,22 @@ struct SyslogTests {
             #expect(String(decoding: stream.next(isStream: true), as: UTF8.self) == "2 m82 m93 m10")
             stream.hangUp()
         }
+    }
+
+    @Test("UDP uses the host's next address if no server listens at the first")
+    func nextAddress() throws {
+        let server = try #require(LogReceiver(tcp: false))
+        // This receiver is released at once, which closes its port.
+        let closedPort = try #require(LogReceiver(tcp: false)?.port)
+        let addresses = try [closedPort, server.port].map {
+            try SocketAddress(ipAddress: "127.0.0.1", port: Int($0))
+        }
+        var lookup = HostLookup.system
+        lookup.addresses = { _, _ throws(HostLookup.Failure) in addresses }
+        let udp = SyslogSocket(.udp(host: "logs", port: server.port), lookup: lookup)
+        // The kernel reports the closed port at the first or the second message.
+        for _ in 0..<3 { _ = try? udp.send(messages(0..<1)[...]) }
+        #expect(server.next() == messages(0..<1)[0])
     }
 
     @Test("a file that is not a valid state is refused and not changed")
