@@ -198,7 +198,7 @@ extension ClusterConfiguration {
         }
         let encryption = try section.text("encryption") ?? "on"
         let file = try section.text("keys-file")
-        let command = try section.texts("keys-command")
+        let command = try section.texts("keys-command", example: "[program, argument]")
         try section.finish()
         guard ["on", "off"].contains(encryption) else {
             throw section.error("encryption", "must be 'on' or 'off', not '\(encryption)'")
@@ -261,7 +261,8 @@ extension ClusterConfiguration {
             }
             gateway.cookie = cookie
         }
-        for text in try section.texts("trusted-proxies") ?? [] {
+        let proxies = try section.texts("trusted-proxies", example: "[10.0.0.5]", canBeEmpty: true)
+        for text in proxies ?? [] {
             guard let range = NetworkRange(text) else {
                 throw section.error(
                     "trusted-proxies",

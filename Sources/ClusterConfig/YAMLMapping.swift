@@ -63,12 +63,18 @@ struct YAMLMapping {
     }
 
     /// Reads a list of strings, the first of which must not be empty; `nil` if the key is absent.
-    mutating func texts(_ key: String) throws(ConfigurationError) -> [String]? {
+    /// The error for any other value shows `example`.
+    mutating func texts(
+        _ key: String,
+        example: String,
+        canBeEmpty: Bool = false
+    ) throws(ConfigurationError) -> [String]? {
         consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
+        if canBeEmpty, node.sequence?.isEmpty == true { return [] }
         let texts = node.sequence?.compactMap(\.scalar?.string) ?? []
         guard let first = texts.first, !first.isEmpty, texts.count == node.sequence?.count else {
-            throw error(key, "must be a list of strings, such as '[program, argument]'")
+            throw error(key, "must be a list of strings, such as '\(example)'")
         }
         return texts
     }

@@ -48,6 +48,13 @@ private func errorText(_ old: String, _ new: String) -> String? {
 
 @Suite("Configuration files")
 struct ConfigurationTests {
+    @Test("'trusted-proxies' may be an empty list, and its error shows an address")
+    func trustedProxies() {
+        #expect(errorText("groups: 8", "groups: 8\ngateway: {trusted-proxies: []}") == nil)
+        let text = errorText("groups: 8", "groups: 8\ngateway: {trusted-proxies: 10.0.0.1}")
+        #expect(text?.hasSuffix("such as '[10.0.0.5]'") == true, "\(text ?? "")")
+    }
+
     @Test("docs/CONFIGURATION.md has every setting, with its default")
     func documented() throws {
         let root = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized
