@@ -76,6 +76,10 @@ extension HoldfastError {
         let effect = outcome == .notDone ? "nothing was done" : "the outcome is unknown"
         switch code {
         case .refused, .invalidArgument: return message
+        // The client library retries a refused login until the deadline.
+        case .deadlineExceeded where message.contains("WRONGPASS") || message.contains("NOAUTH"):
+            return "the cluster refused the login; \(effect) (\(message)). Check --user and the "
+                + "password"
         case .deadlineExceeded:
             return "the cluster did not answer in time; \(effect) (\(message)). 'holdfast status' "
                 + "shows which nodes and groups are missing"

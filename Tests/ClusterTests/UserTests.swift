@@ -63,10 +63,7 @@ struct UserTests {
             // Connections from before the first user have to log in, too.
             #expect(Self.ask(before, ["GET", "a"]) == "-NOAUTH Authentication required.")
             #expect(Self.ask(unchecked, ["GET", "a"]) == nil)
-            let tour = try cluster.holdfast(
-                ["tour", "--user", "app", "--config", cluster.configurationPath],
-                environment: ["HOLDFAST_PASSWORD": check]
-            )
+            let tour = try cluster.holdfast(["tour", "--config", cluster.configurationPath])
             #expect(tour.code == 1 && !tour.text.contains("did not answer"), "\(tour.text)")
             try await disable(cluster, app)
         }
