@@ -7,14 +7,14 @@ import Glibc
 import HoldfastAdmin
 import LogStore
 
-/// Prints lines to standard output. If that fails, ends the process with exit code 74 and an error
-/// that includes `advice`. A reader that closes the pipe, such as `head`, is not an error.
-func printOutput(
-    _ lines: [String],
-    advice: String = "if the command makes a change, check its effect before you run it again"
-) {
+/// Prints lines to standard output. If that fails, ends the process with exit code 74. A reader
+/// that closes the pipe, such as `head`, is not an error, unless the lines cannot be printed again:
+/// `adviceIfLost` marks such lines, and tells the operator what to do.
+func printOutput(_ lines: [String], adviceIfLost: String? = nil) {
     let code = writeOutput(lines.map { TerminalText.line($0) + "\n" }.joined())
-    guard code != 0, code != EPIPE else { return }
+    guard code != 0, code != EPIPE || adviceIfLost != nil else { return }
+    let advice =
+        adviceIfLost ?? "if the command makes a change, check its effect before you run it again"
     fail(.disk("standard output cannot be written: \(String(cString: strerror(code))); \(advice)"))
 }
 
@@ -25,6 +25,8 @@ func clearScreen() { _ = writeOutput("\u{1b}[H\u{1b}[2J") }
 
 /// Writes to standard output without buffering. Returns 0, or the `errno` of the failure.
 private func writeOutput(_ text: String) -> CInt {
+    // Otherwise a closed pipe would kill the process.
+    signal(SIGPIPE, SIG_IGN)
     var rest = Array(text.utf8)[...]
     while !rest.isEmpty {
         let count = rest.withUnsafeBytes { write(STDOUT_FILENO, $0.baseAddress, $0.count) }

@@ -92,8 +92,8 @@ struct PasswordOptions: ParsableArguments {
             : "the password of \(name), shown only now: \(password)"
         printOutput(
             [line],
-            advice: "the new password is in effect but lost: set another with 'holdfast users "
-                + "password'"
+            adviceIfLost: "the new password is in effect but lost: set another with "
+                + "'holdfast users password'"
         )
     }
 }
