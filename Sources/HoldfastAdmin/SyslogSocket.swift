@@ -3,6 +3,7 @@
 // counts once the local kernel has accepted it, so UDP can lose messages unnoticed. Except for
 // resolving a host name, it must never wait longer than its timeout.
 
+import ClusterConfig
 import Glibc
 package import Links
 import NIOCore
@@ -77,7 +78,8 @@ package final class SyslogSocket {
     private let lookup: HostLookup
     private var socket: CInt = -1
     /// The index of the host's address to try first. A UDP `connect` succeeds even if no server
-    /// listens, so each UDP connection starts after the address of the previous, failed one.
+    /// listens, so after a failure at a loopback address the next one is tried. A remote address
+    /// is kept: the next one may drop messages without an error.
     private var firstAddressIndex = 0
 
     package init(
@@ -166,7 +168,9 @@ package final class SyslogSocket {
         let first = firstAddressIndex
         for offset in addresses.indices {
             let index = (first + offset) % addresses.count
-            if case .udp = address { firstAddressIndex = index + 1 }
+            if case .udp = address, HostName.isLoopback(addresses[index].ipAddress ?? "") {
+                firstAddressIndex = index + 1
+            }
             do throws(Failure) {
                 disconnect()
                 try open(addresses[index].protocol.rawValue, type)
