@@ -206,11 +206,10 @@ package struct MembershipDriver {
             guard let oldRole = group[old]?.role, oldRole != .outgoing else { return false }
             // The leader removes the old node automatically only after `ADD ... REPLACES`, which
             // the driver sends only for a voter.
-            guard let newRole = group[node.id]?.role, newRole != .joining else {
-                return oldRole != .voter
-            }
+            guard let new = group[node.id] else { return oldRole != .voter }
+            if new.role == .joining { return new.replaces != old }
             // Otherwise the next action is `REMOVE` only once the new node's promotion is complete.
-            return newRole != .voter || group.isJoint
+            return new.role != .voter || group.isJoint
         }
     }
 

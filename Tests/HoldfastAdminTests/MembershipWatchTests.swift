@@ -307,12 +307,14 @@ struct MembershipDriverTests {
             _ goal: MembershipGoal,
             new role: MemberRole,
             isCaughtUp: Bool = false,
+            replaces: NodeID? = nil,
             old oldRole: MemberRole = .voter
         ) -> Bool {
             var (old, new) = (voter(3), voter(4))
             old.role = oldRole
             new.role = role
             new.isCaughtUp = isCaughtUp
+            new.replaces = replaces
             let driver = MembershipDriver(KnownCluster(configuration), goal: goal)
             return driver.needsLaterCommand(group(0, highest: 4, [voter(1), voter(2), old, new]))
         }
@@ -324,7 +326,8 @@ struct MembershipDriverTests {
         #expect(needs(replaced, new: .learner, isCaughtUp: true))
         #expect(needs(replaced, new: .incoming))
         #expect(needs(replaced, new: .joining, old: .learner))
-        #expect(!needs(replaced, new: .joining))
+        #expect(needs(replaced, new: .joining))
+        #expect(!needs(replaced, new: .joining, replaces: NodeID(3)))
         #expect(!needs(replaced, new: .incoming, old: .outgoing))
         #expect(!needs(replaced, new: .voter))
     }

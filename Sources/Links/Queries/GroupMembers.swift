@@ -45,6 +45,8 @@ package struct ListedMember: Hashable, Sendable {
     package var isCaughtUp = false
     /// Bytes of a snapshot that the member has received so far, during a transfer.
     package var snapshotBytes: UInt64?
+    /// The voter that the leader removes when it promotes this member.
+    package var replaces: NodeID?
 }
 
 extension GroupMembers {
@@ -93,6 +95,7 @@ extension ListedMember {
         match = fields.number("match")
         isCaughtUp = fields.number("caught-up") == 1
         snapshotBytes = fields.number("snapshot-bytes")
+        replaces = fields.number("replaces").flatMap { $0 == 0 ? nil : NodeID($0) }
     }
 }
 
