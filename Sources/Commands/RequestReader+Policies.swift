@@ -1,26 +1,31 @@
 // Parses `HOLDFAST POLICY`, which manages rules for sessions in the whole cluster.
 //
 //     HOLDFAST POLICY SET name [IDLE s] [TTL s] [MAX n EVICT|REJECT] [ROTATE s] [GRACE s]
-//         [REUSE REPORT|END] [REMEMBER s] [IP OFF|EXACT|v4/v6] [AGENT OFF|FAMILY|EXACT] [PROOF s]
-//         [MISMATCH REFUSE|STEP-UP|WARN] [REVISION n]
-//     HOLDFAST POLICY END name [REASON r] [BY actor] [REQ r]     ends all sessions of the policy
+//         [REUSE REPORT|END] [REMEMBER s] [IP OFF|EXACT|bits4/bits6] [AGENT OFF|FAMILY|EXACT]
+//         [PROOF s] [MISMATCH REFUSE|STEP-UP|WARN] [REVISION n]
+//     HOLDFAST POLICY END name [REASON text] [BY actor] [REQ id]
 //     HOLDFAST POLICY LIST
+//
+// END ends all sessions of the policy; REQ identifies retries. SET replaces the whole policy, so
+// omitted options return to their defaults.
 //
 // The options of SET (see `SessionPolicy` and `Binding`); durations are in seconds:
 //
 //     IDLE, TTL   the maximum idle and absolute timeouts, also the defaults for new sessions
 //     MAX         the limit of live sessions per subject (user), and the action at the limit
 //     ROTATE      the age at which a session's id should be replaced
-//     GRACE       the longest time for which a replaced id stays valid
+//     GRACE       the longest time for which a replaced id stays valid; values above 600 act as 600
 //     REUSE       the action if a replaced id is presented after its grace period
-//     REMEMBER    the minimum time for which a revoked session is reported as revoked
+//     REMEMBER    the minimum time for which a revoked session is reported as revoked; values below
+//                 600 act as 600
 //     IP, AGENT   how closely a client's address and user agent must match the session's
 //     PROOF       how often the client must prove that it has the session's device key
 //     MISMATCH    the action if a client fails the IP, AGENT or PROOF check
-//     REVISION    orders changes of the policy: the highest wins
+//     REVISION    orders changes of the policy: the highest wins; the default is the node's clock
+//                 in milliseconds
 //
-// Every group has every policy, so the node that receives the command sends it to all groups.
-// That node appends `SLOT n`: the command then applies only to that slot's group.
+// Each group stores a copy of every policy, so the receiving node sends the command to all groups.
+// It appends `SLOT n` to each copy of the command, which limits that copy to the slot's group.
 
 import HoldfastWire
 package import SessionMachine
@@ -44,9 +49,9 @@ package enum PolicyCommand: Sendable {
 
 extension RequestReader {
     func setPolicy(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try trailingSlot(frame)
-        guard end >= 4 else { throw .arity("holdfast|policy|set") }
-        let policy = try policy(frame, named: try policyName(frame, 3), end: end)
+        let (slot, optionsEnd) = try trailingSlot(frame)
+        guard optionsEnd >= 4 else { throw .arity("holdfast|policy|set") }
+        let policy = try readPolicy(frame, named: try policyName(frame, 3), optionsEnd: optionsEnd)
         guard slot == nil || policy.revision > 0 else {
             // Otherwise each group would choose its own revision.
             throw RequestError("ERR SLOT needs REVISION; leave SLOT out to set it in all groups")
@@ -55,11 +60,11 @@ extension RequestReader {
     }
 
     func endPolicy(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try trailingSlot(frame)
-        guard end >= 4 else { throw .arity("holdfast|policy|end") }
+        let (slot, optionsEnd) = try trailingSlot(frame)
+        guard optionsEnd >= 4 else { throw .arity("holdfast|policy|end") }
         var command = EndPolicy(name: try policyName(frame, 3))
-        for index in stride(from: 4, to: end, by: 2) {
-            guard index + 1 < end else { throw .syntax }
+        for index in stride(from: 4, to: optionsEnd, by: 2) {
+            guard index + 1 < optionsEnd else { throw .syntax }
             if frame.equals(index, "REQ") {
                 command.request = try requestID(frame, index + 1)
             } else if try !readNoteOption(&command.note, frame, index) {
@@ -70,28 +75,14 @@ extension RequestReader {
     }
 
     func listPolicies(_ frame: RequestFrame) throws(RequestError) -> Operation {
-        let (slot, end) = try trailingSlot(frame)
-        guard end == 3 else { throw .arity("holdfast|policy|list") }
+        let (slot, optionsEnd) = try trailingSlot(frame)
+        guard optionsEnd == 3 else { throw .arity("holdfast|policy|list") }
         return Self.operation(.list, slot)
     }
 
     private static func operation(_ command: PolicyCommand, _ slot: UInt16?) -> Operation {
         guard let slot else { return .multiGroup(.policy(command)) }
         return .keyed(slot: slot, action: command.action)
-    }
-
-    /// Returns the slot in a final `SLOT n`, if there is one, and the index at which the other
-    /// arguments end.
-    func trailingSlot(
-        _ frame: RequestFrame
-    ) throws(RequestError) -> (slot: UInt16?, end: Int) {
-        guard frame.count >= 5, frame.equals(frame.count - 2, "SLOT") else {
-            return (nil, frame.count)
-        }
-        guard let slot = UInt16(exactly: try integer(frame, frame.count - 1)),
-            Int(slot) < HashSlot.count
-        else { throw .notInteger }
-        return (slot, frame.count - 2)
     }
 
     func policyName(
@@ -108,16 +99,16 @@ extension RequestReader {
         return name[...]
     }
 
-    /// Reads the options of `POLICY SET`, which end before the index `end`.
-    private func policy(
+    /// Reads the options of `POLICY SET`, which end before the index `optionsEnd`.
+    private func readPolicy(
         _ frame: RequestFrame,
         named name: ArraySlice<UInt8>,
-        end: Int
+        optionsEnd: Int
     ) throws(RequestError) -> SessionPolicy {
         var policy = SessionPolicy(name: name, revision: 0)
         var index = 4
-        while index < end {
-            guard index + 1 < end else { throw .syntax }
+        while index < optionsEnd {
+            guard index + 1 < optionsEnd else { throw .syntax }
             if frame.equals(index, "REVISION") {
                 let revision = try integer(frame, index + 1)
                 guard revision > 0 else { throw RequestError("ERR REVISION must be above 0") }

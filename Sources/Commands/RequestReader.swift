@@ -168,4 +168,18 @@ package final class RequestReader: Sendable {
     func slot(_ frame: RequestFrame, _ index: Int) -> UInt16 {
         frame.withBytes(index) { HashSlot.of($0) }
     }
+
+    /// Returns the slot in a final `SLOT n`, if there is one, and the index at which the other
+    /// arguments end.
+    func trailingSlot(
+        _ frame: RequestFrame
+    ) throws(RequestError) -> (slot: UInt16?, end: Int) {
+        guard frame.count >= 5, frame.equals(frame.count - 2, "SLOT") else {
+            return (nil, frame.count)
+        }
+        guard let slot = UInt16(exactly: try integer(frame, frame.count - 1)),
+            Int(slot) < HashSlot.count
+        else { throw .notInteger }
+        return (slot, frame.count - 2)
+    }
 }

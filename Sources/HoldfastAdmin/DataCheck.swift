@@ -104,7 +104,7 @@ package struct DataCheck: Sendable {
         let file = InitialMembersFile(directory: path)
         do throws(StartError) {
             guard try file.read() == nil else { return nil }
-            throw file.unusable("missing")
+            throw file.startError(fileIs: "missing")
         } catch {
             guard case .reason(.damage(let text)) = error else { throw error }
             return Problem(text: text, consequence: .refused)

@@ -6,7 +6,7 @@ import NIOCore
 import NIOPosix
 
 extension HoldfastClient {
-    /// A user of the cluster, with the password.
+    /// A user name and password for logging in to the cluster.
     public struct Credentials: Sendable, CustomStringConvertible, CustomReflectable {
         private enum Source: Sendable {
             case text(String)
@@ -27,10 +27,11 @@ extension HoldfastClient {
             source = .text(password)
         }
 
-        /// Creates credentials with a password in a file, such as a mounted secret. The password is
-        /// the file's first line, without spaces and tabs at its end. The file is UTF-8, or UTF-16
-        /// with a byte order mark. Each connection reads it again, so it may change while the
-        /// program runs.
+        /// Creates credentials that read the password from a file, such as a mounted secret.
+        ///
+        /// The password is the first line, without trailing spaces and tabs. The file is UTF-8, or
+        /// UTF-16 with a byte order mark. The client reads the file for each new connection, so you
+        /// can change the password while the program runs.
         ///
         /// - Parameters:
         ///   - user: The user's name.

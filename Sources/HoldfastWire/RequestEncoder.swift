@@ -4,13 +4,13 @@ package import NIOCore
 
 /// Encodes requests.
 package enum RequestEncoder {
-    /// Appends a request with these arguments.
+    /// Appends a request whose arguments are bytes.
     package static func encode(_ arguments: [[UInt8]], into buffer: inout ByteBuffer) {
         buffer.writeRESPLine("*", Int64(arguments.count))
         for argument in arguments { buffer.writeRESPBulk(argument) }
     }
 
-    /// Appends a request with these arguments.
+    /// Appends a request whose arguments are strings, encoded as UTF-8.
     package static func encode(_ arguments: [String], into buffer: inout ByteBuffer) {
         buffer.writeRESPLine("*", Int64(arguments.count))
         for argument in arguments { buffer.writeRESPBulk(argument.utf8) }

@@ -4,36 +4,41 @@ import Glibc
 package import NIOCore
 import NIOPosix
 
+/// Opens outgoing TCP connections.
 package enum Dialing {
-    /// The connect timeout, about as long as an election with the default timing: callers cannot
-    /// wait much longer for a peer.
+    /// The default connect timeout. It is about one election with the default timing, because a
+    /// node cannot wait much longer for a peer.
     package static let timeout = TimeAmount.seconds(1)
-    /// Seconds without traffic after which a connection is probed.
-    private static let keepaliveIdle = 10
+    /// The idle time before a keepalive probe; short, so that firewalls keep the connection.
+    private static let keepaliveIdleSeconds = 10
+    /// The time between unanswered probes; short, so that a dead connection is closed soon.
+    private static let keepaliveIntervalSeconds = 1
 
-    /// Connects to `host` at `port`. NIO may open one channel per address of the host, so add
-    /// handlers only to the returned channel.
+    /// Connects to `host` at `port`.
+    ///
+    /// Add handlers to the returned channel. There is no channel initializer, because NIO would run
+    /// it for each address that it tries.
     ///
     /// If `ackTimeout` is set, the kernel closes the connection when sent data stays unacknowledged
-    /// for that many milliseconds, which detects a silent drop by a firewall. Keepalive probes are
-    /// also enabled, so that firewalls keep an idle connection.
+    /// for that long, as when a firewall drops packets. Setting it also enables keepalive probes.
     static func connect(
-        to host: String,
-        _ port: Int,
+        host: String,
+        port: Int,
         on loop: any EventLoop,
         timeout: TimeAmount = timeout,
-        ackTimeout: Int? = nil
+        ackTimeout: TimeAmount? = nil
     ) -> EventLoopFuture<any Channel> {
         var bootstrap = ClientBootstrap(group: loop)
             .connectTimeout(timeout)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
         if let ackTimeout {
+            let milliseconds = Int(ackTimeout.nanoseconds / 1_000_000)
             bootstrap =
                 bootstrap
-                .channelOption(.tcpOption(.userTimeout), value: ackTimeout)
+                .channelOption(.tcpOption(.userTimeout), value: milliseconds)
                 .channelOption(.socketOption(.so_keepalive), value: 1)
-                .channelOption(.tcpOption(.keepIdle), value: keepaliveIdle)
-                .channelOption(.tcpOption(.keepInterval), value: 1)
+                .channelOption(.tcpOption(.keepIdle), value: keepaliveIdleSeconds)
+                .channelOption(.tcpOption(.keepInterval), value: keepaliveIntervalSeconds)
         }
         return bootstrap.connect(host: host, port: port)
     }
@@ -44,7 +49,8 @@ extension NIOBSDSocket.Option {
     static let keepIdle = Self(rawValue: TCP_KEEPIDLE)
     /// Seconds between keepalive probes.
     static let keepInterval = Self(rawValue: TCP_KEEPINTVL)
-    /// Unanswered keepalive probes before the connection is closed.
+    /// Unanswered keepalive probes before the connection is closed. Ignored if `userTimeout` is
+    /// set.
     static let keepCount = Self(rawValue: TCP_KEEPCNT)
     /// Milliseconds without an acknowledgement before the connection is closed.
     static let userTimeout = Self(rawValue: TCP_USER_TIMEOUT)

@@ -18,8 +18,8 @@
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
 // node ids, so a node can detect a misdirected frame. A message frame is for one group, a
-// heartbeats frame for many groups, and a notice for the node itself. A frame that cannot be
-// decoded closes the connection.
+// heartbeats frame for many groups, and a notice for the node itself. After a frame that cannot
+// be decoded, the receiver closes the connection or, if it dialed, ignores all further input.
 
 package import RaftCore
 

@@ -1,6 +1,6 @@
-// Decodes frames from a byte stream, however the stream is split: the length at the start of a
-// frame says how many bytes to wait for. It never traps. It throws on a frame that is damaged, has
-// an unknown version, or belongs to another cluster (except a hello); then the connection ends.
+// Decodes length-prefixed frames from a byte stream that may be split anywhere. It never traps. It
+// throws on a frame that is damaged, has an unknown version, or belongs to another cluster (except
+// a hello). After an error, the caller must not decode more bytes of that connection.
 
 package import Bytes
 package import NIOCore
@@ -31,8 +31,9 @@ package struct FrameDecoder: Sendable {
         return frame
     }
 
-    /// Returns how many more bytes the first frame needs, as far as known, for reserving memory.
-    package func bytesMissing(in buffer: ByteBuffer) -> Int {
+    /// Returns how many bytes to reserve for the rest of the first frame, at most
+    /// `Limits.reserveBytesMax`; 0 if its length has not arrived.
+    package func bytesToReserve(in buffer: ByteBuffer) -> Int {
         guard
             let length = buffer.getInteger(
                 at: buffer.readerIndex,
@@ -61,8 +62,10 @@ package struct FrameDecoder: Sendable {
 
     private func decode(_ body: [UInt8]) throws(DecodeError) -> Frame {
         var reader = ByteReader(body)
-        let number = try reader.readUInt8()
-        guard let version = CodecVersion(rawValue: number) else { throw .unknownTag(number) }
+        let versionByte = try reader.readUInt8()
+        guard let version = CodecVersion(rawValue: versionByte) else {
+            throw .unknownTag(versionByte)
+        }
         let tag = try reader.readUInt8()
         guard let kind = FrameKind(rawValue: tag), kind.isKnown(in: version) else {
             throw .unknownTag(tag)
@@ -115,18 +118,18 @@ package struct FrameDecoder: Sendable {
         var heartbeats = Heartbeats(from: from, to: NodeID(try reader.readVarint()))
         // Do not trust the counts when reserving memory: a beat takes at least four bytes of the
         // frame, an answer three.
-        let beats = try reader.readCount(limit: Limits.heartbeatsMax)
-        heartbeats.beats.reserveCapacity(min(beats, reader.remaining / 4))
-        for _ in 0..<beats {
+        let beatCount = try reader.readCount(limit: Limits.heartbeatsMax)
+        heartbeats.beats.reserveCapacity(min(beatCount, reader.remaining / 4))
+        for _ in 0..<beatCount {
             let group = try reader.readGroupID()
             let term = try reader.readTerm()
             let commit = try reader.readLogIndex()
             let heartbeat = Heartbeat(commit: commit, round: try reader.readRound())
             heartbeats.beats.append(.init(group: group, term: term, heartbeat: heartbeat))
         }
-        let answers = try reader.readCount(limit: Limits.heartbeatsMax)
-        heartbeats.answers.reserveCapacity(min(answers, reader.remaining / 3))
-        for _ in 0..<answers {
+        let answerCount = try reader.readCount(limit: Limits.heartbeatsMax)
+        heartbeats.answers.reserveCapacity(min(answerCount, reader.remaining / 3))
+        for _ in 0..<answerCount {
             let group = try reader.readGroupID()
             let term = try reader.readTerm()
             let response = HeartbeatResponse(round: try reader.readRound())

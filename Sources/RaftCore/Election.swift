@@ -15,17 +15,18 @@ extension RaftNode {
             checkForLoss(&effects)
             requestRepair(&effects)
         }
-        // A full disk does not count as stalled: the batch is waiting for free space.
+        // Time spent waiting for free space does not count toward a disk stall.
         if durability.inFlight != nil, !isDiskFull { durability.ticksInFlight += 1 }
         snapshotBudget = configuration.limits.snapshotBytesPerTickMax
     }
 
     private mutating func electionTimedOut(_ effects: inout Effects) {
-        // A node with a stalled or full disk could not lead: even its own vote would wait.
+        // Do not campaign with a stalled or full disk: this node could not store its own vote. A
+        // node that withholds its votes for a lease must not vote for itself either.
         guard canCampaign, canStore, !isWithholdingVotes else {
             leader = nil
-            // A non-voter gets only one campaign, so it steps down. A voter with a stalled disk
-            // keeps its role, because it may still win the election.
+            // Step down if `canCampaign` no longer holds. Otherwise keep the role: the current
+            // campaign may still succeed.
             if role != .follower, !canCampaign { becomeFollower(term: term, leader: nil) }
             return
         }
@@ -39,14 +40,16 @@ extension RaftNode {
         quorum.isReached(by: membership.members.lazy.map { ballot.hasAnswer(of: $0.id) })
     }
 
+    /// Whether this node may start an election.
+    ///
     /// Dissertation section 4.2.2: "a server that is not part of its own latest configuration
     /// should still start new elections, as it might still be needed until the C_new entry is
     /// committed". It may be the only node with that entry. Its own vote does not count.
     ///
-    /// A node that is not a voter yet may also have to campaign. An uncommitted membership entry
-    /// can make a candidate depend on this node's vote. If the candidate's log is behind this
-    /// node's, neither the candidate nor any node that needs the candidate's vote can win. So each
-    /// vote request from a stale candidate allows this node one campaign.
+    /// A node that is not a voter yet may also have to campaign. Suppose that candidate A has an
+    /// uncommitted entry that makes B a voter. B lacks that entry, but its log is more up to date.
+    /// A needs B's vote and cannot get it. So if B has no live leader, a PreVote request from a
+    /// stale candidate allows B one campaign. Several requests do not add up.
     var canCampaign: Bool {
         guard !isRepairing, !membership.voters.isEmpty else { return false }
         return membership.isVoter(id) || history.membership(at: commit).isVoter(id)
@@ -91,8 +94,8 @@ extension RaftNode {
         return isReached
     }
 
-    /// Whether a leader may be alive: its last message is more recent than the shortest election
-    /// timeout, or this node is still withholding its votes to protect a lease (`Lease.swift`).
+    /// Whether a leader may be alive: this node leads, received a message from the leader within
+    /// the shortest election timeout, or withholds its votes for a lease (`Lease.swift`).
     var hasLiveLeader: Bool {
         role == .leader || isWithholdingVotes
             || (leader != nil && electionElapsed < configuration.electionTicks)
@@ -113,10 +116,10 @@ extension RaftNode {
         electionTimeout = configuration.electionTicks + random.below(jitterTicks)
     }
 
-    /// Handles a broken connection to the leader, which suggests that its process died. The other
-    /// voters notice too, so they need no random timeouts to avoid a split vote: they campaign one
-    /// tick apart, as soon as they all stop withholding votes. `rotation` shifts their order, so
-    /// that different groups elect different nodes.
+    /// Sets the election timeout after the connection to the leader broke, which suggests that the
+    /// leader's process died. The other voters notice too, so fixed timeouts avoid a split vote.
+    /// They are one tick apart and begin just after the shortest election timeout, when the voters
+    /// stop withholding votes. `rotation` shifts the order, so that groups elect different nodes.
     package mutating func suspectLeader(rotation: Int) {
         guard role == .follower, let leader else { return }
         let otherVoters = membership.voters.filter { $0 != leader }
@@ -199,7 +202,8 @@ extension RaftNode {
 
     // MARK: PreVote
 
-    /// Answers without adopting the term, recording a vote or resetting a voter's timer.
+    /// Answers a PreVote request without adopting the term, recording a vote or resetting a voter's
+    /// timer.
     mutating func answerPreVote(
         _ request: PreVoteRequest,
         from candidate: NodeID,
@@ -224,6 +228,7 @@ extension RaftNode {
         resetElectionTimer()
     }
 
+    /// Counts a PreVote response. Starts the election if the ballot is won; steps down if lost.
     mutating func countPreVote(
         _ response: PreVoteResponse,
         from voter: NodeID,
@@ -245,8 +250,7 @@ extension RaftNode {
     /// more up-to-date than that of the candidate". A repairing node (`LogRepair.swift`) cannot
     /// trust its own log, so it does not vote. The response waits until the vote is durable.
     mutating func answerVote(_ request: VoteRequest, from candidate: NodeID) {
-        // The new term may have reached this node while it still withholds its votes for an earlier
-        // leader.
+        // Any message can bring the new term, so check again that votes are not withheld.
         let canVote = !isRepairing && (request.isTransfer || !isWithholdingVotes)
         // A node that already knows the leader of this term gives no new vote in it.
         let isVoteAvailable = vote == candidate || (vote == nil && leader == nil)
@@ -258,6 +262,7 @@ extension RaftNode {
         sendWhenDurable(envelope(to: candidate, .voteResponse(VoteResponse(granted: granted))))
     }
 
+    /// Counts a vote response. Becomes the leader if the ballot is won; steps down if lost.
     mutating func countVote(
         _ response: VoteResponse,
         from voter: NodeID,

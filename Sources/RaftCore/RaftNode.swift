@@ -58,8 +58,8 @@ package struct RaftNode: Sendable {
     var random: SplitMix64
     /// The time of the current inputs, by this node's clock.
     var now: Instant
-    /// Whether a candidate with a less up-to-date log has asked for a vote since this node last
-    /// campaigned or received a message from a leader.
+    /// Whether a candidate with a less up-to-date log has sent a PreVote request while this node
+    /// had no live leader. Cleared when this node campaigns or receives a message from a leader.
     var sawStaleCandidate = false
     /// Until this time the node votes for no other node: see `Lease.swift`.
     var votesWithheldUntil: Instant

@@ -12,9 +12,9 @@ extension Replica {
         let stored = raft.snapshot.position.index
         let stateBytes = machine.gauges.payloadBytes
         guard !isStopped,
-            snapshots.isDue(at: applied, storedIndex: stored, stateBytes: stateBytes, in: ticks)
+            snapshots.isDue(at: applied, storedIndex: stored, stateBytes: stateBytes, tick: ticks)
         else { return }
-        if snapshots.canWait(at: applied, storedIndex: stored, stateBytes: stateBytes),
+        if snapshots.canPostpone(at: applied, storedIndex: stored, stateBytes: stateBytes),
             raft.strandsFollower(snapshotAt: applied)
         {
             return snapshots.postpone(in: ticks)

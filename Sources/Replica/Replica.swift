@@ -104,7 +104,7 @@ package struct Replica: Sendable {
         self.highestLevel = highestLevel
         applied = raft.snapshot.position.index
         committed = applied
-        snapshots = SnapshotPolicy(tuning: tuning, from: applied, group: group)
+        snapshots = SnapshotPolicy(tuning: tuning, snapshotIndex: applied, group: group)
         checkpoints = Checkpoints(interval: tuning.fingerprintEntries, from: applied)
     }
 

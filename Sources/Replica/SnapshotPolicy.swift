@@ -6,7 +6,7 @@
 //   - The log has grown enough since the last snapshot (see `isDue`). After a restart, growth still
 //     counts from that snapshot, so frequent restarts cannot make the log grow forever.
 //
-// A leader may postpone a due snapshot while a slow follower needs the log (see `canWait`).
+// A leader may postpone a due snapshot while a slow follower needs the log (see `canPostpone`).
 //
 // The server writes one snapshot of a group at a time, in the background. Each `recordStarted` is
 // followed by `recordStored`, or by `recordAbandoned` if, for example, the disk is full.
@@ -19,7 +19,7 @@ struct SnapshotPolicy: Sendable {
     private let entriesThreshold: Int
     /// The log growth, in payload bytes, that triggers a snapshot.
     private let bytesThreshold: Int
-    /// The tick within each period at which this group does its periodic check (see `isDue`).
+    /// The offset, in ticks, of this group's periodic check within the period (see `isDue`).
     private let periodicCheckOffset: Int
 
     /// The entry from which log growth is measured: the last entry of the latest snapshot that was
@@ -34,14 +34,14 @@ struct SnapshotPolicy: Sendable {
     private var needsReplacement = false
     /// The highest entry that a backup has asked a snapshot to cover.
     private var requestedThrough = LogIndex.zero
-    /// The first tick in which a request is served after an abandoned snapshot. `nil` if no
-    /// snapshot was abandoned since the last one was stored.
+    /// The tick from which a requested snapshot may be retried. `nil` if no snapshot was abandoned
+    /// since the last one was stored.
     private var retryTick: Int?
     /// The last tick in which the snapshot was postponed for a follower.
     private var postponedTick: Int?
 
-    /// Creates the policy of a replica whose newest snapshot ends at the entry `start`.
-    init(tuning: Tuning, from start: LogIndex, group: GroupID = GroupID(0)) {
+    /// Creates the policy of a replica whose newest snapshot ends at the entry `snapshotIndex`.
+    init(tuning: Tuning, snapshotIndex: LogIndex, group: GroupID = GroupID(0)) {
         precondition(tuning.snapshotEntries >= 1)
         precondition(tuning.snapshotBytes >= 1)
         entriesThreshold = tuning.snapshotEntries
@@ -49,7 +49,7 @@ struct SnapshotPolicy: Sendable {
         // Stagger the groups, because a node writes their snapshots one at a time.
         periodicCheckOffset =
             Int(group.rawValue) * Limits.periodicSnapshotSpacing % Limits.periodicSnapshotTicks
-        baseIndex = start
+        baseIndex = snapshotIndex
     }
 
     // MARK: Decisions
@@ -66,7 +66,7 @@ struct SnapshotPolicy: Sendable {
         at applied: LogIndex,
         storedIndex: LogIndex,
         stateBytes: Int,
-        in tick: Int
+        tick: Int
     ) -> Bool {
         guard !isStoring else { return false }
 
@@ -74,8 +74,8 @@ struct SnapshotPolicy: Sendable {
         let mayRetry = retryTick.map { tick >= $0 } ?? true
         if hasOpenRequest(storedIndex: storedIndex), mayRetry { return true }
 
-        // Already postponed in this tick. The caller's check for slow followers is expensive, so do
-        // not make it repeat that check.
+        // The snapshot was already postponed in this tick. Skip the caller's expensive check for
+        // slow followers.
         guard tick != postponedTick else { return false }
 
         // The log is kept in memory. A periodic check, by default once a minute, uses a lower byte
@@ -96,12 +96,12 @@ struct SnapshotPolicy: Sendable {
     /// The parameters are those of `isDue`.
     ///
     /// Without the wait, a slow follower could finish loading one snapshot only to need the next.
-    func canWait(at applied: LogIndex, storedIndex: LogIndex, stateBytes: Int) -> Bool {
+    func canPostpone(at applied: LogIndex, storedIndex: LogIndex, stateBytes: Int) -> Bool {
         guard !hasOpenRequest(storedIndex: storedIndex) else { return false }
-        // After an abandoned snapshot, the log is longer than `logBytes` reports.
+        // After an abandoned snapshot, the log may be longer than `logBytes` reports.
         guard retryTick == nil else { return false }
-        // If the log grows by the size of the state while one snapshot is sent, the follower is
-        // slower than the writes. Waiting longer cannot help, and the log would fill the memory.
+        // Postpone only while the log is smaller than the state. A follower that falls further
+        // behind is slower than the writes and cannot catch up, and the log would fill the memory.
         return logBytes(at: applied) < stateBytes
     }
 
@@ -126,7 +126,7 @@ struct SnapshotPolicy: Sendable {
         requestedThrough = max(requestedThrough, index)
     }
 
-    /// Postpones the snapshot until the next tick, because a follower needs the log.
+    /// Skips the snapshot in this tick, because a follower needs the log.
     mutating func postpone(in tick: Int) { postponedTick = tick }
 
     // MARK: Events

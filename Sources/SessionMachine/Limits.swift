@@ -124,5 +124,5 @@ package enum Limits {
     package static let snapshotSectionBytes = 256 * 1024
     /// Maximum section size that the decoder accepts: the target above plus the largest record and
     /// its varints.
-    package static let foreignSectionBytes = snapshotSectionBytes + valueBytes + keyBytes + 64
+    package static let sectionBytesMax = snapshotSectionBytes + valueBytes + keyBytes + 64
 }

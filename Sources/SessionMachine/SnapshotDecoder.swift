@@ -16,22 +16,22 @@ package struct SnapshotDecoder: Sendable {
     private var buffer: [UInt8] = []
     private var stage = SnapshotSection.header
     private var machine: SessionMachine?
-    /// The number of record slots that the header announced.
-    private var slots = 0
+    /// The number of records, used or free, that the header announced.
+    private var announcedRecordCount = 0
     /// Sessions decoded so far, with the sequence numbers that order them.
     private var decodedSessions: [(sequence: UInt64, record: RecordID)] = []
-    /// The sequence numbers of rotated ids, from their tombstones.
+    /// The sequence numbers of session ids that a rotation replaced, read from their tombstones.
     private var rotatedSequences: [UInt64] = []
-    private var slotStates: [SlotState] = []
+    private var recordStates: [RecordState] = []
     /// The wheel slot whose list is being restored (-1 before the first), and the last timer added
     /// to that list.
-    private var timerSlot = -1
+    private var wheelSlot = -1
     private var lastTimer: UInt32?
     /// The digest from the last section; `nil` until that section is read.
     private var digest: StateDigest?
 
-    /// Whether a record slot is in use and, if not, whether the snapshot's free list has named it.
-    private enum SlotState { case used, freeUnlisted, freeListed }
+    /// Whether a record number is in use and, if not, whether the snapshot's free list contains it.
+    private enum RecordState { case used, freeUnlisted, freeListed }
 
     package init() {}
 
@@ -45,7 +45,7 @@ package struct SnapshotDecoder: Sendable {
             let length = Int(try reader.readUInt32())
             let checksum = try reader.readUInt32()
             guard let tag = SnapshotSection(rawValue: byte) else { throw .unknownTag(byte) }
-            guard length <= Limits.foreignSectionBytes else { throw .tooLarge(length) }
+            guard length <= Limits.sectionBytesMax else { throw .tooLarge(length) }
             guard reader.remaining >= length else { break }
             let body = try reader.readBytes(count: length)
             let seed = CRC32C.checksum(CollectionOfOne(byte))
@@ -66,7 +66,7 @@ package struct SnapshotDecoder: Sendable {
         guard deadlineCount == machine.records.wheel.count else {
             throw .invalid("a timer is missing")
         }
-        guard !slotStates.contains(.freeUnlisted) else {
+        guard !recordStates.contains(.freeUnlisted) else {
             throw .invalid("a free record number is missing")
         }
         // Rebuild the subject index, which lists sessions in the order of their sequence numbers.
@@ -134,25 +134,25 @@ package struct SnapshotDecoder: Sendable {
         var machine = SessionMachine(seed: seed, level: level)
         machine.time = try body.readTime()
         machine.nextSequence = try body.readVarint()
-        // No valid snapshot reaches half the range. The check prevents a later overflow.
+        // A real counter never reaches 2^63. Rejecting larger values prevents a later overflow.
         guard machine.nextSequence <= UInt64.max / 2 else {
             throw .invalid("sequence number out of range")
         }
-        var words: [UInt64] = []
-        for _ in 0..<Counters.wordCount { words.append(try body.readVarint()) }
-        machine.counters = Counters(words: words)
-        slots = try body.readCount(limit: Limits.recordSlots)
-        let current = try body.readTime()
-        guard current <= machine.time else { throw .invalid("timer wheel ahead of machine time") }
+        var counterValues: [UInt64] = []
+        for _ in 0..<Counters.wordCount { counterValues.append(try body.readVarint()) }
+        machine.counters = Counters(words: counterValues)
+        announcedRecordCount = try body.readCount(limit: Limits.recordSlots)
+        let wheelTime = try body.readTime()
+        guard wheelTime <= machine.time else { throw .invalid("timer wheel ahead of machine time") }
         let pendingLevel = try body.readCount(limit: TimerWheel.levels - 1)
         try machine.records.withWheel { (wheel) throws(DecodeError) in
-            try wheel.restorePosition(current: current, pendingLevel: pendingLevel)
+            try wheel.restorePosition(current: wheelTime, pendingLevel: pendingLevel)
         }
         // Stored as the record number plus one; 0 if no sweep is running.
-        let sweep = try body.readCount(limit: slots + 1)
+        let sweep = try body.readCount(limit: announcedRecordCount + 1)
         machine.sweep = sweep == 0 ? nil : RecordID(sweep - 1)
-        let last = try body.readEventID()
-        machine.events = try EventLog(lastID: last, lastDroppedID: try body.readEventID())
+        let lastEventID = try body.readEventID()
+        machine.events = try EventLog(lastID: lastEventID, lastDroppedID: try body.readEventID())
         machine.policies = try PolicyTable(from: &body)
         if level > .first { machine.users = try UserTable(from: &body) }
         try body.expectEnd()
@@ -172,49 +172,59 @@ package struct SnapshotDecoder: Sendable {
     }
 
     private mutating func readRecord(_ body: inout ByteReader) throws(DecodeError) {
-        guard slotStates.count < slots else { throw .invalid("more records than announced") }
+        guard recordStates.count < announcedRecordCount else {
+            throw .invalid("more records than announced")
+        }
         let limit = ValueLayout.headerBytes + Limits.keyBytes + Limits.valueBytes
         let bytes = try body.readLengthPrefixed(limit: limit)
         guard !bytes.isEmpty else {
             machine?.records.restore(nil)
-            slotStates.append(.freeUnlisted)
+            recordStates.append(.freeUnlisted)
             return
         }
         // Stored as the deadline plus one; 0 if there is no deadline.
-        let raw = try body.readVarint()
-        guard raw <= MachineTime.latest.millisecondsSince1970 + 1 else {
+        let deadlinePlusOne = try body.readVarint()
+        guard deadlinePlusOne <= MachineTime.latest.millisecondsSince1970 + 1 else {
             throw .invalid("deadline out of range")
         }
-        let deadline = raw == 0 ? nil : MachineTime(millisecondsSince1970: raw - 1)
-        let record = RecordID(slotStates.count)
-        slotStates.append(.used)
+        let deadline =
+            deadlinePlusOne == 0 ? nil : MachineTime(millisecondsSince1970: deadlinePlusOne - 1)
+        let record = RecordID(recordStates.count)
+        recordStates.append(.used)
         let sequence = try machine?.restore(record, payload: Array(bytes), deadline: deadline)
         if let sequence { decodedSessions.append((sequence, record)) }
-        guard bytes.first == RecordKind.tombstone.rawValue,
-            let payload = machine?.records.payload(record),
+        if bytes.first == RecordKind.tombstone.rawValue { try recordRotation(of: record) }
+    }
+
+    /// Records the sequence number of a rotated id, if `tombstone` links to a successor. The
+    /// successor's sequence number must have been issued.
+    private mutating func recordRotation(of tombstone: RecordID) throws(DecodeError) {
+        guard let payload = machine?.records.payload(tombstone),
             let link = TombstoneView(payload: payload).link
         else { return }
-        guard link.sequence < machine?.nextSequence ?? 0 else {
+        guard link.sequence < (machine?.nextSequence ?? 0) else {
             throw .invalid("a successor with an unissued sequence number")
         }
         rotatedSequences.append(link.rotatedSequence)
     }
 
     private mutating func readFree(_ body: inout ByteReader) throws(DecodeError) {
-        guard slotStates.count == slots else { throw .invalid("fewer records than announced") }
+        guard recordStates.count == announcedRecordCount else {
+            throw .invalid("fewer records than announced")
+        }
         let id = try body.readCount(limit: Limits.recordSlots)
-        guard id < slots, slotStates[id] == .freeUnlisted else {
+        guard id < announcedRecordCount, recordStates[id] == .freeUnlisted else {
             throw .invalid("not a free record number")
         }
-        slotStates[id] = .freeListed
+        recordStates[id] = .freeListed
         machine?.records.restoreFree(RecordID(id))
     }
 
     private mutating func readTimers(_ body: inout ByteReader) throws(DecodeError) {
         let slot = try body.readCount(limit: TimerWheel.slotCount - 1)
-        guard slot >= timerSlot else { throw .invalid("wheel slots out of order") }
-        if slot != timerSlot { lastTimer = nil }
-        timerSlot = slot
+        guard slot >= wheelSlot else { throw .invalid("wheel slots out of order") }
+        if slot != wheelSlot { lastTimer = nil }
+        wheelSlot = slot
         let count = try body.readCount(limit: Limits.recordSlots)
         for _ in 0..<count {
             let id = UInt32(try body.readCount(limit: Limits.recordSlots))
@@ -235,7 +245,7 @@ extension SessionMachine {
         self = try decoder.finish()
     }
 
-    /// Restores a record into the next slot. Returns its sequence number if it is a session.
+    /// Restores a record under the next number. Returns its sequence number if it is a session.
     fileprivate mutating func restore(
         _ record: RecordID,
         payload: [UInt8],

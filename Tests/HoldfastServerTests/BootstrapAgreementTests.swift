@@ -44,7 +44,7 @@ struct BootstrapAgreementTests {
     func agreement() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
         #expect(waiting() == nil, "the directory has no such file")
-        try BootstrapMark(directory: directory).make()
+        try BootstrapMark(directory: directory).create()
         let first = try #require(waiting())
         #expect(first.missing == [NodeID(2), NodeID(3)])
         #expect(first.receive(notice(from: 3, recordedIncarnation: incarnation)) == .nothing)
@@ -63,7 +63,7 @@ struct BootstrapAgreementTests {
     @Test("a peer that has met the node with another disk, or not at all, does not agree")
     func lostDisk() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        try BootstrapMark(directory: directory).make()
+        try BootstrapMark(directory: directory).create()
         let agreement = try #require(waiting())
         let other = Incarnation(rawValue: 8)
         #expect(

@@ -41,7 +41,7 @@ struct HostileTests {
     func reservation() {
         let decoder = FrameDecoder(cluster: cluster)
         let buffer = ByteBuffer(bytes: [0xff, 0xff, 0xff, 0xff])
-        #expect(decoder.bytesMissing(in: buffer) == Limits.reserveBytesMax)
+        #expect(decoder.bytesToReserve(in: buffer) == Limits.reserveBytesMax)
     }
 
     @Test("terms, indexes, rounds and offsets out of range are rejected in every body")

@@ -113,33 +113,36 @@ struct SnapshotTests {
     func anAbandonedSnapshotIsFollowedByTheNext() {
         var tuning = Tuning(parkingTicks: 1, pendingTicks: 1)
         tuning.snapshotEntries = 4
-        var policy = SnapshotPolicy(tuning: tuning, from: LogIndex(7))
-        #expect(!policy.isDue(at: LogIndex(10), storedIndex: .zero, stateBytes: 0, in: 0))
-        #expect(policy.isDue(at: LogIndex(11), storedIndex: .zero, stateBytes: 0, in: 0))
+        var policy = SnapshotPolicy(tuning: tuning, snapshotIndex: LogIndex(7))
+        #expect(!policy.isDue(at: LogIndex(10), storedIndex: .zero, stateBytes: 0, tick: 0))
+        #expect(policy.isDue(at: LogIndex(11), storedIndex: .zero, stateBytes: 0, tick: 0))
         policy.recordStarted(at: LogIndex(11))
-        #expect(!policy.isDue(at: LogIndex(50), storedIndex: .zero, stateBytes: 0, in: 0))
+        #expect(!policy.isDue(at: LogIndex(50), storedIndex: .zero, stateBytes: 0, tick: 0))
         policy.recordStored()
-        #expect(policy.isDue(at: LogIndex(15), storedIndex: .zero, stateBytes: 0, in: 0))
+        #expect(policy.isDue(at: LogIndex(15), storedIndex: .zero, stateBytes: 0, tick: 0))
         policy.recordRestored(at: LogIndex(40))
-        #expect(!policy.isDue(at: LogIndex(43), storedIndex: .zero, stateBytes: 0, in: 0))
-        #expect(policy.isDue(at: LogIndex(44), storedIndex: .zero, stateBytes: 0, in: 0))
+        #expect(!policy.isDue(at: LogIndex(43), storedIndex: .zero, stateBytes: 0, tick: 0))
+        #expect(policy.isDue(at: LogIndex(44), storedIndex: .zero, stateBytes: 0, tick: 0))
         tuning.snapshotBytes = 100
-        policy = SnapshotPolicy(tuning: tuning, from: .zero)
+        policy = SnapshotPolicy(tuning: tuning, snapshotIndex: .zero)
         policy.recordApplied(bytes: 100)
-        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: 0))
+        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, tick: 0))
         // A log of 164 bytes, overhead included, does not justify a snapshot of more than eight
         // times the size.
-        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 8 * 164, in: 0))
-        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 8 * 165, in: 0))
+        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 8 * 164, tick: 0))
+        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 8 * 165, tick: 0))
     }
 
     @Test
     func aShortLogIsReplacedOnceAMinuteIfThatIsWorthIt() {
-        var policy = SnapshotPolicy(tuning: Tuning(parkingTicks: 1, pendingTicks: 1), from: .zero)
+        var policy = SnapshotPolicy(
+            tuning: Tuning(parkingTicks: 1, pendingTicks: 1),
+            snapshotIndex: .zero
+        )
         let (minute, enough) = (Limits.periodicSnapshotTicks, Limits.periodicSnapshotBytes)
         func dueTicks(stateBytes: Int) -> [Int] {
             (0...2 * minute).filter {
-                policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: stateBytes, in: $0)
+                policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: stateBytes, tick: $0)
             }
         }
         policy.recordApplied(bytes: enough - 1)
@@ -151,10 +154,13 @@ struct SnapshotTests {
 
     @Test
     func aSnapshotOfAnEntryIsRequestedUntilItExists() {
-        var policy = SnapshotPolicy(tuning: Tuning(parkingTicks: 1, pendingTicks: 1), from: .zero)
+        var policy = SnapshotPolicy(
+            tuning: Tuning(parkingTicks: 1, pendingTicks: 1),
+            snapshotIndex: .zero
+        )
         let entry = LogIndex(5)
         func isDue(stored: UInt64, in tick: Int = 0) -> Bool {
-            policy.isDue(at: LogIndex(6), storedIndex: LogIndex(stored), stateBytes: 0, in: tick)
+            policy.isDue(at: LogIndex(6), storedIndex: LogIndex(stored), stateBytes: 0, tick: tick)
         }
         #expect(!isDue(stored: 3))
         policy.request(through: entry)
@@ -173,40 +179,46 @@ struct SnapshotTests {
 
     @Test
     func aSnapshotDoesNotWaitIfItIsRequestedOrTheLogIsLarge() {
-        var policy = SnapshotPolicy(tuning: Tuning(parkingTicks: 1, pendingTicks: 1), from: .zero)
+        var policy = SnapshotPolicy(
+            tuning: Tuning(parkingTicks: 1, pendingTicks: 1),
+            snapshotIndex: .zero
+        )
         let (one, size) = (LogIndex(1), 10 * Limits.entryOverheadBytes)
-        func canWait(at applied: LogIndex) -> Bool {
-            policy.canWait(at: applied, storedIndex: .zero, stateBytes: size)
+        func canPostpone(at applied: LogIndex) -> Bool {
+            policy.canPostpone(at: applied, storedIndex: .zero, stateBytes: size)
         }
-        #expect(canWait(at: LogIndex(9)))
-        #expect(!canWait(at: LogIndex(10)), "the log is as large as the state")
+        #expect(canPostpone(at: LogIndex(9)))
+        #expect(!canPostpone(at: LogIndex(10)), "the log is as large as the state")
         policy.recordStarted(at: one)
         policy.recordAbandoned(in: 7)
-        #expect(!canWait(at: one), "the entries before the abandoned snapshot are in the log, too")
+        #expect(
+            !canPostpone(at: one),
+            "the entries before the abandoned snapshot are in the log, too"
+        )
         policy.recordStarted(at: one)
         policy.recordStored()
-        #expect(canWait(at: one))
+        #expect(canPostpone(at: one))
         policy.requestReplacement()
-        #expect(!canWait(at: one))
+        #expect(!canPostpone(at: one))
     }
 
     @Test
     func aRequestedSnapshotPausesAfterAnAbandonedOne() {
         var tuning = Tuning(parkingTicks: 1, pendingTicks: 1)
         tuning.snapshotEntries = 1_000
-        var policy = SnapshotPolicy(tuning: tuning, from: .zero)
+        var policy = SnapshotPolicy(tuning: tuning, snapshotIndex: .zero)
         policy.requestReplacement()
-        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: 5))
+        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, tick: 5))
         policy.recordStarted(at: LogIndex(1))
         policy.recordAbandoned(in: 7)
         // There is no request for it now.
-        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: 1_000))
+        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, tick: 1_000))
         policy.requestReplacement()
         let rest = 7 + Limits.snapshotRetryTicks
-        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: rest - 1))
+        #expect(!policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, tick: rest - 1))
         let late = LogIndex(1_001)
-        #expect(policy.isDue(at: late, storedIndex: .zero, stateBytes: 0, in: rest - 1))
-        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, in: rest))
+        #expect(policy.isDue(at: late, storedIndex: .zero, stateBytes: 0, tick: rest - 1))
+        #expect(policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: 0, tick: rest))
     }
 
     @Test

@@ -278,7 +278,7 @@ struct HostileSnapshotTests {
     func tooLong() {
         var writer = ByteWriter()
         writer.write(SnapshotSection.header.rawValue)
-        writer.write(UInt32(Limits.foreignSectionBytes + 1))
+        writer.write(UInt32(Limits.sectionBytesMax + 1))
         writer.write(UInt32(0))
         #expect(throws: DecodeError.self) { try SessionMachine(snapshot: writer.bytes) }
     }

@@ -246,7 +246,7 @@ struct SnapshotTests {
             try decoder.append(section[...])
         }
         #expect(longestSection > Limits.snapshotSectionBytes + Limits.valueBytes)
-        #expect(longestSection <= Limits.foreignSectionBytes)
+        #expect(longestSection <= Limits.sectionBytesMax)
         let decoded = try decoder.finish()
         #expect(decoded.digest == machine.digest)
         #expect(decoded.length(longest) == Limits.valueBytes)

@@ -300,7 +300,7 @@ final class ClientConnection {
                 slot: part.slot,
                 action: part.action,
                 target: target,
-                waited: reactor.ticks - request.tick
+                ticksWaited: reactor.ticks - request.tick
             )
         )
     }

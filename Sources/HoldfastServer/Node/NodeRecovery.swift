@@ -231,7 +231,7 @@ struct NodeRecovery {
         // The cluster is new if this process creates first snapshots with members, or if the node
         // was restarted while it waited for the others. A mark of the first release does not count:
         // the other nodes may have served clients with that release meanwhile.
-        let isStillWaiting = try BootstrapMark(directory: directory).isOfLaterRelease
+        let isStillWaiting = try BootstrapMark(directory: directory).isProofOfNewCluster
         let isNewCluster = isStillWaiting || (isNew && !initialMembers.members.isEmpty)
         var replicas: [Replica] = []
         for group in contents.groups {
@@ -333,7 +333,7 @@ struct NodeRecovery {
         if let stored = try file.read() { return stored }
         // The file is written before any snapshot, so only an unused directory may lack it.
         guard groups.allSatisfy({ $0.snapshot == nil && !$0.hardState.isRepairing }) else {
-            throw file.unusable("missing")
+            throw file.startError(fileIs: "missing")
         }
         let initialMembers: Membership
         switch first {
@@ -350,7 +350,7 @@ struct NodeRecovery {
     /// cluster is new.
     private func markBootstrap(in directory: String) throws(StartError) {
         do {
-            try BootstrapMark(directory: directory).make()
+            try BootstrapMark(directory: directory).create()
         } catch {
             throw .reason(.disk("\(error)"))
         }

@@ -113,7 +113,7 @@ final class Forwarder {
             to: peer,
             .clients,
             on: reactor.loop,
-            ackTimeout: 2 * timing.electionTicks * timing.tick
+            ackTimeout: .milliseconds(Int64(2 * timing.electionTicks * timing.tick))
         ) {
             ForwardHandler(forwarder.value)
         }.whenComplete { result in

@@ -47,7 +47,7 @@ final class PeerAdmissions: Sendable {
         self.directory = directory
         file = PeersFile(directory: directory)
         let persisted = try file.read(own: hello)
-        guard persisted != nil || isNew else { throw file.unusable("is missing") }
+        guard persisted != nil || isNew else { throw file.startError(problem: "is missing") }
         var known = persisted ?? KnownPeers(own: hello)
         let restored = try RestoreRecord.read(in: directory)
         if let restored { known.origin = restored.origin }

@@ -80,7 +80,7 @@ final class PeerHandler: ChannelInboundHandler {
                 buffer = ByteBuffer()
             } else if mayRead {
                 buffer.reserveCapacity(
-                    minimumWritableBytes: decoder.bytesMissing(in: buffer)
+                    minimumWritableBytes: decoder.bytesToReserve(in: buffer)
                 )
             }
         } catch {

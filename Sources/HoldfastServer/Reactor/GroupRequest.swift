@@ -1,5 +1,6 @@
 // Defines the requests that client connections send to Raft groups, and their replies. A request
 // may come from a connection on another reactor; then the reply is passed as bytes.
+// `RequestTable` holds the requests that wait for a reply.
 
 import Commands
 import HoldfastWire
@@ -7,7 +8,7 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// The request, or the part of one, to which a reply belongs.
+/// Identifies the request, or the part of a request, that a reply answers.
 struct ReplyTarget: Hashable, Sendable {
     /// The index of the reactor (event loop) that owns the client's connection.
     var reactor: Int
@@ -23,25 +24,26 @@ struct ReplyTarget: Hashable, Sendable {
 /// A request to one group.
 struct GroupRequest: Sendable {
     var group: GroupID
+    /// The hash slot, for error replies.
     var slot: UInt16
     var action: Action
     var target: ReplyTarget
     /// Ticks since the request arrived. They count against the timeout for finding a leader.
-    var waited = 0
+    var ticksWaited = 0
 }
 
 /// The result of a request to a group.
 enum GroupReply: Sendable {
     /// RESP, in the target's version of the protocol.
     case bytes(ByteBuffer)
-    /// Another node leads; nothing was done.
+    /// Nothing was done. Retry at this node: the leader or, if the sender was removed, any member.
     case redirect(NodeID)
 }
 
 /// The requests that a reactor's groups are working on, by their tokens.
 ///
-/// A token consists of an index in the table and the number of times that the index was used, so an
-/// answered token is never mistaken for a later one.
+/// A token is a table index and a generation. The generation grows when the index is freed, so an
+/// old token never matches a new request.
 struct RequestTable {
     private struct Cell {
         var generation: UInt32 = 0
@@ -65,7 +67,7 @@ struct RequestTable {
         return RequestToken(rawValue: UInt64(cells[index].generation) << 32 | UInt64(index))
     }
 
-    /// Returns what the request of `token` does; `nil` if it was answered already.
+    /// Returns the action of the request of `token`; `nil` if it was answered already.
     func action(of token: RequestToken) -> Action? {
         index(of: token).flatMap { cells[$0].request?.action }
     }

@@ -297,10 +297,10 @@ final class Reactor: @unchecked Sendable {
         guard local.memberState != .removed else {
             let others = local.replica.raft.membership.members.map(\.id).filter { $0 != node.id }
             if !others.isEmpty, !request.action.isBackup {
-                // This node no longer learns who leads, so redirect to a remaining member. `waited`
-                // grows with each retry, which varies the choice.
+                // This node no longer learns who leads, so redirect to a remaining member.
+                // `ticksWaited` grows with each retry, which varies the choice.
                 return route(
-                    .redirect(others[request.waited % others.count]),
+                    .redirect(others[request.ticksWaited % others.count]),
                     to: request.target
                 )
             }
@@ -320,7 +320,7 @@ final class Reactor: @unchecked Sendable {
             Self.replicaRequest(request.action),
             token,
             // The time already spent counts against the wait for a leader, up to that timeout.
-            waited: min(request.waited, node.configuration.timing.parkingTicks),
+            waited: min(request.ticksWaited, node.configuration.timing.parkingTicks),
             into: &local.effects
         )
         markDirty(local)

@@ -11,19 +11,19 @@ extension Encryption {
     ///
     /// `makeHandler` is called on `loop` when the connection is ready, after any handshake.
     /// `timeout` applies separately to connecting and to the handshake. The kernel closes the
-    /// connection after `ackTimeout` milliseconds without an acknowledgement.
+    /// connection after `ackTimeout` without an acknowledgement.
     package func connect(
         to node: NodeConfiguration,
         _ portKind: PortKind,
         on loop: any EventLoop,
         timeout: TimeAmount = Dialing.timeout,
-        ackTimeout: Int? = nil,
+        ackTimeout: TimeAmount? = nil,
         _ makeHandler: @escaping @Sendable () -> any ChannelHandler
     ) -> EventLoopFuture<any Channel> {
         let connectTCP: @Sendable () -> EventLoopFuture<any Channel> = {
             Dialing.connect(
-                to: node.host,
-                portKind == .peers ? node.peerPort : node.clusterPort,
+                host: node.host,
+                port: portKind == .peers ? node.peerPort : node.clusterPort,
                 on: loop,
                 timeout: timeout,
                 ackTimeout: ackTimeout

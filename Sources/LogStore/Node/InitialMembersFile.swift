@@ -1,21 +1,23 @@
-// The file `founders`: the initial members of a node's groups, as configured at its first startup.
-// No log entry contains them, only the first snapshots do. Without this file, a node that lost a
-// group's snapshots and replays the log from the beginning would not know the members.
+// Stores the initial members of the node's groups in the file `founders` (no members on a node that
+// joined later). The log does not contain them, so a node needs this file if it loses a group's
+// snapshots and replays the log from the beginning.
 //
-//     Membership.encoded, and its CRC-32C in 4 bytes
+// Format: `Membership.encoded` | CRC-32C:4
 //
-// It is written once. If a group has a snapshot or is repairing, a missing file must not be
-// recreated: the configuration may no longer list the initial members.
+// The file is written once, at the first startup or by a restore. Do not recreate it once a group
+// has a snapshot or is repairing: the configuration may no longer list the initial members.
 
 import Bytes
 import Glibc
 package import RaftCore
 
+/// The file `founders`.
 package struct InitialMembersFile {
     private let path: String
 
     package init(directory: String) { path = directory + "/founders" }
 
+    /// Whether the file exists, which shows that the directory was used before.
     package var exists: Bool { access(path, F_OK) == 0 }
 
     /// Reads the file; `nil` if there is none.
@@ -27,12 +29,14 @@ package struct InitialMembersFile {
             throw .reason(.smallFile(error))
         }
         guard let bytes else { return nil }
-        guard let membership = Self.decode(bytes) else { throw unusable("unreadable") }
+        guard let membership = Self.decode(bytes) else {
+            throw startError(fileIs: "unreadable")
+        }
         return membership
     }
 
     /// Creates the error for a node that cannot start without the file.
-    package func unusable(_ problem: String) -> StartError {
+    package func startError(fileIs problem: String) -> StartError {
         .reason(
             .damage(
                 "\(path) is \(problem), and a group needs it. Replace this node with one that has "
@@ -41,6 +45,7 @@ package struct InitialMembersFile {
         )
     }
 
+    /// Writes the file durably.
     package func write(_ membership: Membership) throws(StartError) {
         var writer = ByteWriter(capacity: 256)
         writer.write(membership.encoded)
@@ -62,24 +67,4 @@ package struct InitialMembersFile {
             return nil
         }
     }
-}
-
-/// The file `founding`: while it exists, the node of a new cluster waits for the others. It
-/// contains one byte, 1. The first release leaves it empty.
-package struct BootstrapMark: Sendable {
-    private let path: String
-
-    package init(directory: String) { path = directory + "/founding" }
-
-    package var exists: Bool { access(path, F_OK) == 0 }
-
-    /// Whether the file exists, and was made by a release later than the first.
-    package var isOfLaterRelease: Bool {
-        get throws(LogStoreError) { try DurableFile.read(path, bytesMax: 1)?.isEmpty == false }
-    }
-
-    package func make() throws(LogStoreError) { try DurableFile.replace(path, with: [1]) }
-
-    /// Removes the file durably.
-    package func remove() throws(LogStoreError) { try DurableFile.remove(path) }
 }

@@ -22,12 +22,12 @@ package struct PeersFile: Sendable {
         do {
             return try KnownPeers(encoded: bytes[...], own: own)
         } catch {
-            throw unusable("cannot be read (\(error))")
+            throw startError(problem: "cannot be read (\(error))")
         }
     }
 
     /// Creates the error for a node that cannot start without the file.
-    package func unusable(_ problem: String) -> StartError {
+    package func startError(problem: String) -> StartError {
         .reason(
             .damage(
                 "\(path) \(problem). It says which peers this node has met, so that a peer that "
