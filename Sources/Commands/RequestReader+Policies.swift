@@ -53,7 +53,7 @@ extension RequestReader {
         guard optionsEnd >= 4 else { throw .arity("holdfast|policy|set") }
         let policy = try readPolicy(frame, named: try policyName(frame, 3), optionsEnd: optionsEnd)
         guard slot == nil || policy.revision > 0 else {
-            // Otherwise each group would choose its own revision.
+            // Only a command for all groups is assigned a revision; this one would keep revision 0.
             throw RequestError("ERR SLOT needs REVISION; leave SLOT out to set it in all groups")
         }
         return Self.operation(.set(policy), slot)

@@ -6,7 +6,7 @@ package import Bytes
 package import NIOCore
 package import RaftCore
 
-/// Decodes the frames of one connection, in any version: each frame contains its version.
+/// Decodes the frames of one connection, in any known version: each frame states its own.
 package struct FrameDecoder: Sendable {
     private let cluster: ClusterID
 

@@ -61,7 +61,8 @@ struct SnapshotPolicy: Sendable {
     ///   - storedIndex: The last entry of the newest durable snapshot.
     ///   - stateBytes: The size of the state, and so roughly that of a new snapshot.
     ///   - tick: The current tick.
-    /// - Returns: `true` if a snapshot was requested or the log has grown enough.
+    /// - Returns: `true` if a snapshot was requested or the log has grown enough, unless one is
+    ///   being stored or must wait.
     func isDue(
         at applied: LogIndex,
         storedIndex: LogIndex,

@@ -5,8 +5,8 @@
 // handle, except that a create reports the handle as taken. A touch contains only handles: the
 // leader has checked the secrets in `validate` before it logs the touch.
 //
-// An ended session leaves a tombstone under its handle, so a late retry of its create cannot revive
-// it. `SessionMachine+Lookup.swift` finds the record for a handle.
+// An ended session leaves a tombstone under its handle. Until that expires, a retry of the create
+// cannot revive the session. `SessionMachine+Lookup.swift` finds the record for a handle.
 
 import Bytes
 

@@ -1,9 +1,17 @@
-// Decodes a snapshot incrementally, from chunks of any size (see `SnapshotFormat`).
+// Decodes a snapshot incrementally, from chunks of any size (see `SnapshotFormat`). The
+// sections come in this order:
+//
+//     header    the cluster level (feature version), time, counters, policies and users
+//     records   each session, tombstone (an ended session) or plain value, by record number
+//     free      the unused record numbers, in the order of the free list
+//     timers    for each slot of the timer wheel, the numbers of the records that expire in it
+//     events    the event log
+//     end       the state digest, a hash of the contents (`StateDigest`)
 //
 // The bytes come from a disk or a peer, and an inconsistent state machine would trap later. So
 // besides the checksum of each section, the decoder checks that:
 // - records are well formed, and their keys, handles and sequence numbers are unique
-// - each record number is either used or free
+// - each record number that was read is either used or free
 // - each session's deadline is the one that its timeouts imply
 // - each timer is in a wheel slot that fits its deadline
 // - the state digest matches
@@ -14,7 +22,7 @@ package import Bytes
 package struct SnapshotDecoder: Sendable {
     /// Bytes of an incomplete section.
     private var buffer: [UInt8] = []
-    private var stage = SnapshotSection.header
+    private var lastSection = SnapshotSection.header
     private var machine: SessionMachine?
     /// The number of records, used or free, that the header announced.
     private var announcedRecordCount = 0
@@ -22,6 +30,7 @@ package struct SnapshotDecoder: Sendable {
     private var decodedSessions: [(sequence: UInt64, record: RecordID)] = []
     /// The sequence numbers of session ids that a rotation replaced, read from their tombstones.
     private var rotatedSequences: [UInt64] = []
+    /// The state of each record number that was read so far.
     private var recordStates: [RecordState] = []
     /// The wheel slot whose list is being restored (-1 before the first), and the last timer added
     /// to that list.
@@ -50,7 +59,7 @@ package struct SnapshotDecoder: Sendable {
             let body = try reader.readBytes(count: length)
             let seed = CRC32C.checksum(CollectionOfOne(byte))
             guard CRC32C.checksum(body, seed: seed) == checksum else { throw .checksumMismatch }
-            try read(tag, ByteReader(body))
+            try readSection(tag, ByteReader(body))
             consumed += SnapshotFormat.frameBytes + length
         }
         buffer.removeFirst(consumed)
@@ -60,6 +69,7 @@ package struct SnapshotDecoder: Sendable {
     package consuming func finish() throws(DecodeError) -> SessionMachine {
         guard buffer.isEmpty else { throw .truncated }
         guard let digest, var machine else { throw .truncated }
+        // Each record with a deadline must have a timer.
         let deadlineCount = (0..<machine.records.slots).count { index in
             machine.records.deadline(RecordID(index)) != nil
         }
@@ -78,7 +88,7 @@ package struct SnapshotDecoder: Sendable {
             }
             machine.restoreSubject(of: session.record)
         }
-        try checkSequencesAreUnique()
+        try checkRotatedSequencesAreUnique()
         guard machine.events.isFullyRestored else { throw .invalid("events are missing") }
         guard machine.digest == digest else { throw .invalid("state digest mismatch") }
         return machine
@@ -86,7 +96,7 @@ package struct SnapshotDecoder: Sendable {
 
     /// Checks that no rotated id shares its sequence number with a session or another rotated id.
     /// `decodedSessions` must be sorted.
-    private mutating func checkSequencesAreUnique() throws(DecodeError) {
+    private mutating func checkRotatedSequencesAreUnique() throws(DecodeError) {
         rotatedSequences.sort()
         var position = 0
         for (index, sequence) in rotatedSequences.enumerated() {
@@ -101,20 +111,22 @@ package struct SnapshotDecoder: Sendable {
         }
     }
 
-    private mutating func read(
+    /// Checks that a section is in order, and decodes it.
+    private mutating func readSection(
         _ tag: SnapshotSection,
         _ body: ByteReader
     ) throws(DecodeError) {
-        guard digest == nil, tag >= stage else { throw .invalid("a section out of order") }
+        guard digest == nil, tag >= lastSection else { throw .invalid("a section out of order") }
+        // The header must come first, and only once.
         guard (tag == .header) == (machine == nil) else {
             throw .invalid("missing or duplicate header")
         }
-        stage = tag
+        lastSection = tag
         var body = body
         switch tag {
         case .header: try readHeader(&body)
         case .records: while !body.isAtEnd { try readRecord(&body) }
-        case .free: while !body.isAtEnd { try readFree(&body) }
+        case .free: while !body.isAtEnd { try readFreeRecordNumber(&body) }
         case .timers: while !body.isAtEnd { try readTimers(&body) }
         case .events:
             while !body.isAtEnd {
@@ -127,11 +139,12 @@ package struct SnapshotDecoder: Sendable {
         }
     }
 
+    /// Reads the header, and creates a state machine that has no records yet.
     private mutating func readHeader(_ body: inout ByteReader) throws(DecodeError) {
-        let level = try readLevel(&body)
+        let clusterLevel = try readClusterLevel(&body)
         let low = try body.readUInt64()
         let seed = HashSeed(low: low, high: try body.readUInt64())
-        var machine = SessionMachine(seed: seed, level: level)
+        var machine = SessionMachine(seed: seed, level: clusterLevel)
         machine.time = try body.readTime()
         machine.nextSequence = try body.readVarint()
         // A real counter never reaches 2^63. Rejecting larger values prevents a later overflow.
@@ -144,22 +157,24 @@ package struct SnapshotDecoder: Sendable {
         announcedRecordCount = try body.readCount(limit: Limits.recordSlots)
         let wheelTime = try body.readTime()
         guard wheelTime <= machine.time else { throw .invalid("timer wheel ahead of machine time") }
-        let pendingLevel = try body.readCount(limit: TimerWheel.levels - 1)
+        let pendingWheelLevel = try body.readCount(limit: TimerWheel.levels - 1)
         try machine.records.withWheel { (wheel) throws(DecodeError) in
-            try wheel.restorePosition(current: wheelTime, pendingLevel: pendingLevel)
+            try wheel.restorePosition(current: wheelTime, pendingLevel: pendingWheelLevel)
         }
-        // Stored as the record number plus one; 0 if no sweep is running.
+        // After a policy has changed, a sweep applies it to all sessions. This is the number of the
+        // sweep's next record, plus one; 0 if no sweep is running.
         let sweep = try body.readCount(limit: announcedRecordCount + 1)
         machine.sweep = sweep == 0 ? nil : RecordID(sweep - 1)
         let lastEventID = try body.readEventID()
         machine.events = try EventLog(lastID: lastEventID, lastDroppedID: try body.readEventID())
         machine.policies = try PolicyTable(from: &body)
-        if level > .first { machine.users = try UserTable(from: &body) }
+        if clusterLevel > .first { machine.users = try UserTable(from: &body) }
         try body.expectEnd()
         self.machine = machine
     }
 
-    private func readLevel(_ body: inout ByteReader) throws(DecodeError) -> ClusterLevel {
+    /// Reads the format version and the cluster level. The first version stores no level.
+    private func readClusterLevel(_ body: inout ByteReader) throws(DecodeError) -> ClusterLevel {
         let version = try body.readUInt8()
         guard version != SnapshotFormat.firstVersion else { return .first }
         guard version == SnapshotFormat.version else { throw .unknownTag(version) }
@@ -171,6 +186,7 @@ package struct SnapshotDecoder: Sendable {
         return level
     }
 
+    /// Reads the next record. A length of 0 marks a free record number.
     private mutating func readRecord(_ body: inout ByteReader) throws(DecodeError) {
         guard recordStates.count < announcedRecordCount else {
             throw .invalid("more records than announced")
@@ -193,12 +209,12 @@ package struct SnapshotDecoder: Sendable {
         recordStates.append(.used)
         let sequence = try machine?.restore(record, payload: Array(bytes), deadline: deadline)
         if let sequence { decodedSessions.append((sequence, record)) }
-        if bytes.first == RecordKind.tombstone.rawValue { try recordRotation(of: record) }
+        if bytes.first == RecordKind.tombstone.rawValue { try collectRotation(of: record) }
     }
 
-    /// Records the sequence number of a rotated id, if `tombstone` links to a successor. The
-    /// successor's sequence number must have been issued.
-    private mutating func recordRotation(of tombstone: RecordID) throws(DecodeError) {
+    /// Collects the sequence number of a rotated id, if `tombstone` links to a successor. Throws if
+    /// the successor's sequence number was never issued.
+    private mutating func collectRotation(of tombstone: RecordID) throws(DecodeError) {
         guard let payload = machine?.records.payload(tombstone),
             let link = TombstoneView(payload: payload).link
         else { return }
@@ -208,7 +224,8 @@ package struct SnapshotDecoder: Sendable {
         rotatedSequences.append(link.rotatedSequence)
     }
 
-    private mutating func readFree(_ body: inout ByteReader) throws(DecodeError) {
+    /// Reads the next entry of the free list.
+    private mutating func readFreeRecordNumber(_ body: inout ByteReader) throws(DecodeError) {
         guard recordStates.count == announcedRecordCount else {
             throw .invalid("fewer records than announced")
         }
@@ -220,6 +237,7 @@ package struct SnapshotDecoder: Sendable {
         machine?.records.restoreFree(RecordID(id))
     }
 
+    /// Reads a run of timers of one wheel slot. A long list is split into several runs.
     private mutating func readTimers(_ body: inout ByteReader) throws(DecodeError) {
         let slot = try body.readCount(limit: TimerWheel.slotCount - 1)
         guard slot >= wheelSlot else { throw .invalid("wheel slots out of order") }
@@ -245,7 +263,8 @@ extension SessionMachine {
         self = try decoder.finish()
     }
 
-    /// Restores a record under the next number. Returns its sequence number if it is a session.
+    /// Appends a record; `record` must be the next number. Returns the sequence number of a
+    /// session, and `nil` for other records.
     fileprivate mutating func restore(
         _ record: RecordID,
         payload: [UInt8],
@@ -273,19 +292,20 @@ extension SessionMachine {
             guard payload.count <= Limits.sessionBytes || view.bytes <= Limits.sessionBytes else {
                 throw .tooLarge(view.bytes)
             }
-            try restoreHandle(of: record, payload, deadline)
+            try restoreSessionOrTombstone(of: record, payload, deadline)
             return view.sequence
         case .tombstone:
             guard SessionLayout.isWellFormedTombstone(payload), deadline != nil else {
                 throw .invalid("malformed tombstone")
             }
-            try restoreHandle(of: record, payload, deadline)
+            try restoreSessionOrTombstone(of: record, payload, deadline)
             tombstones += 1
             return nil
         }
     }
 
-    private mutating func restoreHandle(
+    /// Appends the record, and indexes it by its handle.
+    private mutating func restoreSessionOrTombstone(
         of record: RecordID,
         _ payload: [UInt8],
         _ deadline: MachineTime?

@@ -229,10 +229,11 @@ struct NodeRecovery {
             others: configuration.nodes.map(\.id).filter { $0 != localNode.id }
         )
         // The cluster is new if this process creates first snapshots with members, or if the node
-        // was restarted while it waited for the others. A mark of the first release does not count:
-        // the other nodes may have served clients with that release meanwhile.
-        let isStillWaiting = try BootstrapMark(directory: directory).isProofOfNewCluster
-        let isNewCluster = isStillWaiting || (isNew && !initialMembers.members.isEmpty)
+        // was restarted while it waited for the others. A mark without a version does not count:
+        // the others may have got all agreements, and may be serving clients with the oldest
+        // release. A new cluster would raise its level, and that would prevent a downgrade.
+        let isMarkedNew = try BootstrapMark(directory: directory).hasVersion
+        let isNewCluster = isMarkedNew || (isNew && !initialMembers.members.isEmpty)
         var replicas: [Replica] = []
         for group in contents.groups {
             var replica = try makeReplica(

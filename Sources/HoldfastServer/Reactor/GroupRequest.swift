@@ -1,5 +1,5 @@
 // Defines the requests that client connections send to Raft groups, and their replies. A request
-// may come from a connection on another reactor; then the reply is passed as bytes.
+// may come from a connection on another reactor; then that reactor gets a `GroupReply`.
 // `RequestTable` holds the requests that wait for a reply.
 
 import Commands

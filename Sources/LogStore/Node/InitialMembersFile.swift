@@ -4,8 +4,9 @@
 //
 // Format: `Membership.encoded` | CRC-32C:4
 //
-// The file is written once, at the first startup or by a restore. Do not recreate it once a group
-// has a snapshot or is repairing: the configuration may no longer list the initial members.
+// The file is written once, at the first startup or when a backup is restored. Callers must not
+// recreate it once a group has or had a snapshot: the configuration file may no longer list the
+// initial members.
 
 import Bytes
 import Glibc
