@@ -21,7 +21,9 @@ struct CheckHistory: ParsableCommand {
     var file: String
 
     @Option(help: "Milliseconds by which the clocks of nodes and clients may differ.")
-    var spread: UInt64 = 250
+    var spread = Self.defaultSpread
+
+    private static let defaultSpread: UInt64 = 250
 
     func run() throws {
         let result: Result
@@ -42,11 +44,10 @@ struct CheckHistory: ParsableCommand {
             let line = try decoder.decode(Line.self, from: text)
             objects[line.object, default: []].append(line)
         }
-        let clocks = ClockBounds(spread: spread * 1_000_000)
         var result = Result()
         for (name, lines) in objects.sorted(by: { $0.key < $1.key }) {
             result.objects += 1
-            for verdict in try Line.check(lines, clocks) {
+            for verdict in try verdicts(of: lines) {
                 switch verdict {
                 case .valid: break
                 case .broken(let reason): result.broken.append("\(name): \(reason)")
@@ -55,6 +56,15 @@ struct CheckHistory: ParsableCommand {
             }
         }
         return result
+    }
+
+    /// Checks the lines of one object. A wide spread allows so many states that the search may give
+    /// up. Then the default spread is tried: an order that it allows, a wider one allows too.
+    private func verdicts(of lines: [Line]) throws -> [Verdict] {
+        let verdicts = try Line.check(lines, ClockBounds(spread: spread * 1_000_000))
+        guard spread > Self.defaultSpread, verdicts.contains(.undecided) else { return verdicts }
+        let strict = try Line.check(lines, ClockBounds(spread: Self.defaultSpread * 1_000_000))
+        return zip(verdicts, strict).map { $0 == .undecided && $1 == .valid ? .valid : $0 }
     }
 
     private struct Result: Encodable {
