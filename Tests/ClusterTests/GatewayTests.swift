@@ -101,22 +101,31 @@ struct ProxyTests {
 
     @Test("nginx admits users who are logged in, and nobody else")
     func nginx() async throws {
-        try await check(start: Self.nginx, nobody: "-")
+        try await check(start: Self.nginx, noSubject: "-")
     }
 
     @Test("Caddy does the same")
     func caddy() async throws {
-        try await check(start: Self.caddy, nobody: "")
+        try await check(start: Self.caddy, noSubject: "")
     }
 
     private func check(
         start: (TestCluster) throws -> Proxy,
-        nobody: String
+        noSubject: String
     ) async throws {
         let settings = ["gateway: {trusted-proxies: [127.0.0.1]}"]
         try await TestCluster.withClient(settings: settings) { cluster, client in
             let proxy = try start(cluster)
             defer { proxy.process.end(by: SIGKILL) }
+            // On a busy machine, any check can time out with 503.
+            func verdict(_ headers: [String]) async throws -> (status: Int, text: String) {
+                var reply = (status: 0, text: "")
+                try await cluster.wait {
+                    reply = try proxy.get("/", headers)
+                    return reply.status != 503
+                }
+                return reply
+            }
             let login = try await client.sessions.create(for: "ann lee")
             let cookie = "Cookie: theme=dark; __Host-session=\(login.token.rawValue)"
             let log = cluster.directory + "/proxy.log"
@@ -125,24 +134,30 @@ struct ProxyTests {
             }
             let forged = "X-Session-Subject: root"
             for headers in [[cookie], [cookie, forged]] {
-                #expect(try proxy.get("/", headers).text.hasSuffix("application of ann%20lee\n"))
+                #expect(try await verdict(headers).text.hasSuffix("application of ann%20lee\n"))
             }
-            #expect(try proxy.get("/login", [forged]).text.hasSuffix("application of \(nobody)\n"))
+            let loginPage = try proxy.get("/login", [forged]).text
+            #expect(loginPage.hasSuffix("application of \(noSubject)\n"))
             for headers in [[], [forged], ["Cookie: __Host-session=\(login.token.rawValue)x"]] {
-                #expect(try proxy.get("/", headers).status == 302)
+                #expect(try await verdict(headers).status == 302)
             }
             // The proxy can ask any node, but that node needs a quorum.
             try cluster.crash("n1")
-            try await cluster.wait { try proxy.get("/", [cookie]).status == 200 }
+            #expect(try await verdict([cookie]).status == 200)
             _ = try await client.sessions.revoke(login.token)
-            try await cluster.wait { try proxy.get("/", [cookie]).status == 302 }
+            #expect(try await verdict([cookie]).status == 302)
             let other = try await client.sessions.create(for: "bob")
             let second = "Cookie: __Host-session=\(other.token.rawValue)"
-            try await cluster.wait { try proxy.get("/", [second]).status == 200 }
+            #expect(try await verdict([second]).status == 200)
             try cluster.crash("n2")
             // It must not redirect to the login: that would log everybody out.
             try await cluster.wait { try proxy.get("/", [second]).status == 503 }
             for _ in 0..<5 { #expect(try proxy.get("/", [second]).status == 503) }
+            // The same holds if the last node is too slow for the proxy, or gone.
+            try cluster.freeze("n3")
+            #expect(try proxy.get("/", [second]).status == 503)
+            try cluster.crash("n3")
+            #expect(try proxy.get("/", [second]).status == 503)
         }
     }
 }
