@@ -27,20 +27,7 @@ func clearScreen() { _ = writeOutput("\u{1b}[H\u{1b}[2J") }
 private func writeOutput(_ text: String) -> CInt {
     // Otherwise a closed pipe would kill the process.
     signal(SIGPIPE, SIG_IGN)
-    var rest = Array(text.utf8)[...]
-    while !rest.isEmpty {
-        let count = rest.withUnsafeBytes { write(STDOUT_FILENO, $0.baseAddress, $0.count) }
-        if count >= 0 {
-            rest = rest.dropFirst(count)
-        } else if errno == EAGAIN {
-            // Another process that shares the output has made it non-blocking.
-            var output = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
-            _ = poll(&output, 1, -1)
-        } else if errno != EINTR {
-            return errno
-        }
-    }
-    return 0
+    return writeAll(Array(text.utf8)[...], to: STDOUT_FILENO)
 }
 
 /// Prints an error or a notice to standard error.

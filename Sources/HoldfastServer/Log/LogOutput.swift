@@ -134,20 +134,7 @@ package final class LogOutput: TextOutputStream, Sendable {
 
     /// Returns `false` if the line was not written completely.
     private func writeNow(_ line: String) -> Bool {
-        var rest = Array(line.utf8)[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
-            if count > 0 {
-                rest.removeFirst(count)
-            } else if errno == EAGAIN {
-                // Another process has made the file non-blocking for all that share it.
-                var descriptor = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
-                poll(&descriptor, 1, -1)
-            } else if errno != EINTR {
-                return false
-            }
-        }
-        return true
+        writeAll(Array(line.utf8)[...], to: file) == 0
     }
 }
 

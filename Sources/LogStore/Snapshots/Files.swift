@@ -93,14 +93,9 @@ func removeFile(_ path: String) throws(LogStoreError) {
 extension ArraySlice<UInt8> {
     /// Writes all bytes to the open file at `path`.
     func write(to descriptor: CInt, of path: String) throws(LogStoreError) {
-        var rest = self
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes {
-                Glibc.write(descriptor, $0.baseAddress, $0.count)
-            }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else { throw .systemError("write of \(path)") }
-            rest = rest.dropFirst(count)
+        let code = writeAll(self, to: descriptor)
+        guard code == 0 else {
+            throw .io(call: "write of \(path)", reason: String(cString: strerror(code)))
         }
     }
 }
