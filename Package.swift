@@ -292,7 +292,7 @@ let package = Package(
         // Helpers shared by test targets; no product depends on them.
         .target(
             name: "TestKit",
-            dependencies: ["RaftCore"],
+            dependencies: ["RaftCore", .product(name: "Logging", package: "swift-log")],
             path: "Tests/TestKit",
             swiftSettings: settings
         ),
@@ -355,7 +355,7 @@ let package = Package(
         .testTarget(
             name: "HoldfastHummingbirdTests",
             dependencies: [
-                "HoldfastClient", "HoldfastHummingbird", "HoldfastTesting",
+                "HoldfastClient", "HoldfastHummingbird", "HoldfastTesting", "TestKit",
                 .product(name: "Hummingbird", package: "hummingbird"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -453,7 +453,8 @@ if Context.environment["HOLDFAST_PURE"] == "1" {
     package.targets.removeAll { !pure.contains($0.name) }
     package.dependencies.removeAll { dependency in
         guard case .sourceControl(_, let location, _) = dependency.kind else { return false }
-        return !["swift-nio.git", "swift-argument-parser.git"].contains { location.hasSuffix($0) }
+        let needed = ["swift-argument-parser.git", "swift-log.git", "swift-nio.git"]
+        return !needed.contains { location.hasSuffix($0) }
     }
 }
 

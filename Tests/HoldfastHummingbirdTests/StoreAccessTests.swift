@@ -3,8 +3,7 @@
 import HoldfastClient
 import HoldfastTesting
 import Hummingbird
-import Logging
-import Synchronization
+import TestKit
 import Testing
 
 @testable import HoldfastHummingbird
@@ -38,18 +37,19 @@ struct StoreAccessTests {
 
     @Test("the cause of a 503 is logged at most once in ten seconds, and a cancellation never")
     func warnings() async {
-        let log = RecordedWarnings()
-        let logger = Logger(label: "test") { _ in RecordedWarnings.Handler(warnings: log) }
-        let access = StoreAccess(InMemoryHoldfast().client, deadline: .seconds(3), logger: logger)
+        let log = RecordedLog()
+        let client = InMemoryHoldfast().client
+        let access = StoreAccess(client, deadline: .seconds(3), logger: log.logger)
         let failure = HoldfastError(.deadlineExceeded, outcome: .notDone, message: "WRONGPASS")
         for error in [HoldfastError(.cancelled, outcome: .notDone, message: ""), failure] {
             try? await access.perform { _ -> Void in throw error }
         }
-        #expect(log.errors == [failure.description])
+        #expect(log.all(with: "error=").count == 1)
+        #expect(log.all(with: "error=\(failure)").count == 1)
         access.logFailure(failure, at: start + .seconds(9))
-        #expect(log.errors.count == 1)
+        #expect(log.all(with: "error=").count == 1)
         access.logFailure(failure, at: ContinuousClock.now + .seconds(10))
-        #expect(log.errors.count == 2)
+        #expect(log.all(with: "error=").count == 2)
     }
 
     @Test("an old timeout is ignored, and a shorter deadline is kept")
@@ -86,28 +86,5 @@ struct StoreAccessTests {
             }
         }
         try await access.perform { deadline in #expect(deadline == .milliseconds(700)) }
-    }
-}
-
-/// Records the `error` metadata of each warning.
-private final class RecordedWarnings: Sendable {
-    private let recorded = Mutex<[String]>([])
-
-    var errors: [String] { recorded.withLock { $0 } }
-
-    struct Handler: LogHandler {
-        let warnings: RecordedWarnings
-        var metadata: Logger.Metadata = [:]
-        var logLevel = Logger.Level.warning
-
-        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-            get { metadata[key] }
-            set { metadata[key] = newValue }
-        }
-
-        func log(event: LogEvent) {
-            let error = event.metadata?["error"]?.description ?? ""
-            warnings.recorded.withLock { $0.append(error) }
-        }
     }
 }

@@ -1,5 +1,5 @@
 // A node without threads: its reactors only run turns when a test calls them. With one client
-// connection, and a record of the log messages.
+// connection.
 
 import ClusterConfig
 import Commands
@@ -13,7 +13,7 @@ import NIOEmbedded
 import RaftCore
 import Replica
 import Sealing
-import Synchronization
+import TestKit
 import Testing
 
 @testable import HoldfastServer
@@ -116,35 +116,6 @@ final class Bench {
             text += String(buffer: bytes)
         }
         return text
-    }
-}
-
-/// Records log messages, one line for each with its metadata.
-final class RecordedLog: Sendable {
-    private let lines = Mutex<[String]>([])
-
-    var logger: Logger { Logger(label: "test") { _ in Handler(log: self) } }
-
-    func all(with words: String) -> [String] {
-        lines.withLock { $0.filter { $0.contains(words) } }
-    }
-
-    private struct Handler: LogHandler {
-        let log: RecordedLog
-        var metadata: Logger.Metadata = [:]
-        var logLevel = Logger.Level.trace
-
-        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-            get { metadata[key] }
-            set { metadata[key] = newValue }
-        }
-
-        func log(event: LogEvent) {
-            let more = (event.metadata ?? [:]).map { "\($0)=\($1)" }.sorted()
-            log.lines.withLock {
-                $0.append("\(event.message) \(more.joined(separator: " "))")
-            }
-        }
     }
 }
 

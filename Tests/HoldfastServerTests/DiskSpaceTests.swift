@@ -4,6 +4,7 @@ import Foundation
 import NIOCore
 import Replica
 import Synchronization
+import TestKit
 import Testing
 
 @testable import ClusterConfig

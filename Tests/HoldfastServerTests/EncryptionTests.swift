@@ -5,6 +5,7 @@ import Foundation
 import NIOCore
 import NIOEmbedded
 import Sealing
+import TestKit
 import Testing
 
 @testable import Links

@@ -3,6 +3,7 @@
 import ClusterConfig
 import Foundation
 import Sealing
+import TestKit
 import Testing
 
 @testable import HoldfastServer

@@ -9,6 +9,7 @@ import RaftCore
 import Replica
 import Sealing
 import SessionMachine
+import TestKit
 import Testing
 
 @testable import HoldfastServer

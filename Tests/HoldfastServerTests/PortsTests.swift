@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import RaftCore
 import Synchronization
+import TestKit
 import Testing
 
 @testable import HoldfastServer

@@ -2,6 +2,7 @@
 
 import RaftCore
 import Replica
+import TestKit
 import Testing
 
 @testable import HoldfastServer
