@@ -39,7 +39,7 @@ struct GrowthTests {
             if name == "n4" { try await change(cluster, ["add", "--node", name, "--learner"]) }
             try await change(cluster, ["add", "--node", name])
         }
-        let view = await MembershipView.fetch(cluster.grown)
+        let view = try await membership(of: cluster)
         for node in cluster.grown.nodes {
             #expect(view.roles(of: node.id) == [MemberRole](repeating: .voter, count: 6))
         }
@@ -62,7 +62,7 @@ struct GrowthTests {
         let (code, text) = try cluster.members(["list"])
         #expect(code == 0)
         #expect(text.contains("removed"), "\(text)")
-        let view = await MembershipView.fetch(cluster.grown)
+        let view = try await membership(of: cluster)
         #expect(view.isRemoved(NodeID(1)))
         #expect(view.roles(of: NodeID(2)).isEmpty)
         // A used id cannot be used again.
@@ -125,7 +125,7 @@ struct GrowthTests {
         try await TestCluster.with(nodeCount: 1, spareCount: 1) { cluster in
             try await cluster.startJoining("n2")
             try await change(cluster, ["add", "--node", "n2", "--learner"])
-            let view = await MembershipView.fetch(cluster.grown)
+            let view = try await membership(of: cluster)
             #expect(view.roles(of: NodeID(2)) == [MemberRole](repeating: .learner, count: 6))
             // It is not needed for a quorum.
             try cluster.crash("n2")
@@ -134,7 +134,7 @@ struct GrowthTests {
             #expect(client.line() == "+OK")
             try await cluster.startJoining("n2")
             try await change(cluster, ["add", "--node", "n2"])
-            let after = await MembershipView.fetch(cluster.grown)
+            let after = try await membership(of: cluster)
             #expect(after.roles(of: NodeID(2)) == [MemberRole](repeating: .voter, count: 6))
             // Six groups changed, but the trail contains each change once.
             let trail = cluster.directory + "/audit.log"
@@ -175,9 +175,21 @@ struct GrowthTests {
             let alone = try cluster.configuration(ofAlone: "n4")
             try await cluster.startJoining("n4", knowing: alone)
             try await change(cluster, ["add", "--node", "n4"])
-            let view = await MembershipView.fetch(cluster.grown)
+            let view = try await membership(of: cluster)
             #expect(view.roles(of: NodeID(4)) == [MemberRole](repeating: .voter, count: 6))
         }
+    }
+
+    /// Returns the members, as soon as a leader of every group reports them. A group has no report
+    /// during an election, or if its leader stalls for a second.
+    private func membership(of cluster: TestCluster) async throws -> MembershipView {
+        var view = await MembershipView.fetch(cluster.grown)
+        try await cluster.wait(or: "a group has no leader that answers: \(view.problems)") {
+            if view.groups.allSatisfy({ $0 != nil }) { return true }
+            view = await MembershipView.fetch(cluster.grown)
+            return false
+        }
+        return view
     }
 
     private func change(_ cluster: TestCluster, _ words: [String]) async throws {

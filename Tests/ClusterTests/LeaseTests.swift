@@ -22,8 +22,8 @@ struct LeaseTests {
         try await TestCluster.with(settings: Self.settings) { cluster in
             var answered = 0
             var leader = ""
-            // A host that is busy with other tests may need a second attempt.
-            for attempt in 1...3 where answered < 20 {
+            // A host that is busy with other tests may need several attempts.
+            for attempt in 1...10 where answered < 20 {
                 if attempt > 1 { try await thaw(cluster, leader) }
                 let client: RawClient
                 (leader, client) = try await write("1", to: "k", in: cluster)

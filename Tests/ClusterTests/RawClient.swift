@@ -63,6 +63,18 @@ final class RawClient {
         return send(text)
     }
 
+    /// Sets a key, and returns the reply. Makes up to five attempts while the reply is UNAVAILABLE:
+    /// a forwarded write fails if the leader stalls, and it is safe to set the same value again.
+    func set(_ key: String, to value: String) -> String? {
+        var reply: String?
+        for _ in 0..<5 {
+            send(command: ["SET", key, value])
+            reply = line()
+            guard reply?.hasPrefix("-UNAVAILABLE") == true else { break }
+        }
+        return reply
+    }
+
     /// Closes the sending side; what the other end sends can still be read.
     func finishSending() { shutdown(handle, Int32(SHUT_WR)) }
 

@@ -138,10 +138,14 @@ struct RepairTests {
             }
             // Several times as long as an election takes.
             for _ in 0..<40 {
-                let status = await ClusterStatus.fetch(cluster.configuration)
-                let silent = status.nodes.compactMap(\.problem)
-                #expect(status.nodes.map(\.repairing) == [0, 6, 6], "\(silent)")
-                for group in 0..<status.groupCount { #expect(status.leader(of: group) == nil) }
+                try await cluster.wait(or: "a node does not answer") {
+                    let status = await ClusterStatus.fetch(cluster.configuration)
+                    for group in 0..<status.groupCount { #expect(status.leader(of: group) == nil) }
+                    // A node that stalls for a second is listed without its state.
+                    guard status.nodes.allSatisfy({ $0.problem == nil }) else { return false }
+                    #expect(status.nodes.map(\.repairing) == [0, 6, 6])
+                    return true
+                }
                 try await Task.sleep(for: .milliseconds(100))
             }
         }

@@ -416,8 +416,8 @@ final class TestCluster {
     func write(_ keys: Range<Int>, followedBy filling: String = "") throws {
         let client = try RawClient(port: port(of: "n1"))
         for number in keys {
-            client.send(command: ["SET", "key-\(number)", "\(number)" + filling])
-            #expect(client.line() == "+OK")
+            let reply = client.set("key-\(number)", to: "\(number)" + filling)
+            try #require(reply == "+OK", "key-\(number)")
         }
     }
 

@@ -29,7 +29,7 @@ struct UserTests {
     func roles() async throws {
         try await TestCluster.with { cluster in
             let before = try RawClient(port: cluster.port(of: "n2"))
-            #expect(Self.ask(before, ["SET", "a", "1"]) == "+OK")
+            #expect(before.set("a", to: "1") == "+OK")
             let unchecked = try RawClient(port: cluster.port(of: "n2"))
             #expect(Self.ask(unchecked, ["AUTH", "app", "any password"]) == "+OK")
             let app = try Self.add("app", "app", cluster)
@@ -48,7 +48,7 @@ struct UserTests {
                 #expect(Self.ask(client, ["AUTH", "app", app]) == "+OK")
                 #expect(Self.ask(client, ["ACL", "WHOAMI"]) == "$3" && client.line() == "app")
                 // Most keys are led by other nodes.
-                for key in 0..<12 { #expect(Self.ask(client, ["SET", "\(key)", "1"]) == "+OK") }
+                for key in 0..<12 { #expect(client.set("\(key)", to: "1") == "+OK") }
                 let other = try RawClient(port: cluster.port(of: name))
                 #expect(Self.ask(other, ["AUTH", "check", check]) == "+OK")
                 #expect(
