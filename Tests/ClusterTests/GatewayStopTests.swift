@@ -31,7 +31,6 @@ struct GatewayStopTests {
                 return statuses
             }
             #expect(try cluster.terminate("n1") == 0)
-            // A reply that takes too long is a 503, too; but not twenty in a row.
             // On a busy machine a reply may take too long, which is a 503, too, but not five times.
             #expect(await asking.value.suffix(5).contains("200"))
         }

@@ -216,12 +216,13 @@ package struct HoldfastNode: Service {
     private func stop(_ watch: Task<Void, Never>, _ reporter: Task<Void, Never>) async {
         http.stop()
         context.logger.notice("stopping: transferring leadership")
-        for listener in listeners { listener.close(promise: nil) }
         await reporter.value
         await EventReporter(context: context, reactors: reactors).sendRemaining()
         await transferLeaderships()
         // Close the port so that proxies fail over immediately. A 503 would reach their users.
         http.close()
+        // Not before the HTTP port: the gateway connects to the cluster port for its checks.
+        for listener in listeners { listener.close(promise: nil) }
         await finishRequests()
         // Wait for the cancelled watchers: they must not use a stopped reactor.
         await watch.value
