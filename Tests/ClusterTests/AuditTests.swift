@@ -114,12 +114,22 @@ struct AuditTests {
                 _ = try cluster.holdfast(follow + [file])
                 return try String(contentsOfFile: file, encoding: .utf8)
             }
-            // Only nodes may report who requested a change. (This report is empty.)
-            let client = try RawClient(port: cluster.clusterPort(of: "n1"))
-            client.send(command: ["AUTH", "root", "correct horse battery"])
-            #expect(client.line() == "+OK")
-            client.send(command: ["HOLDFAST", "LOG", "RAA"])
-            #expect(client.line()?.hasPrefix("-NOPERM") == true)
+            try refuseRequestsOfNodes(cluster)
+        }
+    }
+
+    /// Tests that even an operator cannot forge or bypass an event.
+    private func refuseRequestsOfNodes(_ cluster: TestCluster) throws {
+        // Only nodes may report who requested a change. (This report is empty.)
+        let client = try RawClient(port: cluster.clusterPort(of: "n1"))
+        client.send(command: ["AUTH", "root", "correct horse battery"])
+        #expect(client.line() == "+OK")
+        client.send(command: ["HOLDFAST", "LOG", "RAA"])
+        #expect(client.line()?.hasPrefix("-NOPERM") == true)
+        // A change of the second group alone would leave no event.
+        for change in [["SET", "web", "REVISION", "5"], ["END", "default"]] {
+            client.send(command: ["HOLDFAST", "POLICY"] + change + ["SLOT", "16383"])
+            #expect(client.line()?.hasPrefix("-NOPERM only nodes may change") == true)
         }
     }
 

@@ -54,8 +54,13 @@ extension ClientConnection {
             refusedAddress = address
             return Self.loginRequiredError
         }
-        if user.role.allows(request.access) { return nil }
+        let isAllowed = user.role.allows(request.access)
+        if isAllowed, !request.changesPolicyOfOneGroup { return nil }
         reactor.node.recordDenial(.commandRefused, by: user.name, from: address)
+        // Only group 0 records audit events, so a change of another group alone would leave none.
+        if isAllowed {
+            return "NOPERM only nodes may change a policy in one group; leave SLOT out"
+        }
         let name = String(decoding: user.name, as: UTF8.self)
         let command = CommandTable.names[request.command]
         return "NOPERM User \(name) has no permissions to run the '\(command)' command"
@@ -105,6 +110,16 @@ extension ClientConnection.Received {
     fileprivate var changesUsers: Bool {
         guard case .keyed(let keyed) = operation else { return false }
         return if case .write(.audited(.user, by: _), _) = keyed.action { true } else { false }
+    }
+
+    /// Whether the request is `HOLDFAST POLICY SET` or `END` with `SLOT`, as nodes forward it.
+    fileprivate var changesPolicyOfOneGroup: Bool {
+        guard case .keyed(let keyed) = operation, case .write(let change, _) = keyed.action
+        else { return false }
+        switch change {
+        case .setPolicy, .endPolicy: return true
+        default: return false
+        }
     }
 
     /// Whether the request must wait while the list of users may be outdated. Most commands that
