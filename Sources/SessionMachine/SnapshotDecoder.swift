@@ -11,7 +11,7 @@
 // The bytes come from a disk or a peer, and an inconsistent state machine would trap later. So
 // besides the checksum of each section, the decoder checks that:
 // - records are well formed, and their keys, handles and sequence numbers are unique
-// - each record number that was read is either used or free
+// - each record number that the header announces is either used or free
 // - each session's deadline is the one that its timeouts imply
 // - each timer is in a wheel slot that fits its deadline
 // - the state digest matches
@@ -69,6 +69,9 @@ package struct SnapshotDecoder: Sendable {
     package consuming func finish() throws(DecodeError) -> SessionMachine {
         guard buffer.isEmpty else { throw .truncated }
         guard let digest, var machine else { throw .truncated }
+        guard recordStates.count == announcedRecordCount else {
+            throw .invalid("fewer records than announced")
+        }
         // Each record with a deadline must have a timer.
         let deadlineCount = (0..<machine.records.slots).count { index in
             machine.records.deadline(RecordID(index)) != nil

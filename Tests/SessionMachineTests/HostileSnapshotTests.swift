@@ -251,6 +251,19 @@ struct HostileSnapshotTests {
         #expect(Self.decode(Section(tag: 0, body: []).framed) == nil)
     }
 
+    @Test("fewer records than announced are an error, even if the free list is empty")
+    func missingRecords() throws {
+        var machine = SessionMachine.fresh()
+        _ = machine.apply(.set(SetValue(key: key("a"), value: bytes("1"))))
+        var sections = try Section.split(machine.encodedSnapshot())
+        #expect(sections[2].body.isEmpty)
+        sections[1].body = []
+        let snapshot = sections.flatMap(\.framed)
+        #expect(throws: DecodeError.invalid("fewer records than announced")) {
+            try SessionMachine(snapshot: snapshot)
+        }
+    }
+
     @Test("a timer listed twice, in one list or two, is an error")
     func doubledTimer() throws {
         var machine = SessionMachine.fresh()
