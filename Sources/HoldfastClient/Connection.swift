@@ -75,7 +75,12 @@ final class Connection: Sendable {
                     try pipeline.addHandler(core.value)
                 }
             }
-            .whenFailure { error in core.value.close("cannot connect: \(error)") }
+            .whenFailure { error in core.value.close(Self.closeReason(for: error)) }
+    }
+
+    /// Describes a failure of `open`. A password file fails before the client tries to connect.
+    static func closeReason(for error: any Error) -> String {
+        error is PasswordFileError ? "\(error)" : "cannot connect: \(error)"
     }
 
     private func connect(

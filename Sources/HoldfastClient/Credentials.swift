@@ -1,7 +1,7 @@
 // The user and password that the client sends on each connection.
 
 import Bytes
-import FoundationEssentials
+import Glibc
 import NIOCore
 import NIOPosix
 
@@ -30,8 +30,8 @@ extension HoldfastClient {
         /// Creates credentials that read the password from a file, such as a mounted secret.
         ///
         /// The password is the first line, without trailing spaces and tabs. The file is UTF-8, or
-        /// UTF-16 with a byte order mark. The client reads the file for each new connection, so you
-        /// can change the password while the program runs.
+        /// UTF-16 with a byte order mark, and has at most 4,096 bytes. The client reads the file
+        /// for each new connection, so you can change the password while the program runs.
         ///
         /// - Parameters:
         ///   - user: The user's name.
@@ -55,27 +55,56 @@ extension HoldfastClient {
                 return loop.makeSucceededFuture(["HELLO", "3", "AUTH", user, password])
             case .file(let path):
                 return NIOThreadPool.singleton.runIfActive(eventLoop: loop) {
-                    let password = try Self.readPassword(path)
+                    let password = try PasswordFile(path: path).password()
                     return ["HELLO", "3", "AUTH", user, password]
                 }
-            }
-        }
-
-        /// Returns the first line of a file, decoded as the `holdfast` command decodes it.
-        private static func readPassword(_ path: String) throws -> String {
-            do {
-                let data = try Data(contentsOf: URL(fileURLWithPath: path))
-                let text = try UserText.string([UInt8](data))
-                return String(text.prefix { !$0.isNewline })
-            } catch {
-                throw PasswordFileError(
-                    description: "the password file \(path) cannot be read: \(error)"
-                )
             }
         }
     }
 }
 
-private struct PasswordFileError: Error, CustomStringConvertible {
+/// A file with a password in its first line.
+private struct PasswordFile {
+    /// Maximum size of the file, as in the `holdfast` command. The path may name an endless device.
+    private static let bytesMax = 4_096
+
+    let path: String
+
+    /// Returns the first line, decoded as the `holdfast` command decodes it.
+    func password() throws -> String {
+        let bytes = try contents()
+        do {
+            let text = try UserText.string(bytes)
+            return String(text.prefix { !$0.isNewline })
+        } catch {
+            throw failure("\(error)")
+        }
+    }
+
+    private func contents() throws -> [UInt8] {
+        let file = open(path, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { throw systemFailure(errno) }
+        defer { close(file) }
+        var bytes: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: Self.bytesMax)
+        while bytes.count <= Self.bytesMax {
+            let count = Glibc.read(file, &chunk, Self.bytesMax)
+            guard count >= 0 else { throw systemFailure(errno) }
+            guard count > 0 else { return bytes }
+            bytes += chunk[..<count]
+        }
+        throw failure("it is longer than \(Self.bytesMax) bytes. Store only the password in it")
+    }
+
+    private func systemFailure(_ code: Int32) -> PasswordFileError {
+        failure("\(String(cString: strerror(code))). Check its path and permissions")
+    }
+
+    private func failure(_ reason: String) -> PasswordFileError {
+        PasswordFileError(description: "the password file \(path) cannot be read: \(reason)")
+    }
+}
+
+struct PasswordFileError: Error, CustomStringConvertible {
     let description: String
 }

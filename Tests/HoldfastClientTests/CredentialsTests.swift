@@ -53,4 +53,19 @@ struct CredentialsTests {
             #expect(message.contains("line 1 is not UTF-8"))
         }
     }
+
+    @Test("a password file has at most 4,096 bytes, and its error does not blame the connection")
+    func sizeLimit() async throws {
+        let longest = [UInt8](repeating: 0x70, count: 4_096)
+        let found = try await password(inFile: longest)
+        #expect(found?.utf8.count == 4_096)
+        do {
+            _ = try await password(inFile: longest + [0x70])
+            Issue.record("no error was thrown")
+        } catch {
+            let reason = Connection.closeReason(for: error)
+            #expect(reason.hasPrefix("the password file"))
+            #expect(reason.contains("longer than 4096 bytes"))
+        }
+    }
 }
