@@ -40,6 +40,8 @@ package struct RequestBounds: Sendable {
     package static let defaultGraceSeconds: Int64 = 30
     /// Maximum grace period in seconds, as enforced by the state machine.
     package static let graceSecondsMax = Int64(Limits.rotationGrace.count / 1_000)
+    /// Minimum time in seconds for which the state machine remembers a revoked session.
+    package static let rememberSecondsMin = Int64(Limits.tombstoneFloor.count / 1_000)
     /// The default number of events per group in one reply.
     package static let eventsDefault = 100
     /// Maximum lease of a lock: ten minutes, enough for the work of any one request.

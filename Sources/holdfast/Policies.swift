@@ -1,6 +1,7 @@
 // Implements `holdfast policy`: rules for sessions in the whole cluster.
 
 public import ArgumentParser
+import Commands
 public import HoldfastClient
 
 struct PolicyCommand: AsyncParsableCommand {
@@ -204,7 +205,8 @@ extension Policy {
         ]
     }
 
-    fileprivate var explanation: [String] {
+    /// The policy's effects, with the durations that the server uses.
+    var explanation: [String] {
         let lines =
             ["A session with the policy '\(name)':"] + timeoutLines + rotationLines + bindingLines
         let level = assuranceLevel.map { "meets the limits of NIST SP 800-63B, AAL\($0)" }
@@ -229,7 +231,8 @@ extension Policy {
             lines.append("  is not created if its subject already has \(count)")
         }
         if let remember {
-            lines.append("  is remembered for \(Self.text(remember)) after it was ended")
+            let effective = max(remember, Duration.seconds(RequestBounds.rememberSecondsMin))
+            lines.append("  is remembered for \(Self.text(effective)) after it was ended")
         }
         return lines
     }
@@ -239,7 +242,10 @@ extension Policy {
         if let rotateAfter {
             lines.append("  should get a new id every \(Self.text(rotateAfter))")
         }
-        if let grace { lines.append("  accepts its previous id for at most \(Self.text(grace))") }
+        if let grace {
+            let effective = min(grace, Duration.seconds(RequestBounds.graceSecondsMax))
+            lines.append("  accepts its previous id for at most \(Self.text(effective))")
+        }
         if reuse == .end { lines.append("  ends if a previous id is used after that time") }
         return lines
     }
