@@ -1,6 +1,5 @@
 // Reloading certificates, and the errors of connections that cannot use TLS.
 
-import ClusterConfig
 import Foundation
 import NIOCore
 import NIOEmbedded
@@ -8,6 +7,7 @@ import Sealing
 import TestKit
 import Testing
 
+@testable import ClusterConfig
 @testable import Links
 
 @Suite("The encryption of connections")
@@ -61,5 +61,18 @@ struct EncryptionTests {
             _ = try Encryption(trusting: path).contexts()
         }
         #expect(error?.description.hasPrefix("cannot read \(path): No such file") == true)
+    }
+
+    @Test("a missing certificate or private key is reported as unreadable")
+    func missingOperatorFiles() throws {
+        let files = Transport.Files(certificate: path, privateKey: path + ".key")
+        defer { unlink(path) }
+        for missing in [files.certificate, files.privateKey] {
+            let error = #expect(throws: Encryption.Failure.self) {
+                _ = try OperatorCertificate(files, at: Date())
+            }
+            #expect(error?.description.hasPrefix("cannot read \(missing): No such file") == true)
+            try Data().write(to: URL(fileURLWithPath: path))
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 import ClusterConfig
 import Foundation
+import Glibc
 import NIOSSL
 import SwiftASN1
 import X509
@@ -15,6 +16,8 @@ struct OperatorCertificate {
     /// Loads the files. Throws if one cannot be read, the key does not match the certificate, or
     /// the certificate is not valid now.
     init(_ files: Transport.Files, at now: Date) throws(Encryption.Failure) {
+        try Encryption.checkReadable(files.certificate)
+        try Encryption.checkReadable(files.privateKey)
         let certificates: [NIOSSLCertificate]
         do {
             certificates = try NIOSSLCertificate.fromPEMFile(files.certificate)
@@ -71,6 +74,15 @@ struct OperatorCertificate {
             default: return false
             }
         }
+    }
+}
+
+extension Encryption {
+    /// Throws if a file is missing or unreadable. NIOSSL's errors do not always name that cause.
+    static func checkReadable(_ file: String) throws(Failure) {
+        guard access(file, R_OK) != 0 else { return }
+        let reason = String(cString: strerror(errno))
+        throw .init(description: "cannot read \(file): \(reason). Check its path and permissions")
     }
 }
 

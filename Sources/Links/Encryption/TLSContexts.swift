@@ -214,12 +214,7 @@ struct TLSContexts: Sendable {
             settings.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(file))
             return try NIOSSLContext(configuration: settings)
         } catch {
-            guard access(file, R_OK) == 0 else {
-                let reason = String(cString: strerror(errno))
-                throw .init(
-                    description: "cannot read \(file): \(reason). Check its path and permissions"
-                )
-            }
+            try Encryption.checkReadable(file)
             throw .init(description: "\(file) has no certificates in PEM form: \(error)")
         }
     }
