@@ -17,7 +17,8 @@ struct Status: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let status = await ClusterStatus.fetch(cluster.discover())
+        let knownCluster = await cluster.discover()
+        let status = await ClusterStatus.fetch(knownCluster).checkingClusterID(knownCluster.id)
         printOutput(json ? [status.json.encoded] : status.lines)
         let allGroupsHaveLeaders = (0..<status.groupCount).allSatisfy {
             status.leader(of: $0) != nil

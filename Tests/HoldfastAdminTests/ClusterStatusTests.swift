@@ -54,6 +54,23 @@ struct ClusterStatusTests {
         #expect(nodes.map(\.condition) == ["up", "up", "up"])
     }
 
+    @Test("a node of another cluster has a problem, and leads no group")
+    func otherCluster() {
+        let own = String(repeating: "0", count: 31) + "7"
+        let other = String(repeating: "f", count: 32)
+        let nodes = [
+            node(1, [leading], ["cluster_id:\(other)"]),
+            node(2, [following(applied: 90)], ["cluster_id:\(own)"]),
+            node(3, [following(applied: 90)]),
+        ]
+        let unchecked = ClusterStatus(nodes: nodes, groupCount: 1)
+        #expect(unchecked.checkingClusterID(nil).leader(of: 0)?.name == "n1")
+        let status = unchecked.checkingClusterID(ClusterID(high: 0, low: 7))
+        #expect(status.leader(of: 0) == nil)
+        #expect(status.nodes[0].condition.hasPrefix("belongs to cluster \(other), not to \(own)"))
+        #expect(status.nodes[1].condition == "up" && status.nodes[2].condition == "up")
+    }
+
     @Test("a cluster that is not ready has reasons")
     func notReadyReasons() {
         let alone = "role=candidate,term=5,leader=0,commit=90,applied=90,last=95,members=1/2/3"

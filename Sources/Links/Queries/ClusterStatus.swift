@@ -4,7 +4,8 @@
 
 import ClusterConfig
 import HoldfastWire
-import RaftCore
+import LogStore
+package import RaftCore
 
 /// The reports of all nodes, and the cluster state derived from them.
 package struct ClusterStatus: Sendable {
@@ -45,6 +46,24 @@ package struct ClusterStatus: Sendable {
             report.problem = "\(error)"
             return report
         }
+    }
+
+    /// Returns the status with a problem instead of the report of each node whose cluster id is not
+    /// `id`. A node of the first release reports no id, and keeps its report.
+    package func checkingClusterID(_ id: ClusterID?) -> ClusterStatus {
+        guard let expected = id?.text else { return self }
+        let checked = nodes.map { node -> NodeReport in
+            guard !node.clusterID.isEmpty, node.clusterID != expected else { return node }
+            var report = NodeReport()
+            report.name = node.name
+            report.id = node.id
+            report.address = node.address
+            report.problem =
+                "belongs to cluster \(node.clusterID), not to \(expected): "
+                + "check its address and 'cluster-id'"
+            return report
+        }
+        return ClusterStatus(nodes: checked, groupCount: groupCount)
     }
 
     /// Returns the node that claims to lead a group; if two do, the one with the higher term.
