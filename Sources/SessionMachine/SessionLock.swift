@@ -184,7 +184,7 @@ extension SessionLayout {
         let count = try reader.readCount(limit: Limits.lockQueueLength + 1)
         for _ in 0..<count {
             guard let request = RequestID(rawValue: try reader.readUInt64()) else {
-                throw .invalid("a lock holder is missing")
+                throw .invalid("a lock claim has request id 0")
             }
             lock.queue.append(SessionLock.Claim(request: request, until: try reader.readTime()))
         }

@@ -157,7 +157,7 @@ struct LockTests {
             }
         }
         #expect(throws: DecodeError.self) { try read { $0.writeVarint(.max) } }
-        #expect(throws: DecodeError.self) {
+        #expect(throws: DecodeError.invalid("a lock claim has request id 0")) {
             try read {
                 $0.writeVarint(1)
                 $0.write(UInt8(0))
