@@ -49,9 +49,9 @@ struct Checkpoints: Sendable {
     /// Records the state machine's digest after the entry at `next` was applied.
     mutating func record(_ digest: StateDigest) {
         let fingerprint = Fingerprint(index: next, value: digest.rawValue)
-        if history.count == Limits.checkpointsRemembered { history.removeFirst() }
+        if history.count == Limits.checkpointHistoryMax { history.removeFirst() }
         history.append(fingerprint)
-        if unreported.count == Limits.checkpointsRemembered { unreported.removeFirst() }
+        if unreported.count == Limits.checkpointHistoryMax { unreported.removeFirst() }
         unreported.append(fingerprint)
         next = LogIndex(next.rawValue + interval)
     }

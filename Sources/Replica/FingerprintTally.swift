@@ -77,10 +77,10 @@ struct FingerprintTally: Sendable {
     /// if a majority agrees, and every voter has reported or the checkpoint has timed out. Earlier
     /// checkpoints are dropped: the newer one detects any divergence that remains.
     ///
-    /// At most `Limits.checkpointsGathered` checkpoints stay pending. Older ones cannot wait for
+    /// At most `Limits.pendingCheckpointsMax` checkpoints stay pending. Older ones cannot wait for
     /// their timeout: they count as decided if a majority agrees, and are dropped otherwise.
     mutating func takeDecided(among membership: Membership, atTick tick: Int) -> Attestation? {
-        let excess = pending.count - Limits.checkpointsGathered
+        let excess = pending.count - Limits.pendingCheckpointsMax
         for offset in pending.indices.reversed() {
             let checkpoint = pending[offset]
             let hasAllReports = membership.members.allSatisfy { member in

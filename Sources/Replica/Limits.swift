@@ -1,50 +1,65 @@
 // The limits of one group's queues, digest comparisons and snapshots, each with its reason.
 
 package enum Limits {
+    // MARK: Waiting requests
+
     /// Maximum requests held while there is no leader; further requests get an overload error.
     /// Sized for an election, which takes about a second.
     package static let parkedRequestsMax = 65_536
-    /// An entry takes no further writes once its encoded commands reach this size. The remaining
-    /// writes go into later entries, so that no append delays the heartbeats behind it.
+    /// Maximum writes that are queued or proposed, but unanswered; further writes get an overload
+    /// error. Session touches are not counted: the leader refuses them when commits fall behind.
+    package static let pendingWritesMax = 262_144
+    /// A leader refuses new writes and session touches once its oldest proposal has waited a
+    /// quarter of the commit timeout (`Tuning.pendingTicks`). Accepted writes then finish in time
+    /// even if they arrive four times as fast as they commit.
+    static let backlogTimeoutDivisor = 4
+
+    // MARK: Log entries
+
+    /// An entry takes no further writes once its encoded commands reach this size, because a large
+    /// append delays the heartbeats behind it. The last write and the follow-ups can exceed it.
     package static let entryBytesMax = 256 * 1024
     /// Maximum client writes in one entry. Bounds the time to apply an entry.
     package static let entryCommandsMax = 4_096
-    /// Maximum sessions in one touch command, which restarts their idle timeouts; below the state
-    /// machine's own limit.
-    package static let touchesPerEntryMax = 8_192
+    /// Maximum follow-ups in one entry, duplicates included. A follow-up is what a session
+    /// validation needs logged: a touch, a misuse of the id, or the current time. Must not exceed
+    /// the state machine's `Limits.handlesPerTouch`.
+    package static let followUpsPerEntryMax = 8_192
     /// Maximum node-reported events in one entry; equal to the state machine's limit per command.
     static let eventsPerEntryMax = 64
-    /// Maximum writes that are queued or proposed, but unanswered. More get an overload error.
-    /// Touches do not count: `backlogTimeoutDivisor` and the per-connection request limit bound
-    /// them.
-    package static let pendingWritesMax = 262_144
-    /// A leader refuses new writes and session touches once its oldest proposal has waited for
-    /// `Tuning.pendingTicks / backlogTimeoutDivisor`. If writes arrive k times as fast as they
-    /// commit, the last accepted write waits k times that long. Up to k = 4, it does not time out.
-    static let backlogTimeoutDivisor = 4
 
-    /// Maximum checkpoint digests that a replica retains (see `Checkpoints`). Must cover the delay
-    /// between a checkpoint and its attestation; checkpoints are a few thousand entries apart.
-    package static let checkpointsRemembered = 64
+    // MARK: Digest comparisons
+    //
+    // At each checkpoint, every few thousand entries, the replicas hash their state. The leader
+    // collects these digests and logs them as an attestation (see `Checkpoints`).
+
+    /// Maximum digests that a replica retains. It needs each one until it applies the attestation
+    /// of that checkpoint.
+    package static let checkpointHistoryMax = 64
     /// Maximum checkpoints for which a leader collects digests at once. Lower than
-    /// `checkpointsRemembered`, so that replicas can check every attestation.
-    package static let checkpointsGathered = 8
+    /// `checkpointHistoryMax`, so that replicas can check every attestation.
+    package static let pendingCheckpointsMax = 8
     /// Ticks that a leader waits for the digests of all voters. A voter that is down must not block
     /// the attestation; a slow one still checks its own digest when it applies the attestation.
     package static let attestTimeoutTicks = 40
-    /// The memory that a log entry takes besides its payload.
+
+    // MARK: Snapshots
+
+    /// The estimated memory of a log entry besides its payload, for measuring the log's growth.
     package static let entryOverheadBytes = 64
-    /// Maximum ratio of a snapshot's size to the log growth that triggers it. Apart from requested
-    /// ones, snapshots therefore write at most about eight times as much as the log.
+    /// An automatic snapshot waits until the log has grown by an eighth of the state's size. Such
+    /// snapshots therefore write at most about eight times as much as the log.
     package static let snapshotCostRatio = 8
-    /// Ticks between two periodic checks for a snapshot; a minute by default. The log is held in
-    /// memory, so only a busy group should accumulate the full `Tuning.snapshotBytes`.
+    /// Ticks between two periodic checks for a snapshot; a minute by default. These checks use a
+    /// lower threshold, so that quiet groups also free their in-memory log.
     static let periodicSnapshotTicks = 1_200
-    /// The log growth that triggers a snapshot at a periodic check.
+    /// The log growth, in payload bytes, that a periodic check requires if `Tuning.snapshotBytes`
+    /// is higher. `snapshotCostRatio` still applies.
     static let periodicSnapshotBytes = 1024 * 1024
-    /// Ticks between the periodic checks of successive groups, which write snapshots one at a time.
+    /// Ticks by which the groups' periodic checks are staggered, because a node writes one snapshot
+    /// at a time. Coprime to `periodicSnapshotTicks`, so that the checks fall in different ticks.
     static let periodicSnapshotSpacing = 97
-    /// Ticks to wait after an abandoned snapshot (usually due to a full disk) before creating
-    /// another on request, such as for a follower.
+    /// Ticks for which snapshot requests, such as for a follower, wait after an abandoned snapshot.
+    /// The usual cause is a full disk, which an immediate retry would fill again.
     package static let snapshotRetryTicks = 100
 }

@@ -176,7 +176,7 @@ struct ProposalQueue: Sendable {
         needsTimeEntry = false
         var handles: [SessionHandle] = []
         var misuses: [Misuse] = []
-        let taken = followUps.prefix(Limits.touchesPerEntryMax)
+        let taken = followUps.prefix(Limits.followUpsPerEntryMax)
         for next in taken {
             switch next.followUp {
             case .answer: preconditionFailure("only validations that need the log are queued")

@@ -368,16 +368,16 @@ struct FingerprintTallyTests {
                 }
             }
         }
-        let gathered = UInt64(Limits.checkpointsGathered)
+        let gathered = UInt64(Limits.pendingCheckpointsMax)
         #expect(decided == (1...100 - gathered).filter { !$0.isMultiple(of: 3) })
-        #expect(tally.count == Limits.checkpointsGathered)
+        #expect(tally.count == Limits.pendingCheckpointsMax)
     }
 
     @Test
     func aConflictThatIsDroppedBeforeItsTimeoutIsADispute() {
         var tally = FingerprintTally()
         var disputes: [LogIndex] = []
-        for round in 1...UInt64(Limits.checkpointsGathered + 2) {
+        for round in 1...UInt64(Limits.pendingCheckpointsMax + 2) {
             for node in 1...2 as ClosedRange<UInt64> {
                 let fingerprint = Fingerprint(index: LogIndex(round * 8), value: node)
                 tally.add(NodeID(node), fingerprint, atTick: 0)
@@ -394,10 +394,10 @@ struct FingerprintTallyTests {
     func rememberedDigestsAreLimited() {
         var checkpoints = Checkpoints(interval: 2, from: LogIndex(5))
         #expect(checkpoints.next == LogIndex(6))
-        let count = Limits.checkpointsRemembered + 10
+        let count = Limits.checkpointHistoryMax + 10
         for value in 0..<count { checkpoints.record(StateDigest(rawValue: UInt64(value))) }
         let unreported = checkpoints.takeUnreported()
-        #expect(unreported.count == Limits.checkpointsRemembered)
+        #expect(unreported.count == Limits.checkpointHistoryMax)
         #expect(!checkpoints.hasUnreported)
         func isRefuted(_ index: UInt64, by value: UInt64) -> Bool {
             let vote = Attestation.Vote(node: 1, digest: StateDigest(rawValue: value))

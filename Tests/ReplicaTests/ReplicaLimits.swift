@@ -7,5 +7,5 @@ enum ReplicaLimits {
     static let pendingWritesMax = Limits.pendingWritesMax
     static let entryBytesMax = Limits.entryBytesMax
     static let entryCommandsMax = Limits.entryCommandsMax
-    static let touchesPerEntryMax = Limits.touchesPerEntryMax
+    static let followUpsPerEntryMax = Limits.followUpsPerEntryMax
 }

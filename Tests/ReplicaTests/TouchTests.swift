@@ -97,7 +97,7 @@ struct TouchTests {
     func moreTouchesThanAnEntryTakesAreSeveralEntries() throws {
         var group = Group()
         let leader = group.elect()
-        let count = ReplicaLimits.touchesPerEntryMax + 1
+        let count = ReplicaLimits.followUpsPerEntryMax + 1
         group.submit((0..<count).map { .write(login($0, idle: Self.idle)) }, at: leader)
         group.settle()
         let start = group[leader].raft.log.last.index
