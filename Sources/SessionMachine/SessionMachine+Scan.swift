@@ -1,16 +1,19 @@
-// SCAN over the plain values. A cursor is a position in hash order (see `HashIndex`), so a key that
-// exists during the whole scan is returned exactly once, however the table grows or shrinks.
+// SCAN over the string keys (not sessions). A cursor is a position in hash order (see `HashIndex`),
+// so a key that exists during the whole scan is returned exactly once, however the table grows or
+// shrinks.
 
 extension SessionMachine {
-    /// Returns the next keys from `cursor` on: about `count` of them, in whole buckets.
+    /// Returns about `count` keys; `count` is capped at `Limits.scanCount`. A bucket is never
+    /// split, so there may be more keys. A page may be empty before the scan is complete.
     ///
-    /// Cursors are 0 at the start and at the end, and below 2^32 in between; other cursors find
-    /// nothing.
+    /// Start with cursor 0; the scan is complete when `next` is 0. A cursor of 2^32 or more gives
+    /// an empty last page.
     package func scan(from cursor: UInt64, count: Int) -> ScanPage {
         guard var position = UInt32(exactly: cursor) else { return ScanPage(keys: [], next: 0) }
         let keyLimit = min(max(count, 1), Limits.scanCount)
         var keys: [Key] = []
-        // As in Redis, a call ends early in a sparse table instead of blocking the group.
+        // As in Redis, visit at most ten buckets per requested key, so that a sparse table cannot
+        // stall other requests.
         for _ in 0..<keyLimit * 10 {
             let step = values.scan(from: position)
             for entry in step.entries where !isExpired(entry.record) {
