@@ -63,7 +63,7 @@ package struct BackupRun {
         for group in 0..<cluster.groupCount {
             progress("groups", group, cluster.groupCount)
             let node = try await copy(group, to: writer)
-            sources.append((node, writer.end))
+            sources.append((node, writer.bytesWritten))
         }
         do {
             return try writer.finish()
@@ -161,7 +161,9 @@ package struct BackupRun {
         let total = chunk.total
         let tag = chunk.tag
         try checkCluster(chunk.bytes, of: node)
-        try write { () throws(LogStoreError) in try writer.begin(at: position, byteCount: total) }
+        try write { () throws(LogStoreError) in
+            try writer.beginGroup(at: position, byteCount: total)
+        }
         do throws(CopyError) {
             var offset: UInt64 = 0
             while true {
@@ -169,14 +171,14 @@ package struct BackupRun {
                     UInt64(chunk.bytes.count) <= total - offset
                 else { throw .retryable("its snapshot has changed during the copy") }
                 let bytes = chunk.bytes[...]
-                try write { () throws(LogStoreError) in try writer.append(bytes) }
+                try write { () throws(LogStoreError) in try writer.appendChunk(bytes) }
                 offset += UInt64(bytes.count)
                 progress("bytes of group \(group)", Int(clamping: offset), Int(clamping: total))
                 guard offset < total else { return }
                 chunk = try await readChunk(group, position, at: offset, tag, of: node)
             }
         } catch {
-            try write { () throws(LogStoreError) in try writer.rollBack() }
+            try write { () throws(LogStoreError) in try writer.discardGroup() }
             throw error
         }
     }
@@ -194,7 +196,7 @@ package struct BackupRun {
         _ firstChunk: [UInt8],
         of node: NodeConfiguration
     ) throws(CopyError) {
-        guard let found = BackupWriter.cluster(ofSnapshot: firstChunk[...]),
+        guard let found = ClusterID.parse(snapshotPrefix: firstChunk[...]),
             found != id
         else { return }
         throw .reason(

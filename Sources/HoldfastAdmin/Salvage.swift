@@ -62,7 +62,7 @@ package struct Salvage {
             for (index, part) in parts.enumerated() {
                 progress("groups written", index, parts.count)
                 await Task.yield()
-                try writer.add(at: part.mark, keys: keys, part.machine.store)
+                try writer.writeWholeGroup(at: part.mark, keys: keys, part.machine.store)
             }
             return try writer.finish()
         } catch let error as LogStoreError {

@@ -31,13 +31,13 @@ struct BackupFileTests {
             let bytes = try reader.bytes(inPieces: 100)
             if number == 1 {
                 // First half of another snapshot, which is removed before it was read completely.
-                try writer.begin(at: position(9), byteCount: 900)
-                try writer.append(bytes.prefix(150))
-                try writer.rollBack()
+                try writer.beginGroup(at: position(9), byteCount: 900)
+                try writer.appendChunk(bytes.prefix(150))
+                try writer.discardGroup()
             }
-            try writer.begin(at: mark.position, byteCount: UInt64(bytes.count))
-            try writer.append(bytes.prefix(70))
-            try writer.append(bytes.dropFirst(70))
+            try writer.beginGroup(at: mark.position, byteCount: UInt64(bytes.count))
+            try writer.appendChunk(bytes.prefix(70))
+            try writer.appendChunk(bytes.dropFirst(70))
         }
         #expect(!FileManager.default.fileExists(atPath: path))
         try writer.finish()
@@ -58,8 +58,8 @@ struct BackupFileTests {
             )
             var bytes = try reader.bytes(inPieces: 100)
             if number == damaged { bytes[bytes.count / 2] ^= 1 }
-            try writer.begin(at: position(number), byteCount: UInt64(bytes.count))
-            try writer.append(bytes[...])
+            try writer.beginGroup(at: position(number), byteCount: UInt64(bytes.count))
+            try writer.appendChunk(bytes[...])
         }
     }
 
@@ -220,7 +220,7 @@ struct BackupFileTests {
         #expect(try Data(contentsOf: URL(fileURLWithPath: path)) == before)
         do {
             let writer = try BackupWriter(path: path + "-2", header)
-            try writer.begin(at: position(0), byteCount: 10)
+            try writer.beginGroup(at: position(0), byteCount: 10)
         }
         do {
             // Two at the same time: the first one to finish gets the name.

@@ -1,9 +1,12 @@
-// Writes the snapshots of all groups into one backup file (see `BackupFormat`). An unfinished
-// backup is removed, unless the process is killed: then a file `PATH.unfinished-` with the process
-// id remains.
+// Writes the snapshots of all groups into one backup file (see `BackupFormat`).
 //
-// For each group in order, call `begin` and then `append` for each chunk, or call `add` once. Then
-// call `finish`.
+// For each group in order, call `beginGroup` and then `appendChunk` for each chunk, or call
+// `writeWholeGroup`. Then call `finish`. Do not retry a call that threw: it may have done part of
+// its work.
+//
+// The file is named `PATH.unfinished-PID` until `finish` renames it, and `deinit` removes it if it
+// is unfinished. A killed process leaves that file behind, and perhaps the scratch directory
+// `PATH.unfinished-PID.group`. Both contain session data.
 
 import Foundation
 import Glibc
@@ -13,7 +16,7 @@ package import Sealing
 /// A backup that is being written. Used by one thread at a time.
 package final class BackupWriter {
     private let path: String
-    private let temporary: String
+    private let temporaryPath: String
     private let descriptor: CInt
     private let cluster: ClusterID
     private let groupCount: Int
@@ -21,15 +24,16 @@ package final class BackupWriter {
     private var nextGroup: UInt16 = 0
     /// The number of bytes still to be written for the current group.
     private var remainingBytes: UInt64 = 0
-    /// The number of bytes written so far.
-    package private(set) var end: UInt64 = 0
-    /// The offset of the current group.
+    /// The current size of the file.
+    package private(set) var bytesWritten: UInt64 = 0
+    /// The file offset at which the current group starts.
     private var groupStart: UInt64 = 0
 
-    /// Throws if `path` already exists or cannot be written to.
+    /// Creates the temporary file and writes the header. Throws if `path` already exists or the
+    /// file cannot be written.
     package init(path: String, _ header: BackupHeader) throws(LogStoreError) {
         self.path = path
-        temporary = Self.temporary(for: path)
+        temporaryPath = Self.temporaryPath(for: path)
         cluster = header.cluster
         groupCount = header.groupCount
         guard access(path, F_OK) != 0 else {
@@ -37,79 +41,65 @@ package final class BackupWriter {
         }
         // An earlier process with the same PID may have left a file behind.
         Self.removeUnfinished(for: path)
-        descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw .systemError("open of \(temporary)") }
+        descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw .systemError("open of \(temporaryPath)") }
         try write(BackupFormat.encode(header)[...])
     }
 
     deinit {
         Glibc.close(descriptor)
-        // Also after `finish`: `ExclusiveRename` may have left the temporary name.
+        // Needed even after `finish`, because a move by hard link leaves the temporary name.
         Self.removeUnfinished(for: path)
     }
 
-    private static func temporary(for path: String) -> String {
-        "\(path).unfinished-\(getpid())"
-    }
+    // MARK: Writing groups
 
-    /// Removes the unfinished backup of this process. Call this before an exit that skips `deinit`.
-    package static func removeUnfinished(for path: String) {
-        unlink(temporary(for: path))
-        // The scratch directory usually does not exist.
-        try? FileManager.default.removeItem(atPath: scratch(for: path))
-    }
-
-    /// The directory in which `add` stores a snapshot before copying it into the backup.
-    private static func scratch(for path: String) -> String { temporary(for: path) + ".group" }
-
-    /// Returns the cluster of a snapshot file, given its first bytes; `nil` if they are invalid.
-    package static func cluster(ofSnapshot firstBytes: ArraySlice<UInt8>) -> ClusterID? {
-        do {
-            let start = Array(firstBytes.prefix(SnapshotFormat.headerBytesMax))
-            return try SnapshotFormat.headerIfComplete(start)?.header.cluster
-        } catch {
-            return nil
-        }
-    }
-
-    /// Starts the next group, whose snapshot file has this size.
-    package func begin(at position: LogPosition, byteCount: UInt64) throws(LogStoreError) {
+    /// Starts the next group; the previous one must be complete. Exactly `byteCount` bytes of its
+    /// snapshot file must follow.
+    package func beginGroup(at position: LogPosition, byteCount: UInt64) throws(LogStoreError) {
         precondition(
             remainingBytes == 0 && Int(nextGroup) < groupCount,
             "the previous group is complete"
         )
-        groupStart = end
+        groupStart = bytesWritten
         let part = BackupPart(group: GroupID(nextGroup), position: position, byteCount: byteCount)
         try write(BackupFormat.encode(part)[...])
         remainingBytes = byteCount
         nextGroup += 1
     }
 
-    /// Discards the current group, so that it can begin again if its snapshot no longer exists.
-    package func rollBack() throws(LogStoreError) {
-        precondition(nextGroup > 0 && !isFinished)
-        nextGroup -= 1
-        remainingBytes = 0
-        end = groupStart
-        guard ftruncate(descriptor, off_t(groupStart)) == 0,
-            lseek(descriptor, off_t(groupStart), SEEK_SET) == off_t(groupStart)
-        else { throw .systemError("truncation of \(temporary)") }
-    }
-
-    /// Adds the next chunk of the group.
-    package func append(_ bytes: ArraySlice<UInt8>) throws(LogStoreError) {
+    /// Appends the next chunk of the current group's snapshot. The chunks must not exceed the size
+    /// given to `beginGroup`.
+    package func appendChunk(_ bytes: ArraySlice<UInt8>) throws(LogStoreError) {
         precondition(UInt64(bytes.count) <= remainingBytes, "a group has the announced size")
         try write(bytes)
         remainingBytes -= UInt64(bytes.count)
     }
 
-    /// Adds the next group as a whole: `store` writes its snapshot, which is sealed with `keys`.
-    package func add(
+    /// Removes the current group from the file, so that a failed copy can start again.
+    ///
+    /// Call this at most once after each successful `beginGroup`. That is not checked: a second
+    /// call would step back another group without removing that group's bytes.
+    package func discardGroup() throws(LogStoreError) {
+        precondition(nextGroup > 0 && !isFinished)
+        nextGroup -= 1
+        remainingBytes = 0
+        bytesWritten = groupStart
+        guard ftruncate(descriptor, off_t(groupStart)) == 0,
+            lseek(descriptor, off_t(groupStart), SEEK_SET) == off_t(groupStart)
+        else { throw .systemError("truncation of \(temporaryPath)") }
+    }
+
+    /// Writes the next group; the previous one must be complete. `store` writes the snapshot,
+    /// sealed with `keys`, to a scratch file, which is then copied into the backup.
+    ///
+    /// After an error the scratch directory may remain, and then every further call fails.
+    package func writeWholeGroup(
         at mark: SnapshotMark,
         keys: SealingKeys,
         _ store: (SnapshotWriter) throws(LogStoreError) -> Void
     ) throws(LogStoreError) {
-        let directory = Self.scratch(for: path)
+        let directory = Self.scratchPath(for: path)
         guard mkdir(directory, 0o700) == 0 else {
             throw .systemError("making the directory \(directory)")
         }
@@ -119,12 +109,12 @@ package final class BackupWriter {
         guard let reader = try files.reader(of: group, at: mark.position) else {
             throw .damage(.missingFile(directory))
         }
-        try begin(at: mark.position, byteCount: reader.byteCount)
+        try beginGroup(at: mark.position, byteCount: reader.byteCount)
         var offset: UInt64 = 0
         while remainingBytes > 0 {
             let chunk = try reader.read(at: offset, bytesMax: Limits.snapshotWriteBackBytes)
             guard case .bytes(let bytes, _) = chunk else { throw .damage(.missingFile(directory)) }
-            try append(bytes[...])
+            try appendChunk(bytes[...])
             offset += UInt64(bytes.count)
         }
         do {
@@ -134,22 +124,46 @@ package final class BackupWriter {
         }
     }
 
-    /// Syncs the backup, gives it its final name, and returns its size in bytes. Throws if that
-    /// name now exists, or if a snapshot fails the checks that are possible without the keys.
+    private func write(_ bytes: ArraySlice<UInt8>) throws(LogStoreError) {
+        try bytes.write(to: descriptor, of: temporaryPath)
+        bytesWritten += UInt64(bytes.count)
+    }
+
+    // MARK: Finishing
+
+    /// Syncs and verifies the backup, gives it its final name, and returns its size in bytes. All
+    /// groups must be complete.
+    ///
+    /// Throws if that name now exists, or if a snapshot fails the checks that need no keys. If only
+    /// the final sync of the directory fails, the backup already has its final name.
     @discardableResult
     package func finish() throws(LogStoreError) -> UInt64 {
         precondition(remainingBytes == 0 && Int(nextGroup) == groupCount, "all groups are complete")
-        guard fsync(descriptor) == 0 else { throw .systemError("fsync of \(temporary)") }
-        let written = try BackupReader(path: temporary, keys: nil)
-        for group in 0..<groupCount { try written.sections(of: GroupID(UInt16(group))) { _ in } }
-        try ExclusiveRename.move(temporary, to: path)
+        guard fsync(descriptor) == 0 else { throw .systemError("fsync of \(temporaryPath)") }
+        // Read the file back to verify it.
+        let reader = try BackupReader(path: temporaryPath, keys: nil)
+        for group in 0..<groupCount { try reader.sections(of: GroupID(UInt16(group))) { _ in } }
+        try ExclusiveRename.move(temporaryPath, to: path)
         isFinished = true
         try DataDirectory.sync(parentOf: path)
-        return end
+        return bytesWritten
     }
 
-    private func write(_ bytes: ArraySlice<UInt8>) throws(LogStoreError) {
-        try bytes.write(to: descriptor, of: temporary)
-        end += UInt64(bytes.count)
+    // MARK: Temporary files
+
+    /// Removes the unfinished backup of this process. Call this before an exit that skips `deinit`.
+    package static func removeUnfinished(for path: String) {
+        unlink(temporaryPath(for: path))
+        // The scratch directory usually does not exist.
+        try? FileManager.default.removeItem(atPath: scratchPath(for: path))
+    }
+
+    private static func temporaryPath(for path: String) -> String {
+        "\(path).unfinished-\(getpid())"
+    }
+
+    /// The directory in which `writeWholeGroup` stores a snapshot before copying it.
+    private static func scratchPath(for path: String) -> String {
+        temporaryPath(for: path) + ".group"
     }
 }
