@@ -22,12 +22,12 @@ struct LateReplyTests {
         let first = bench.connection.complete(bench.target(0), validUntil: .zero) {
             $0.bulk("stale")
         }
-        #expect(first == .late)
+        #expect(first == .leaseExpired)
         #expect(try bench.written() == "")
         let second = bench.connection.complete(bench.target(0), validUntil: .distantFuture) {
             $0.bulk("fresh")
         }
-        #expect(second == .written)
+        #expect(second == .done)
         #expect(try bench.written() == "$5\r\nfresh\r\n")
         // It was the only reply to that request.
         bench.connection.complete(bench.target(0)) { $0.bulk("again") }
@@ -40,12 +40,12 @@ struct LateReplyTests {
         bench.receive("GET a\r\nGET b\r\nGET c\r\n")
         bench.connection.complete(bench.target(0)) { $0.bulk("A") }
         let late = bench.connection.complete(bench.target(1), validUntil: .zero) { $0.bulk("x") }
-        #expect(late == .late)
+        #expect(late == .leaseExpired)
         bench.connection.complete(bench.target(2), validUntil: .distantFuture) { $0.bulk("C") }
         // The same for a reply behind the front.
         bench.receive("GET d\r\n")
         let behind = bench.connection.complete(bench.target(3), validUntil: .zero) { $0.bulk("x") }
-        #expect(behind == .late)
+        #expect(behind == .leaseExpired)
         #expect(try bench.written() == "$1\r\nA\r\n")
         bench.connection.complete(bench.target(1)) { $0.bulk("B") }
         bench.connection.complete(bench.target(3)) { $0.bulk("D") }
@@ -68,7 +68,7 @@ struct LateReplyTests {
         #expect(group.lateReads.count == 1)
         #expect(try bench.written() == "")
         let before = bench.reactor.requests.count
-        bench.reactor.repeatLateReads(of: group)
+        bench.reactor.resubmitLateReads(of: group)
         #expect(group.lateReads.isEmpty)
         #expect(bench.reactor.requests.count == before + 1)
         bench.reactor.reply(with: .readable(validUntil: .distantFuture), to: read, group, now)

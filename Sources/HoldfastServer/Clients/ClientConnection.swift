@@ -331,35 +331,35 @@ final class ClientConnection {
         _ target: ReplyTarget,
         validUntil: Instant? = nil,
         _ body: (inout ReplyWriter) -> Void
-    ) -> Completion {
-        guard let request = pipeline.running(target.sequence) else { return .written }
+    ) -> ReplyStatus {
+        guard let request = pipeline.running(target.sequence) else { return .done }
         if let part = target.part {
             // After an error, the replies to the other parts are dropped.
-            guard join != nil else { return .written }
+            guard join != nil else { return .done }
             var writer = ReplyWriter(buffer: ByteBuffer(), version: .three)
             body(&writer)
-            if Self.isLeaseExpired(validUntil) { return .late }
+            if Self.isLeaseExpired(validUntil) { return .leaseExpired }
             complete(part: part, with: writer.buffer)
-            return .written
+            return .done
         }
         if target.sequence == pipeline.front {
             let start = writer.buffer.writerIndex
             body(&writer)
             if Self.isLeaseExpired(validUntil) {
                 writer.buffer.moveWriterIndex(to: start)
-                return .late
+                return .leaseExpired
             }
             finishFront()
         } else {
             let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
             var writer = ReplyWriter(buffer: buffer, version: writer.version)
             body(&writer)
-            if Self.isLeaseExpired(validUntil) { return .late }
+            if Self.isLeaseExpired(validUntil) { return .leaseExpired }
             measure(request, writer.buffer, from: 0)
             pipeline.finish(target.sequence, with: writer.buffer)
             continueServing()
         }
-        return .written
+        return .done
     }
 
     /// Whether the lease has expired. Called after the lookup: a lease that is valid now was also

@@ -54,7 +54,7 @@ extension Reactor {
         group.backups = []
         for waiter in waiting {
             if waiter.through <= position.index, !waiter.needsNewSnapshot {
-                render(waiter.target) { writer in
+                writeReply(to: waiter.target) { writer in
                     writer.array(2)
                     writer.integer(Int64(clamping: position.term.rawValue))
                     writer.integer(Int64(clamping: position.index.rawValue))
@@ -62,7 +62,9 @@ extension Reactor {
             } else if isLeader {
                 group.backups.append(waiter)
             } else {
-                render(waiter.target) { $0.error("UNAVAILABLE another node leads the group now") }
+                writeReply(to: waiter.target) {
+                    $0.error("UNAVAILABLE another node leads the group now")
+                }
             }
         }
     }
@@ -72,7 +74,7 @@ extension Reactor {
         let waiting = group.backups
         group.backups = []
         for waiter in waiting {
-            render(waiter.target) {
+            writeReply(to: waiter.target) {
                 $0.error("ERR the snapshot could not be stored; the node's log says why")
             }
         }
@@ -81,7 +83,7 @@ extension Reactor {
     /// Reads a chunk on the snapshot thread, and answers on this reactor.
     func read(_ request: BackupChunkRequest, for target: ReplyTarget) {
         node.snapshots.read(request) { result in
-            self.loop.execute { self.render(target) { Self.write(result, &$0) } }
+            self.loop.execute { self.writeReply(to: target) { Self.write(result, &$0) } }
         }
     }
 

@@ -249,10 +249,10 @@ extension Reactor {
                         "group": "\(group.id.rawValue)", "entry": "\(position.index.rawValue)",
                     ]
                 )
-                render(target) { $0.integer(Int64(clamping: position.index.rawValue)) }
+                writeReply(to: target) { $0.integer(Int64(clamping: position.index.rawValue)) }
             case .refused(let refusal):
                 let text = MemberErrors.text(refusal, group.id) { self.address(of: $0) }
-                render(target) { $0.error(text) }
+                writeReply(to: target) { $0.error(text) }
             }
         }
     }

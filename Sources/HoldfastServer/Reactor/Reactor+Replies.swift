@@ -1,4 +1,5 @@
-// Turns the answers of a group's replica into RESP, for this reactor or another one.
+// Turns the answers of a group's replica into RESP replies. The client's connection may belong to
+// another reactor (event loop); the reply then travels there through an outbox.
 //
 // A leader may answer a read without a quorum while its lease lasts. The process can be paused at
 // any point, so the lease is checked after the reply is written. If the lease has ended by then,
@@ -13,58 +14,71 @@ import Replica
 import SessionMachine
 
 /// The result of writing a reply that may depend on a lease.
-enum Completion {
+enum ReplyStatus {
     /// The reply was written, or is no longer needed because the client or request is gone.
-    case written
+    case done
     /// The lease expired before the reply was complete, so the reply was discarded.
-    case late
+    case leaseExpired
 }
 
 extension Reactor {
-    /// Turns a replica's answer into a reply. If the client's connection is on this reactor, the
-    /// reply is written directly into its output.
+    // MARK: Answers
+
+    /// Replies to `request` with the replica's answer. If the answer's lease expires first, adds
+    /// the request to `group.lateReads` instead.
     func reply(
         with answer: Answer,
         to request: GroupRequest,
         _ group: LocalGroup,
         _ now: MachineTime
     ) {
+        // The guards on `request.action` only unpack it: a replica answers `applied` to writes,
+        // `readable` to reads and backups, and `validated` to validations.
         switch answer {
         case .redirect(let leader):
-            if case .backup = request.action {
-                render(request.target) {
+            if request.action.isBackup {
+                // A backup is not redirected: its client reads the snapshot from the node that it
+                // asked, so it must ask the leader itself.
+                writeReply(to: request.target) {
                     $0.error("UNAVAILABLE node \(leader.rawValue) leads the group")
                 }
-                return
+            } else {
+                sendToOwningReactor(.redirect(leader), to: request.target)
             }
-            route(.redirect(leader), to: request.target)
         case .applied(let outcome):
-            guard case .write(_, let reply) = request.action else { return }
-            // The session id is unknown and may be a guess. It is counted without an address.
+            guard case .write(_, let format) = request.action else { return }
+            // Count an unknown id as a possible guess. The end user's address is not known here.
             if case .sessionNotFound = outcome { node.guesses.record([], at: MonotonicClock.now()) }
-            render(request.target) { $0.writeOutcome(outcome, as: reply) }
+            writeReply(to: request.target) { $0.writeOutcome(outcome, as: format) }
+        case .readable where request.action.isBackup:
+            // The lease is not checked again: a backup needs only the writes that were acknowledged
+            // before its request, and this leader has applied those.
+            beginBackup(request.target, group)
         case .readable(let validUntil):
-            if case .backup = request.action { return beginBackup(request.target, group) }
-            let completion = render(request.target, validUntil: validUntil) { writer in
-                guard case .read(let read) = request.action else { return }
+            guard case .read(let read) = request.action else { return }
+            let status = writeReply(to: request.target, validUntil: validUntil) { writer in
                 group.replica.withMachine { writer.writeReadResult(read, from: $0, now: now) }
             }
-            if case .late = completion { group.lateReads.append(request) }
+            if status == .leaseExpired { group.lateReads.append(request) }
         case .validated(let validation, let validUntil):
             guard case .validate(let validate) = request.action else { return }
-            let completion = render(request.target, validUntil: validUntil) {
+            let status = writeReply(to: request.target, validUntil: validUntil) {
                 $0.writeValidation(validation, for: validate, now: now)
             }
-            if case .late = completion { return group.lateReads.append(request) }
-            if case .unknown = validation.status, validate.purpose == .use {
+            if status == .leaseExpired {
+                group.lateReads.append(request)
+            } else if case .unknown = validation.status, validate.purpose == .use {
+                // A possible guess. SESSION GET and VALIDATE with NOTOUCH are not counted.
                 node.guesses.record(validate.client.ip, at: MonotonicClock.now())
             }
         case .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow, .levelUnsupported, .unknown:
             guard let text = errorText(of: answer, slot: request.slot) else { return }
-            render(request.target) { $0.error(text) }
+            writeReply(to: request.target) { $0.error(text) }
         }
     }
 
+    /// Returns the error reply for `answer`; `nil` if the answer is not an error. The texts for
+    /// `noLeader` and `unknown` name only the usual cause; `Answer` lists the others.
     private func errorText(of answer: Answer, slot: UInt16) -> String? {
         switch answer {
         case .redirect, .applied, .readable, .validated: return nil
@@ -89,23 +103,26 @@ extension Reactor {
     }
 
     /// Resubmits the reads whose lease expired before the reply was complete.
-    func repeatLateReads(of group: LocalGroup) {
+    func resubmitLateReads(of group: LocalGroup) {
         guard !group.lateReads.isEmpty else { return }
         let reads = group.lateReads
         group.lateReads.removeAll()
         for request in reads { submit(request) }
     }
 
-    /// Writes a reply with `body`: to the connection, or to the outbox for its reactor. Discards
-    /// the reply if the lease has ended (`validUntil`) by the time it is complete.
+    // MARK: Delivery
+
+    /// Writes a reply with `body`: directly into the connection's output if this reactor owns the
+    /// connection, otherwise into the outbox for its reactor. Discards the reply if the lease has
+    /// ended (`validUntil`) by the time the reply is complete.
     @discardableResult
-    func render(
-        _ target: ReplyTarget,
+    func writeReply(
+        to target: ReplyTarget,
         validUntil: Instant? = nil,
         _ body: (inout ReplyWriter) -> Void
-    ) -> Completion {
+    ) -> ReplyStatus {
         if target.reactor == index {
-            guard let connection = connections[target.connection] else { return .written }
+            guard let connection = connections[target.connection] else { return .done }
             return connection.complete(target, validUntil: validUntil, body)
         }
         var writer = ReplyWriter(
@@ -113,21 +130,22 @@ extension Reactor {
             version: target.version
         )
         body(&writer)
-        if let validUntil, MonotonicClock.now() >= validUntil { return .late }
+        if let validUntil, MonotonicClock.now() >= validUntil { return .leaseExpired }
         outgoing[target.reactor].replies.append((target, .bytes(writer.buffer)))
         scheduleTurn()
-        return .written
+        return .done
     }
 
-    /// Sends a reply to the reactor that owns the client's connection.
-    func route(_ reply: GroupReply, to target: ReplyTarget) {
-        guard target.reactor != index else { return deliver(reply, to: target) }
+    /// Sends a finished reply or a redirect to the reactor that owns the client's connection, which
+    /// may be this one.
+    func sendToOwningReactor(_ reply: GroupReply, to target: ReplyTarget) {
+        guard target.reactor != index else { return deliverLocally(reply, to: target) }
         outgoing[target.reactor].replies.append((target, reply))
         scheduleTurn()
     }
 
-    /// Passes a reply to a connection of this reactor.
-    func deliver(_ reply: GroupReply, to target: ReplyTarget) {
+    /// Passes a reply to a connection of this reactor. Drops the reply if the client is gone.
+    func deliverLocally(_ reply: GroupReply, to target: ReplyTarget) {
         guard let connection = connections[target.connection] else { return }
         switch reply {
         case .bytes(let bytes): connection.complete(target) { $0.append(bytes) }

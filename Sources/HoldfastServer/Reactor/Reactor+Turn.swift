@@ -139,7 +139,7 @@ extension Reactor {
         while let pending = answers.popFirst() {
             if let request = requests.take(pending.token) {
                 reply(with: pending.answer, to: request, pending.group, now)
-                repeatLateReads(of: pending.group)
+                resubmitLateReads(of: pending.group)
             }
             if MonotonicClock.now() >= end { return }
         }

@@ -299,12 +299,12 @@ final class Reactor: @unchecked Sendable {
             if !others.isEmpty, !request.action.isBackup {
                 // This node no longer learns who leads, so redirect to a remaining member.
                 // `ticksWaited` grows with each retry, which varies the choice.
-                return route(
+                return sendToOwningReactor(
                     .redirect(others[request.ticksWaited % others.count]),
                     to: request.target
                 )
             }
-            render(request.target) { $0.error(Self.removedError) }
+            writeReply(to: request.target) { $0.error(Self.removedError) }
             return
         }
         // Redirect without waiting for the group's turn, unless that could overtake an earlier
@@ -313,7 +313,7 @@ final class Reactor: @unchecked Sendable {
         if let leader = local.redirectTarget, !local.isDirty, answers.isEmpty,
             request.target.part == nil, !request.action.isBackup
         {
-            return route(.redirect(leader), to: request.target)
+            return sendToOwningReactor(.redirect(leader), to: request.target)
         }
         let token = requests.insert(request)
         local.replica.submit(
@@ -383,6 +383,6 @@ final class Reactor: @unchecked Sendable {
         for (group, message, now) in outbox.messages { process(message, for: group, at: now) }
         for request in outbox.requests { submit(request) }
         for change in outbox.changes { submit(change) }
-        for (target, reply) in outbox.replies { deliver(reply, to: target) }
+        for (target, reply) in outbox.replies { deliverLocally(reply, to: target) }
     }
 }
