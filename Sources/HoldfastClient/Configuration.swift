@@ -4,8 +4,9 @@
 extension HoldfastClient {
     /// How a client reaches the cluster, and its timeouts and limits.
     public struct Configuration: Sendable {
-        /// The nodes to contact first, with their cluster ports; at least one. One reachable seed
-        /// is enough, but list several nodes in case one is down.
+        /// The nodes to contact first; at least one. Use each node's cluster port, which serves
+        /// cluster-mode clients, not its peer or standalone port. One reachable seed is enough, but
+        /// list several nodes in case one is down.
         public var seeds: [NodeAddress]
 
         /// How connections are encrypted; `nil`, the default, for plain text.
@@ -15,22 +16,28 @@ extension HoldfastClient {
         public var credentials: Credentials?
 
         /// How long one call may take with all its retries, unless the call sets its own deadline.
-        /// Above zero; default 10 s. Below about 3 s, calls may fail during an election.
+        /// Must be positive; default 10 s. With less than about 3 s, calls may fail during an
+        /// election.
         public var deadline: Duration = .seconds(10)
 
-        /// How long the TCP connect and the HELLO reply may take together. Above zero; default 1 s.
+        /// How long the TCP connect and the HELLO reply may take together. Must be positive;
+        /// default 1 s.
         public var connectTimeout: Duration = .seconds(1)
 
-        /// How long one request may wait for its reply before its connection is closed. Above zero;
-        /// default 6 s, which is longer than a server holds a request during an election (5 s).
+        /// How long one request may wait for its reply before its connection is closed. Must be
+        /// positive; default 6 s, longer than a server holds a request during an election (5 s).
+        ///
+        /// A server may wait longer for a slow commit (10 s by default). This timeout then closes
+        /// the connection, and the other requests on it lose their replies too.
         public var attemptTimeout: Duration = .seconds(6)
 
         /// How long a connection may stay silent while a reply is outstanding before the node is
-        /// probed. Above zero; default 1 s.
+        /// probed. Must be positive; default 1 s.
         public var silenceTimeout: Duration = .seconds(1)
 
         /// How long a probed node has to answer a PING on a new connection. If it does not, its
-        /// connections are closed and its calls go to other nodes. Above zero; default 500 ms.
+        /// connections are closed and its calls go to other nodes. Must be positive; default
+        /// 500 ms.
         public var probeTimeout: Duration = .milliseconds(500)
 
         /// Connections to each node, 1 to 64; default 1. Requests share them (pipelining), so more
@@ -42,11 +49,11 @@ extension HoldfastClient {
         public var requestsInFlightPerConnection: Int = 512
 
         /// Maximum number of requests queued in the client for one connection, 1 to 1,048,576;
-        /// default 16,384. Further requests are retried until their deadline.
+        /// default 16,384. If the queue is full, a call tries again until its deadline.
         public var requestsWaitingPerConnection: Int = 16_384
 
-        /// How often the slot map is fetched while the client runs. Above zero; default 10 s. A
-        /// redirection or a lost connection also triggers a fetch.
+        /// How often the slot map is fetched while the client runs. Must be positive; default 10 s.
+        /// A redirection or a lost connection also triggers a fetch.
         public var mapRefreshInterval: Duration = .seconds(10)
 
         /// See `Limits.idleMax`. Only tests set it.
@@ -93,14 +100,14 @@ extension HoldfastClient.Configuration {
     /// Describes the first value outside its documented range; `nil` if all are valid.
     var validationError: String? {
         guard !seeds.isEmpty else { return "a client needs at least one seed" }
-        for seed in seeds where !(1...65_535 ~= seed.port) {
+        for seed in seeds where !(1...65_535).contains(seed.port) {
             return "the port of \(seed) is out of range"
         }
         for (name, path) in Self.durationSettings where self[keyPath: path] <= .zero {
             return "\(name) must be above zero"
         }
         for (name, path, maximum) in Self.integerSettings
-        where !(1...maximum ~= self[keyPath: path]) {
+        where !(1...maximum).contains(self[keyPath: path]) {
             return "\(name) must be 1 to \(maximum)"
         }
         return nil
