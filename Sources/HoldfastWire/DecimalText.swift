@@ -15,7 +15,7 @@ enum DecimalText {
             // Only "0" itself may start with a zero: "007" and "-0" are invalid.
             return text.count == 1 ? 0 : nil
         }
-        // Built as a negative number, because `Int64.min` has no positive counterpart.
+        // Accumulate as a negative number, because `Int64.min` has no positive counterpart.
         var value: Int64 = 0
         for index in firstDigit..<text.count {
             // A byte below "0" wraps around to a large value, so one comparison rejects all
@@ -30,7 +30,7 @@ enum DecimalText {
             value = difference
         }
         if isNegative { return value }
-        // Negating `Int64.min` would overflow: the text is `Int64.max` plus one.
+        // The text is 9223372036854775808, which does not fit in an `Int64`.
         if value == .min { return nil }
         return -value
     }
