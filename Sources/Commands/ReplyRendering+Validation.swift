@@ -8,8 +8,7 @@ package import HoldfastWire
 package import SessionMachine
 
 extension ReplyWriter {
-    /// Writes the reply to a session validation. The replica has already applied any log entry that
-    /// the reply depends on. `now` is the leader's clock.
+    /// Writes the reply to a session validation. `now` is the leader's clock.
     package mutating func writeValidation(
         _ validation: Validation,
         for action: ValidateAction,
@@ -51,7 +50,8 @@ extension ReplyWriter {
 
     /// Writes the reply when the client's properties (address, user agent, device key) do not match
     /// the session's. If the policy's action is `stepUp`, the user may log in again and keep the
-    /// session, so the reply also has the subject and the handle.
+    /// session. The reply then also has the subject and the handle, which identify the user who
+    /// must log in and the session to keep.
     private mutating func writeMismatch(
         _ session: SessionView,
         _ mismatch: Mismatch,
@@ -75,9 +75,9 @@ extension ReplyWriter {
         _ now: MachineTime
     ) {
         let fields = selectedFields(session, selection)
-        // An id that was replaced by rotation still works during its grace period, but must not
-        // benefit from a later login. Of the old id's login and the session's current one, report
-        // the lower assurance level and the earlier time.
+        // A rotated id still works during its grace period, but must not gain rights from a later
+        // login. So compare the old id's login with the session's current one, and report the lower
+        // assurance level and the earlier time.
         let oldIDLogin = validation.oldIDLogin
         let login = oldIDLogin.map { session.login.limited(to: $0) } ?? session.login
         let isRotationDue = validation.rotatesAt.map { $0 <= now } ?? false
@@ -98,6 +98,7 @@ extension ReplyWriter {
         )
         pair("issued-at", session.issuedAt)
         pair("logged-in-at", login.at)
+        // The authenticator assurance level of the login.
         pair("aal", Int64(login.assurance))
         if mustRotate { pair("rotate", 1) }
         if let toleratedMismatch { pair("mismatch", toleratedMismatch.names) }
