@@ -11,7 +11,7 @@ package struct GroupMembers: Hashable, Sendable {
     /// The reporting node's Raft role: `follower`, `preCandidate`, `candidate` or `leader`.
     package var role: String
     package var term: UInt64
-    /// The id of the leader that the node knows; 0 for none.
+    /// The leader's id; 0 if the node knows of no leader.
     package var leader: UInt64
     /// The node's commit index.
     package var commit: UInt64
@@ -35,7 +35,7 @@ package struct GroupMembers: Hashable, Sendable {
 package struct ListedMember: Hashable, Sendable {
     package var id: NodeID
     package var role: MemberRole
-    /// The member's name, host and ports; `nil` if its contact text in the reply is invalid.
+    /// The member's name, host and ports; `nil` if its address in the reply is invalid.
     package var node: NodeConfiguration?
     /// The index of the last entry that is durable on the member; `nil` if the reporting node does
     /// not lead the group.
@@ -92,6 +92,7 @@ extension ListedMember {
         id = NodeID(number)
         self.role = role
         node = NodeConfiguration(id, contact: contact)
+        // The server sends -1 for unknown values; `number` turns that into `nil`.
         match = fields.number("match")
         isCaughtUp = fields.number("caught-up") == 1
         snapshotBytes = fields.number("snapshot-bytes")
