@@ -1,5 +1,8 @@
 // Decodes a Raft `Message`; MessageEncoding.swift has the layout. `FrameDecoder` copies the frame
 // out of the socket's buffer once; the decoded payloads are slices of that copy.
+//
+// RaftCore/Message.swift defines the messages, including those that are not in the Raft paper:
+// fingerprints, repair requests and loss checks.
 
 import Bytes
 import RaftCore
@@ -70,7 +73,8 @@ extension ByteReader {
         }
     }
 
-    /// Reads an append. Entry indexes are implicit, and each term is a delta from the previous one.
+    /// Reads an AppendEntries. The entries follow `previous` consecutively, so their indexes are
+    /// not sent. Each term is sent as the difference from the preceding entry's term.
     private mutating func readAppendRequest(
         _ version: CodecVersion
     ) throws(DecodeError) -> AppendRequest {
