@@ -1,9 +1,14 @@
 // The user and password that the client sends on each connection.
 
 import Bytes
-import Glibc
 import NIOCore
 import NIOPosix
+
+#if canImport(Musl)
+import Musl
+#else
+import Glibc
+#endif
 
 extension HoldfastClient {
     /// A user name and password for logging in to the cluster.
@@ -88,7 +93,7 @@ private struct PasswordFile {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: Self.bytesMax)
         while bytes.count <= Self.bytesMax {
-            let count = Glibc.read(file, &chunk, Self.bytesMax)
+            let count = read(file, &chunk, Self.bytesMax)
             guard count >= 0 else { throw systemFailure(errno) }
             guard count > 0 else { return bytes }
             bytes += chunk[..<count]
