@@ -10,8 +10,8 @@
 //
 // Shutdown:
 //
-//     1. Stop accepting clients and peers.
-//     2. Transfer this node's leaderships.
+//     1. Report that the node is not ready, and transfer its leaderships.
+//     2. Stop accepting proxies, clients and peers.
 //     3. Answer the running requests, and close the connections.
 //     4. Stop the reactors, finish the queued writes, and close the log.
 
@@ -217,13 +217,16 @@ package struct HoldfastNode: Service {
         http.stop()
         context.logger.notice("stopping: transferring leadership")
         await reporter.value
-        await EventReporter(context: context, reactors: reactors).sendRemaining()
+        let events = EventReporter(context: context, reactors: reactors)
+        await events.sendRemaining()
         await transferLeaderships()
         // Close the port so that proxies fail over immediately. A 503 would reach their users.
         http.close()
-        // Not before the HTTP port: the gateway connects to the cluster port for its checks.
+        // Not before the HTTP port: the gateway connects to the standalone port for its checks.
         for listener in listeners { listener.close(promise: nil) }
         await finishRequests()
+        // Clients may have been refused during the transfer.
+        await events.sendRemaining()
         // Wait for the cancelled watchers: they must not use a stopped reactor.
         await watch.value
         for reactor in reactors {
