@@ -53,7 +53,7 @@ IMPORTS = {
     "Secrets": {"Bytes", "Commands", "HoldfastWire", "Sealing", "SessionMachine", "Crypto", "CryptoExtras"},
     "HoldfastClient": {
         "Bytes", "HoldfastWire", "Configuration", "FoundationEssentials", "Logging", "Metrics", "Tracing", "NIOConcurrencyHelpers", "NIOCore",
-        "NIOPosix", "NIOSSL", "ServiceLifecycle", "Synchronization", "Glibc",
+        "NIOPosix", "NIOSSL", "ServiceLifecycle", "Synchronization", "Glibc", "Musl",
     },
     "HoldfastHummingbird": {
         "HoldfastClient", "HoldfastWire", "FoundationEssentials", "HTTPTypes", "Hummingbird",

@@ -70,9 +70,6 @@ extension HoldfastClient {
 
 /// A file with a password in its first line.
 private struct PasswordFile {
-    /// Maximum size of the file, as in the `holdfast` command. The path may name an endless device.
-    private static let bytesMax = 4_096
-
     let path: String
 
     /// Returns the first line, decoded as the `holdfast` command decodes it.
@@ -91,14 +88,15 @@ private struct PasswordFile {
         guard file >= 0 else { throw systemFailure(errno) }
         defer { close(file) }
         var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: Self.bytesMax)
-        while bytes.count <= Self.bytesMax {
-            let count = read(file, &chunk, Self.bytesMax)
+        let bytesMax = Limits.passwordFileBytesMax
+        var chunk = [UInt8](repeating: 0, count: bytesMax)
+        while bytes.count <= bytesMax {
+            let count = read(file, &chunk, bytesMax)
             guard count >= 0 else { throw systemFailure(errno) }
             guard count > 0 else { return bytes }
             bytes += chunk[..<count]
         }
-        throw failure("it is longer than \(Self.bytesMax) bytes. Store only the password in it")
+        throw failure("it is longer than \(bytesMax) bytes. Store only the password in it")
     }
 
     private func systemFailure(_ code: Int32) -> PasswordFileError {
