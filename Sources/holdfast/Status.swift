@@ -17,8 +17,7 @@ struct Status: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let knownCluster = await cluster.discover()
-        let status = await ClusterStatus.fetch(knownCluster).checkingClusterID(knownCluster.id)
+        let status = await ClusterStatus.fetchChecked(cluster.discover())
         printOutput(json ? [status.json.encoded] : status.lines)
         let allGroupsHaveLeaders = (0..<status.groupCount).allSatisfy {
             status.leader(of: $0) != nil

@@ -33,6 +33,11 @@ package struct ClusterStatus: Sendable {
         return ClusterStatus(nodes: nodes, groupCount: cluster.groupCount)
     }
 
+    /// Queries the nodes, and reports those of another cluster as problems.
+    package static func fetchChecked(_ cluster: KnownCluster) async -> ClusterStatus {
+        await fetch(cluster).checkingClusterID(cluster.id)
+    }
+
     private static func report(
         of node: NodeConfiguration,
         using encryption: Encryption,
