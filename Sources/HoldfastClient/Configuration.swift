@@ -17,7 +17,7 @@ extension HoldfastClient {
 
         /// How long one call may take with all its retries, unless the call sets its own deadline.
         /// Must be positive; default 10 s. With less than about 3 s, calls may fail during an
-        /// election.
+        /// election. With more than 100 years, they throw.
         public var deadline: Duration = .seconds(10)
 
         /// How long the TCP connect and the HELLO reply may take together. Must be positive;

@@ -1,8 +1,8 @@
 // Decodes a Raft `Message`; MessageEncoding.swift has the layout. `FrameDecoder` copies the frame
 // out of the socket's buffer once; the decoded payloads are slices of that copy.
 //
-// RaftCore/Message.swift defines the messages, including those that are not in the Raft paper:
-// fingerprints, repair requests and loss checks.
+// RaftCore/Message.swift defines the messages, including Holdfast's own: fingerprints, repair
+// requests and loss checks.
 
 import Bytes
 import RaftCore

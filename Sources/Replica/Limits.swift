@@ -3,8 +3,8 @@
 package enum Limits {
     // MARK: Waiting requests
 
-    /// Maximum requests held while there is no leader; further requests get an overload error.
-    /// Sized for an election, which takes about a second.
+    /// Maximum requests held during an election or a transfer of leadership; further requests get
+    /// an overload error. Sized for an election, which takes about a second.
     package static let parkedRequestsMax = 65_536
     /// Maximum writes that are queued or proposed, but unanswered; further writes get an overload
     /// error. Session touches are not counted: the leader refuses them when commits fall behind.
@@ -17,13 +17,14 @@ package enum Limits {
     // MARK: Log entries
 
     /// An entry takes no further writes once its encoded commands reach this size, because a large
-    /// append delays the heartbeats behind it. The last write and the follow-ups can exceed it.
+    /// append delays the heartbeats behind it. The last write and the replica's own commands can
+    /// exceed it.
     package static let entryBytesMax = 256 * 1024
     /// Maximum client writes in one entry. Bounds the time to apply an entry.
     package static let entryCommandsMax = 4_096
-    /// Maximum follow-ups in one entry, duplicates included. A follow-up is what a session
-    /// validation needs logged: a touch, a misuse of the id, or the current time. Must not exceed
-    /// the state machine's `Limits.handlesPerTouch`.
+    /// Maximum follow-ups in one entry, duplicates included. Some session validations must write to
+    /// the log: to restart the idle timeout, to record a misused id, or to advance the clock. Such
+    /// a write is a follow-up. Must not exceed the state machine's `Limits.handlesPerTouch`.
     package static let followUpsPerEntryMax = 8_192
     /// Maximum node-reported events in one entry; equal to the state machine's limit per command.
     static let eventsPerEntryMax = 64
@@ -53,13 +54,13 @@ package enum Limits {
     /// Ticks between two periodic checks for a snapshot; a minute by default. These checks use a
     /// lower threshold, so that quiet groups also free their in-memory log.
     static let periodicSnapshotTicks = 1_200
-    /// The log growth, in payload bytes, that a periodic check requires if `Tuning.snapshotBytes`
-    /// is higher. `snapshotCostRatio` still applies.
+    /// A periodic check takes a snapshot once the log has grown by this many payload bytes, or by
+    /// `Tuning.snapshotBytes` if that is less. `snapshotCostRatio` still applies.
     static let periodicSnapshotBytes = 1024 * 1024
     /// Ticks by which the groups' periodic checks are staggered, because a node writes one snapshot
     /// at a time. Coprime to `periodicSnapshotTicks`, so that the checks fall in different ticks.
     static let periodicSnapshotSpacing = 97
-    /// Ticks for which snapshot requests, such as for a follower, wait after an abandoned snapshot.
-    /// The usual cause is a full disk, which an immediate retry would fill again.
+    /// After a snapshot is abandoned, a requested one (such as for a follower) waits this many
+    /// ticks. The usual cause is a full disk, which an immediate retry would fill again.
     package static let snapshotRetryTicks = 100
 }

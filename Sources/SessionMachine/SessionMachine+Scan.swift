@@ -1,10 +1,10 @@
-// SCAN over the string keys (not sessions). A cursor is a position in hash order (see `HashIndex`),
-// so a key that exists during the whole scan is returned exactly once, however the table grows or
-// shrinks.
+// SCAN over the string keys (not sessions). Keys are visited in the order of their bit-reversed
+// hashes (see `HashIndex`), and a cursor is a position in that order. Resizing the table does not
+// change the order, so a key that exists during the whole scan is returned exactly once.
 
 extension SessionMachine {
-    /// Returns about `count` keys; `count` is capped at `Limits.scanCount`. A bucket is never
-    /// split, so there may be more keys. A page may be empty before the scan is complete.
+    /// Returns about `count` keys; `count` is capped at `Limits.scanCount`. A page ends at the end
+    /// of a bucket, so it may have more keys. A page may be empty before the scan is complete.
     ///
     /// Start with cursor 0; the scan is complete when `next` is 0. A cursor of 2^32 or more gives
     /// an empty last page.

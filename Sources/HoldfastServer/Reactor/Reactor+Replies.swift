@@ -2,8 +2,8 @@
 // another reactor (event loop); the reply then travels there through an outbox.
 //
 // A leader may answer a read without a quorum while its lease lasts. The process can be paused at
-// any point, so the lease is checked after the reply is written. If the lease has ended by then,
-// the reply is removed and the read is submitted again.
+// any point, so the lease is checked after the reply is encoded, but before it is sent. If the
+// lease has ended by then, the reply is discarded and the read is submitted again.
 
 import ClusterConfig
 import Commands
@@ -68,7 +68,8 @@ extension Reactor {
             if status == .leaseExpired {
                 group.lateReads.append(request)
             } else if case .unknown = validation.status, validate.purpose == .use {
-                // A possible guess. SESSION GET and VALIDATE with NOTOUCH are not counted.
+                // Someone may be guessing ids. Not counted: SESSION GET, and validations with
+                // NOTOUCH.
                 node.guesses.record(validate.client.ip, at: MonotonicClock.now())
             }
         case .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow, .levelUnsupported, .unknown:

@@ -37,8 +37,8 @@ package struct ListedMember: Hashable, Sendable {
     package var role: MemberRole
     /// The member's name, host and ports; `nil` if its address in the reply is invalid.
     package var node: NodeConfiguration?
-    /// The index of the last entry that is durable on the member; `nil` if the reporting node does
-    /// not lead the group.
+    /// The index of the last entry that is known to be durable on the member; `nil` if the
+    /// reporting node does not lead the group.
     package var match: UInt64?
     /// Whether the member could keep up as a voter, according to the leader. `false` if the
     /// reporting node does not lead the group.

@@ -1,8 +1,8 @@
 // Writes the snapshots of all groups into one backup file (see `BackupFormat`).
 //
 // For each group in order, call `beginGroup` and then `appendChunk` for each chunk, or call
-// `writeWholeGroup`. Then call `finish`. Do not retry a call that threw: it may have done part of
-// its work.
+// `writeWholeGroup`. Then call `finish`. If the source of a group fails midway, call `discardGroup`
+// and begin that group again. If a method of this class throws, give up the backup.
 //
 // The file is named `PATH.unfinished-PID` until `finish` renames it, and `deinit` removes it if it
 // is unfinished. A killed process leaves that file behind, and perhaps the scratch directory
@@ -93,7 +93,7 @@ package final class BackupWriter {
     /// Writes the next group; the previous one must be complete. `store` writes the snapshot,
     /// sealed with `keys`, to a scratch file, which is then copied into the backup.
     ///
-    /// After an error the scratch directory may remain, and then every further call fails.
+    /// After an error the scratch directory may remain; later calls of this method then fail.
     package func writeWholeGroup(
         at mark: SnapshotMark,
         keys: SealingKeys,
