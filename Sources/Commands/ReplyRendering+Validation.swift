@@ -11,28 +11,38 @@ extension ReplyWriter {
     /// Writes the reply to a session validation. `now` is the leader's clock.
     package mutating func writeValidation(
         _ validation: Validation,
-        for action: ValidateAction,
+        for request: ValidateAction,
         now: MachineTime
     ) {
-        switch action.reply {
-        case .status: writeValidationStatus(validation, action.fields, now)
-        case .fields:
-            guard case .valid(let session) = validation.status,
-                let fields = selectedFields(session, action.fields)
-            else { return null() }
-            writeFields(fields)
+        switch request.reply {
+        case .status: writeValidateReply(validation, selecting: request.fields, now: now)
+        case .fields: writeGetReply(validation, selecting: request.fields)
         }
     }
 
-    private mutating func writeValidationStatus(
+    /// Writes the reply to SESSION GET.
+    private mutating func writeGetReply(
         _ validation: Validation,
-        _ selection: FieldSelection,
-        _ now: MachineTime
+        selecting selection: FieldSelection
+    ) {
+        guard case .valid(let session) = validation.status,
+            let fields = selectedFields(of: session, by: selection)
+        else { return null() }
+        writeFields(fields)
+    }
+
+    /// Writes the reply to SESSION VALIDATE.
+    private mutating func writeValidateReply(
+        _ validation: Validation,
+        selecting selection: FieldSelection,
+        now: MachineTime
     ) {
         switch validation.status {
-        case .valid(let session): writeValidSession(session, selection, validation, now)
-        case .mismatch(let session, let mismatch, let action):
-            writeMismatch(session, mismatch, action)
+        case .valid(let session):
+            let fields = selectedFields(of: session, by: selection)
+            writeValidSession(session, fields: fields, validation: validation, now: now)
+        case .mismatch(let session, let mismatch, let policyAction):
+            writeMismatch(mismatch, session: session, policyAction: policyAction)
         case .expired: writeStatusMap("expired")
         case .unknown: writeStatusMap("unknown")
         case .revoked(let tombstone):
@@ -48,45 +58,43 @@ extension ReplyWriter {
         }
     }
 
-    /// Writes the reply when the client's properties (address, user agent, device key) do not match
-    /// the session's. If the policy's action is `stepUp`, the user may log in again and keep the
-    /// session. The reply then also has the subject and the handle, which identify the user who
-    /// must log in and the session to keep.
+    /// Writes the reply for a client whose address, user agent or device key differs from the
+    /// session's. With `stepUp`, the user may log in again and keep the session, so the reply also
+    /// names the user (`subject`) and the session (`handle`).
     private mutating func writeMismatch(
-        _ session: SessionView,
         _ mismatch: Mismatch,
-        _ action: Binding.Action
+        session: SessionView,
+        policyAction: Binding.Action
     ) {
-        let mayStepUp = action == .stepUp
-        map(3 + (mayStepUp ? 2 : 0))
+        let mayStepUp = policyAction == .stepUp
+        map(mayStepUp ? 5 : 3)
         pair("status", "mismatch")
         pair("mismatch", mismatch.names)
-        pair("action", action.wireName)
+        pair("action", policyAction.wireName)
         guard mayStepUp else { return }
         pair("subject", session.subject)
         pair("handle", session.handle)
     }
 
-    /// Writes a valid session as a map, with the selected fields if any were requested.
+    /// Writes a valid session as a map. `fields` is `nil` if the request asked for none.
     private mutating func writeValidSession(
         _ session: SessionView,
-        _ selection: FieldSelection,
-        _ validation: Validation,
-        _ now: MachineTime
+        fields: [SessionField]?,
+        validation: Validation,
+        now: MachineTime
     ) {
-        let fields = selectedFields(session, selection)
-        // A rotated id still works during its grace period, but must not gain rights from a later
-        // login. So compare the old id's login with the session's current one, and report the lower
-        // assurance level and the earlier time.
-        let oldIDLogin = validation.oldIDLogin
-        let login = oldIDLogin.map { session.login.limited(to: $0) } ?? session.login
+        let login = reportedLogin(of: session, validation: validation)
+        let isOldID = validation.oldIDLogin != nil
         let isRotationDue = validation.rotatesAt.map { $0 <= now } ?? false
-        // Ask the client to call SESSION ROTATE if it holds an old id, or if rotation is due.
-        let mustRotate = oldIDLogin != nil || isRotationDue
+        // `rotate` asks the client to call SESSION ROTATE.
+        let mustRotate = isOldID || isRotationDue
         let toleratedMismatch = validation.toleratedMismatch
-        let optionalPairs =
-            (mustRotate ? 1 : 0) + (toleratedMismatch == nil ? 0 : 1) + (fields == nil ? 0 : 1)
-        map(7 + Self.timestampPairs + optionalPairs)
+        // Always present: status, subject, handle, version, issued-at, logged-in-at and aal.
+        var pairCount = 7 + Self.timestampPairs
+        if mustRotate { pairCount += 1 }
+        if toleratedMismatch != nil { pairCount += 1 }
+        if fields != nil { pairCount += 1 }
+        map(pairCount)
         pair("status", "valid")
         pair("subject", session.subject)
         pair("handle", session.handle)
@@ -107,6 +115,14 @@ extension ReplyWriter {
         writeFields(fields)
     }
 
+    /// Returns the login to report. After a rotation, the old id works for a grace period. If the
+    /// user has logged in again since, the old id must not benefit. So it gets the lower assurance
+    /// level and the earlier time of the two logins.
+    private func reportedLogin(of session: SessionView, validation: Validation) -> Login {
+        guard let loginBeforeRotation = validation.oldIDLogin else { return session.login }
+        return session.login.limited(to: loginBeforeRotation)
+    }
+
     private mutating func writeFields(_ fields: [SessionField]) {
         map(fields.count)
         for field in fields {
@@ -115,9 +131,10 @@ extension ReplyWriter {
         }
     }
 
+    /// Returns the requested fields; `nil` if the request asked for none.
     private func selectedFields(
-        _ session: SessionView,
-        _ selection: FieldSelection
+        of session: SessionView,
+        by selection: FieldSelection
     ) -> [SessionField]? {
         switch selection {
         case .none: nil

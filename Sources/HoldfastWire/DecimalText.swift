@@ -30,7 +30,7 @@ enum DecimalText {
             value = difference
         }
         if isNegative { return value }
-        // The text is 9223372036854775808, which does not fit in an `Int64`.
+        // Reject 9223372036854775808, which is `Int64.max + 1`.
         if value == .min { return nil }
         return -value
     }

@@ -48,7 +48,7 @@ package final class BackupWriter {
 
     deinit {
         Glibc.close(descriptor)
-        // Needed even after `finish`, because a move by hard link leaves the temporary name.
+        // Needed even after `finish`, which on some file systems links instead of renaming.
         Self.removeUnfinished(for: path)
     }
 
@@ -134,8 +134,8 @@ package final class BackupWriter {
     /// Syncs and verifies the backup, gives it its final name, and returns its size in bytes. All
     /// groups must be complete.
     ///
-    /// Throws if that name now exists, or if a snapshot fails the checks that need no keys. If only
-    /// the final sync of the directory fails, the backup already has its final name.
+    /// Throws if that name now exists, or if a snapshot is damaged (it is not decrypted for this
+    /// check). If only the final sync of the directory fails, the backup has its final name.
     @discardableResult
     package func finish() throws(LogStoreError) -> UInt64 {
         precondition(remainingBytes == 0 && Int(nextGroup) == groupCount, "all groups are complete")
