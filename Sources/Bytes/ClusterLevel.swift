@@ -3,7 +3,8 @@
 // Until then the cluster can return to the previous release.
 //
 //     1   the first release, commit dde46be
-//     2   adds the level to the state and to snapshots; adds users
+//     2   adds the level to the state and to snapshots; adds users; exempts the policy `default`
+//         from the limit on policies
 
 /// A cluster's level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {

@@ -48,7 +48,7 @@ package enum Limits {
     /// Maximum length of a policy name.
     package static let policyNameBytes = 64
     /// Maximum number of policies per cluster. A policy covers a class of applications, and lookup
-    /// is linear.
+    /// is linear. From cluster level 2 on, `default` does not count.
     package static let policies = 64
     /// Default timeouts, used if neither the request nor the policy sets them: 30 minutes idle, 12
     /// hours absolute.

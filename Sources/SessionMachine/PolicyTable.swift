@@ -56,16 +56,26 @@ struct PolicyTable: Equatable, Sendable {
     }
 
     /// Adds or replaces a policy. Returns `false` if there are too many.
-    mutating func set(_ record: PolicyRecord) -> Bool {
+    mutating func set(_ record: PolicyRecord, at level: ClusterLevel) -> Bool {
         let name = record.policy.name
         let index = all.firstIndex { !$0.policy.name.lexicographicallyPrecedes(name) }
         if let index, all[index].policy.name == name {
             all[index] = record
             return true
         }
-        guard all.count < Limits.policies else { return false }
+        guard canAdd(name, at: level) else { return false }
         all.insert(record, at: index ?? all.endIndex)
         return true
+    }
+
+    /// Returns whether the limit allows a new record with this name. `default` does not count,
+    /// because ending its sessions needs a record and must always work.
+    private func canAdd(_ name: ArraySlice<UInt8>, at level: ClusterLevel) -> Bool {
+        // The first release counts `default`, and may apply the same entry or read the snapshot.
+        guard level > .first else { return all.count < Limits.policies }
+        let defaultName = SessionPolicy.builtIn.name
+        if name == defaultName { return true }
+        return all.count(where: { $0.policy.name != defaultName }) < Limits.policies
     }
 
     /// Returns how the session's policy, as last changed, affects the session.
@@ -133,8 +143,9 @@ extension PolicyTable {
         }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
-        let count = try reader.readCount(limit: Limits.policies)
+    init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
+        // One more for `default`; `canAdd` checks the exact limit.
+        let count = try reader.readCount(limit: Limits.policies + 1)
         for _ in 0..<count {
             // Copied: the slice would keep a whole section of the snapshot in memory.
             var policy = try SessionPolicy(from: &reader)
@@ -147,6 +158,7 @@ extension PolicyTable {
             if let last = all.last, !last.policy.name.lexicographicallyPrecedes(policy.name) {
                 throw .invalid("policies out of order")
             }
+            guard canAdd(policy.name, at: level) else { throw .invalid("too many policies") }
             all.append(record)
         }
     }

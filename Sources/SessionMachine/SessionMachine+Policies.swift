@@ -24,7 +24,7 @@ extension SessionMachine {
         record.policy = policy
         record.policy.name = Array(policy.name)[...]
         record.changedAt = time
-        guard policies.set(record) else { return .refused(.tooManyPolicies) }
+        guard policies.set(record, at: level) else { return .refused(.tooManyPolicies) }
         beginSweep()
         return .ok
     }
@@ -41,7 +41,7 @@ extension SessionMachine {
         record.endedAt = time
         record.note = end.note.copied
         record.endRequest = end.request
-        guard policies.set(record) else { return .refused(.tooManyPolicies) }
+        guard policies.set(record, at: level) else { return .refused(.tooManyPolicies) }
         beginSweep()
         return .ok
     }

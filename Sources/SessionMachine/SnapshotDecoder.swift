@@ -170,7 +170,7 @@ package struct SnapshotDecoder: Sendable {
         machine.sweep = sweep == 0 ? nil : RecordID(sweep - 1)
         let lastEventID = try body.readEventID()
         machine.events = try EventLog(lastID: lastEventID, lastDroppedID: try body.readEventID())
-        machine.policies = try PolicyTable(from: &body)
+        machine.policies = try PolicyTable(from: &body, at: clusterLevel)
         if clusterLevel > .first { machine.users = try UserTable(from: &body) }
         try body.expectEnd()
         self.machine = machine

@@ -155,7 +155,7 @@ struct HostileSnapshotTests {
             let sweep = try header.readVarint()
             let last = try header.readEventID()
             _ = try header.readEventID()
-            words += [try PolicyTable(from: &header).digest, sweep]
+            words += [try PolicyTable(from: &header, at: .first).digest, sweep]
             for section in sections where section.tag == SnapshotSection.events.rawValue {
                 var reader = ByteReader(section.body)
                 while !reader.isAtEnd {

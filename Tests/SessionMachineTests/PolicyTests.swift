@@ -1,5 +1,6 @@
 // Policies, which override requests and also apply to existing sessions.
 
+import Bytes
 import Testing
 
 @testable import SessionMachine
@@ -166,6 +167,34 @@ struct PolicyTests {
             #expect(machine.apply(.setPolicy(policy("p\(number)"))) == .ok)
         }
         #expect(machine.apply(.setPolicy(policy("one more"))) == .refused(.tooManyPolicies))
+    }
+
+    @Test("from level 2 on, the default policy does not count toward the limit on policies")
+    func defaultAtLimit() throws {
+        var machine = SessionMachine.fresh()
+        _ = machine.apply(.create(SessionMachineTests.login(1, "alice")))
+        for number in 1..<Limits.policies {
+            #expect(machine.apply(.setPolicy(policy("p\(number)"))) == .ok)
+        }
+        let last = Command.setPolicy(policy("last"))
+        let end = Command.endPolicy(EndPolicy(name: bytes("default")))
+        for order in [[last, end], [end, last]] {
+            var group = machine
+            #expect(group.apply(order[0]) == .ok)
+            #expect(group.apply(order[1]) == .refused(.tooManyPolicies), "as the first release")
+            #expect(group.apply(.raiseLevel(.second)) == .ok)
+            #expect(group.apply(order[1]) == .ok)
+            #expect(group.status(1) == .revoked)
+            #expect(group.apply(.setPolicy(policy("extra"))) == .refused(.tooManyPolicies))
+            let copy = try SessionMachine(snapshot: group.encodedSnapshot())
+            #expect(copy.digest == group.digest)
+            #expect(copy.checkInvariants() == [])
+            var writer = ByteWriter()
+            group.policies.encode(into: &writer)
+            var reader = ByteReader(writer.bytes[...])
+            let tableAtFirstLevel = try? PolicyTable(from: &reader, at: .first)
+            #expect(tableAtFirstLevel == nil)
+        }
     }
 
     @Test("a subject has no more sessions than its policy allows, whatever the login requests")
