@@ -76,11 +76,15 @@ struct LateReplyTests {
         #expect(try bench.written() == ":0\r\n")
     }
 
-    @Test("a validation whose lease has ended is repeated, and counts as a guess once")
-    func validate() throws {
+    @Test(
+        "a validation whose lease has ended is repeated, and counts as a guess once",
+        arguments: [("VALIDATE", ""), ("VALIDATE", " NOTOUCH"), ("GET", "")]
+    )
+    func validate(command: String, options: String) throws {
         let bench = try Bench()
         let bytes = [UInt8](repeating: 7, count: SessionID.randomByteCount)
-        bench.receive("SESSION VALIDATE \(SessionID.mint(randomBytes: bytes, slot: 0).text)\r\n")
+        let id = SessionID.mint(randomBytes: bytes, slot: 0).text
+        bench.receive("SESSION \(command) \(id)\(options)\r\n")
         let taken = bench.reactor.requests.take(RequestToken(rawValue: 0))
         let request = try #require(taken)
         guard case .validate(let validate) = request.action else {
@@ -106,7 +110,8 @@ struct LateReplyTests {
         #expect(bench.reactor.node.guesses.report(at: MonotonicClock.now()).total == 0)
         let answer = Answer.validated(validation, validUntil: .distantFuture)
         bench.reactor.reply(with: answer, to: request, group, now)
-        #expect(try bench.written() == "*2\r\n$6\r\nstatus\r\n$7\r\nunknown\r\n")
+        let unknown = command == "GET" ? "$-1\r\n" : "*2\r\n$6\r\nstatus\r\n$7\r\nunknown\r\n"
+        #expect(try bench.written() == unknown)
         #expect(bench.reactor.node.guesses.report(at: MonotonicClock.now()).total == 1)
     }
 }

@@ -67,9 +67,8 @@ extension Reactor {
             }
             if status == .leaseExpired {
                 group.lateReads.append(request)
-            } else if case .unknown = validation.status, validate.purpose == .use {
-                // Someone may be guessing ids. Not counted: SESSION GET, and validations with
-                // NOTOUCH.
+            } else if case .unknown = validation.status {
+                // Count an unknown id as a possible guess. SESSION GET has no address to count by.
                 node.guesses.record(validate.client.ip, at: MonotonicClock.now())
             }
         case .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow, .levelUnsupported, .unknown:
