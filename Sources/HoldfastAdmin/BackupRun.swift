@@ -87,6 +87,10 @@ package struct BackupRun {
 
     /// Copies a group's snapshot from its leader, with retries. Returns the name of that node.
     private func copy(_ group: Int, to writer: BackupWriter) async throws(BackupError) -> String {
+        // With the id, `fetch` would hide a leader of another cluster. `checkCluster` must see that
+        // leader to report a configuration error (exit code 78).
+        var anyCluster = cluster
+        anyCluster.id = nil
         var copyFailure: String?
         var status = ClusterStatus(nodes: [], groupCount: cluster.groupCount)
         for attempt in 0..<Self.attemptsMax {
@@ -99,7 +103,7 @@ package struct BackupRun {
                 await waitBeforeRetry()
             }
             guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
-            status = await ClusterStatus.fetch(cluster)
+            status = await ClusterStatus.fetch(anyCluster)
             guard let leader = status.leader(of: group),
                 let node = cluster.nodes.first(where: { $0.number == leader.id })
             else { continue }

@@ -26,10 +26,13 @@ struct CanStop: AsyncParsableCommand {
     var node: String
 
     func run() async throws {
-        let knownCluster = await cluster.discover()
-        let view = await MembershipView.fetch(knownCluster)
-        let reports = await ClusterStatus.fetch(knownCluster).nodes
-        let unfit = reports.filter { $0.repairing > 0 || ![.ok, .low].contains($0.disk) }
+        var knownCluster = await cluster.discover()
+        let unchecked = await MembershipView.fetch(knownCluster)
+        // Members that the configuration lacks count for a majority, so check them too.
+        knownCluster.nodes = unchecked.nodes
+        let status = await ClusterStatus.fetch(knownCluster)
+        let view = unchecked.ignoringNodes(withProblemsIn: status)
+        let unfit = status.nodes.filter { $0.repairing > 0 || ![.ok, .low].contains($0.disk) }
         let argument = NodeArgument(node, among: view.nodes, highestID: 0)
         if case .ambiguous(let message) = argument { fail(.usage(message)) }
         guard case .node(let id) = argument, let target = view.node(id) else {

@@ -57,7 +57,7 @@ struct Ready: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
-        let notReadyReasons = await ClusterStatus.fetchChecked(cluster.discover()).notReadyReasons
+        let notReadyReasons = await ClusterStatus.fetch(cluster.discover()).notReadyReasons
         guard notReadyReasons.isEmpty else {
             reportError("not ready: \(notReadyReasons.joined(separator: "; "))")
             throw ExitCode(1)
@@ -76,7 +76,7 @@ struct Leader: AsyncParsableCommand {
     var key: String
 
     func run() async throws {
-        let status = await ClusterStatus.fetchChecked(cluster.discover())
+        let status = await ClusterStatus.fetch(cluster.discover())
         let group = status.group(of: key)
         guard let leader = status.leader(of: group) else {
             reportError("group \(group) has no reachable leader; check 'holdfast status'")

@@ -17,7 +17,7 @@ struct Status: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let status = await ClusterStatus.fetchChecked(cluster.discover())
+        let status = await ClusterStatus.fetch(cluster.discover())
         printOutput(json ? [status.json.encoded] : status.lines)
         let allGroupsHaveLeaders = (0..<status.groupCount).allSatisfy {
             status.leader(of: $0) != nil

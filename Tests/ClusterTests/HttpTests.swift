@@ -66,10 +66,12 @@ struct HttpTests {
             #expect(try Self.get("/cluster", cluster).text.contains("\"name\":\"n2\""))
             for name in ["n2", "n3"] { try cluster.start(name) }
             try await cluster.wait { try Self.get("/readyz", cluster).status == 200 }
-            try await cluster.wait {
-                let options = ["can-stop", "n1", "--config", cluster.configurationPath]
-                return try cluster.holdfast(options).code == 0
-            }
+            let canStop = ["can-stop", "n1", "--config", cluster.configurationPath]
+            try await cluster.wait { try cluster.holdfast(canStop).code == 0 }
+            // With this configuration, all nodes belong to another cluster.
+            try cluster.reconfigure("cluster-id: 1", "cluster-id: 9")
+            let (code, text) = try cluster.holdfast(canStop)
+            #expect(code == 1 && text.contains("no leader answers"), "\(text)")
         }
     }
 

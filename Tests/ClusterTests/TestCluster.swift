@@ -505,8 +505,12 @@ final class TestCluster {
 }
 
 extension ClusterStatus {
+    /// Queries the nodes without checking their cluster id: `TestCluster.configuration` keeps the
+    /// initial id when a test changes it with `reconfigure`.
     static func fetch(_ configuration: ClusterConfiguration) async -> ClusterStatus {
-        await fetch(KnownCluster(configuration))
+        var cluster = KnownCluster(configuration)
+        cluster.id = nil
+        return await fetch(cluster)
     }
 }
 

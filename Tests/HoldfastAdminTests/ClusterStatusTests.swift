@@ -1,6 +1,7 @@
 // Tests the status that operators see, from the INFO replies of nodes.
 
 import ClusterConfig
+import HoldfastAdmin
 import RaftCore
 import Testing
 
@@ -15,7 +16,17 @@ struct ClusterStatusTests {
         _ more: [String] = [],
         problem: String? = nil
     ) -> NodeReport {
-        let configuration = NodeConfiguration(
+        // If two lines have the same name, the first one counts.
+        var lines = more + ["# Memory", "used_memory:90", "maxmemory:0", "", "# Holdfast"]
+        lines += ["node:\(id)", "disk:ok", "groups_repairing:0"]
+        for (number, group) in groups.enumerated() { lines.append("group\(number):\(group)") }
+        var status = NodeReport(of: address(id), InfoReply(lines.joined(separator: "\r\n")))
+        status.problem = problem
+        return status
+    }
+
+    private func address(_ id: UInt64) -> NodeConfiguration {
+        NodeConfiguration(
             name: "n\(id)",
             id: NodeID(id),
             host: "h",
@@ -23,13 +34,28 @@ struct ClusterStatusTests {
             standalonePort: 2,
             peerPort: 3
         )
-        // If two lines have the same name, the first one counts.
-        var lines = more + ["# Memory", "used_memory:90", "maxmemory:0", "", "# Holdfast"]
-        lines += ["node:\(id)", "disk:ok", "groups_repairing:0"]
-        for (number, group) in groups.enumerated() { lines.append("group\(number):\(group)") }
-        var status = NodeReport(of: configuration, InfoReply(lines.joined(separator: "\r\n")))
-        status.problem = problem
-        return status
+    }
+
+    /// Returns the view of one group with three voters that answer and are up to date.
+    private func membership(leader: UInt64) -> MembershipView {
+        let ids: [UInt64] = [1, 2, 3]
+        var view = MembershipView(groups: [nil])
+        for id in ids {
+            let group = GroupMembers(
+                group: 0,
+                role: id == leader ? "leader" : "follower",
+                term: 4,
+                leader: leader,
+                commit: 90,
+                last: 95,
+                highestID: 3,
+                members: ids.map { ListedMember(id: NodeID($0), role: .voter, isCaughtUp: true) }
+            )
+            view.nodes.append(address(id))
+            view.reports[NodeID(id)] = [group]
+            if id == leader { view.groups[0] = group }
+        }
+        return view
     }
 
     private let leading =
@@ -54,7 +80,7 @@ struct ClusterStatusTests {
         #expect(nodes.map(\.condition) == ["up", "up", "up"])
     }
 
-    @Test("a node of another cluster has a problem, and leads no group")
+    @Test("a node of another cluster has a problem, leads no group, and counts for no majority")
     func otherCluster() {
         let own = String(repeating: "0", count: 31) + "7"
         let other = String(repeating: "f", count: 32)
@@ -69,6 +95,15 @@ struct ClusterStatusTests {
         #expect(status.leader(of: 0) == nil)
         #expect(status.nodes[0].condition.hasPrefix("belongs to cluster \(other), not to \(own)"))
         #expect(status.nodes[1].condition == "up" && status.nodes[2].condition == "up")
+
+        // The check of `holdfast can-stop n3`.
+        func obstacles(leader: UInt64, _ status: ClusterStatus) -> [String] {
+            let view = membership(leader: leader).ignoringNodes(withProblemsIn: status)
+            return StopCheck.obstacles(to: NodeID(3), view)
+        }
+        #expect(obstacles(leader: 2, unchecked).isEmpty)
+        #expect(obstacles(leader: 2, status).first?.contains("no majority: n1 is down") == true)
+        #expect(obstacles(leader: 1, status) == ["no leader answers (groups 0)"])
     }
 
     @Test("a cluster that is not ready has reasons")

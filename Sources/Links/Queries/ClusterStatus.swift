@@ -5,7 +5,7 @@
 import ClusterConfig
 import HoldfastWire
 import LogStore
-package import RaftCore
+import RaftCore
 
 /// The reports of all nodes, and the cluster state derived from them.
 package struct ClusterStatus: Sendable {
@@ -18,7 +18,8 @@ package struct ClusterStatus: Sendable {
     }
 
     /// Queries the nodes. If the caller is a node, `localReport` is its report. `timeout` applies
-    /// separately to connecting and to waiting for the reply.
+    /// separately to connecting and to waiting for the reply. If `cluster.id` is known, a node of
+    /// another cluster is listed with a problem instead of its report.
     package static func fetch(
         _ cluster: KnownCluster,
         localReport: NodeReport? = nil,
@@ -31,11 +32,7 @@ package struct ClusterStatus: Sendable {
             return await group.reduce(into: localReport.map { [$0] } ?? []) { $0.append($1) }
         }
         return ClusterStatus(nodes: nodes, groupCount: cluster.groupCount)
-    }
-
-    /// Queries the nodes, and reports those of another cluster as problems.
-    package static func fetchChecked(_ cluster: KnownCluster) async -> ClusterStatus {
-        await fetch(cluster).checkingClusterID(cluster.id)
+            .checkingClusterID(cluster.id)
     }
 
     private static func report(
@@ -55,7 +52,7 @@ package struct ClusterStatus: Sendable {
 
     /// Returns the status with a problem instead of the report of each node whose cluster id is not
     /// `id`. A node of the first release reports no id, and keeps its report.
-    package func checkingClusterID(_ id: ClusterID?) -> ClusterStatus {
+    func checkingClusterID(_ id: ClusterID?) -> ClusterStatus {
         guard let expected = id?.text else { return self }
         let checked = nodes.map { node -> NodeReport in
             guard !node.clusterID.isEmpty, node.clusterID != expected else { return node }

@@ -93,6 +93,22 @@ package struct MembershipView: Sendable {
         }
     }
 
+    /// Returns the view without the reports of the nodes that have a problem in `status`. A list of
+    /// members has no cluster id, so only `status` identifies a node of another cluster.
+    package func ignoringNodes(withProblemsIn status: ClusterStatus) -> MembershipView {
+        var view = self
+        view.reports = [:]
+        view.groups = Array(repeating: nil, count: groups.count)
+        for node in nodes {
+            if let problem = status.nodes.first(where: { $0.id == node.number })?.problem {
+                view.problems[node.id] = problem
+            } else if let list = reports[node.id] {
+                view.add(list, from: node)
+            }
+        }
+        return view
+    }
+
     package func isAnswering(_ id: NodeID) -> Bool { reports[id] != nil }
 
     package func node(_ id: NodeID) -> NodeConfiguration? { nodes.first { $0.id == id } }
