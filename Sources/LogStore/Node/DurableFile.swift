@@ -50,16 +50,13 @@ package enum DurableFile {
 
     private static func write(_ bytes: [UInt8], to file: CInt, _ path: String) throws(LogStoreError)
     {
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
-            guard count > 0 else { throw failure("write of \(path)") }
-            rest = rest.dropFirst(count)
-        }
+        let code = writeAll(bytes[...], to: file)
+        guard code == 0 else { throw failure("write of \(path)", code: code) }
     }
 
-    private static func failure(_ call: String) -> LogStoreError {
-        errno == ENOSPC || errno == EDQUOT ? .noSpace(call: call) : .systemError(call)
+    private static func failure(_ call: String, code: CInt = errno) -> LogStoreError {
+        if code == ENOSPC || code == EDQUOT { return .noSpace(call: call) }
+        return .io(call: call, reason: String(cString: strerror(code)))
     }
 
     /// Makes the names in the directory of `path` durable, after files were renamed.
