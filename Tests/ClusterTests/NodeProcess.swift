@@ -14,9 +14,12 @@ final class NodeProcess {
     var isRunning: Bool { pid != 0 }
 
     /// Returns the path of an executable that the build has put beside the tests. Absolute paths
-    /// are returned unchanged.
+    /// are returned unchanged. HOLDFAST_BIN names a directory with another `holdfastd`.
     static func executable(_ name: String) -> String {
         if name.hasPrefix("/") { return name }
+        if name == "holdfastd", let other = ProcessInfo.processInfo.environment["HOLDFAST_BIN"] {
+            return other + "/holdfastd"
+        }
         let own = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
         return own.deletingLastPathComponent().appendingPathComponent(name).path
     }
