@@ -64,9 +64,9 @@ enum Limits {
     static let peerOutstandingBytesMax = 16 * 1024 * 1024
     /// Maximum buffer capacity that a peer link retains between writes.
     static let peerBytesKept = 64 * 1024
-    /// Maximum forwarded requests in flight per connection: enough to keep a peer busy, but few
-    /// enough that another client's request is answered promptly.
-    static let forwardsInFlightMax = 64
+    /// Maximum forwarded requests in flight per connection: as many as the peer runs at once. More
+    /// would wait at the peer, where another client's request cannot overtake them.
+    static let forwardsInFlightMax = runningMax
     /// Maximum bytes of requests queued for forwarding. Beyond this, new requests are returned to
     /// the caller unsent.
     static let forwardedBytesMax = 16 * 1024 * 1024
