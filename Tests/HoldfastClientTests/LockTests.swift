@@ -98,6 +98,8 @@ import Testing
             let task = Task { try await sessions.lock(sampleToken, lease: .seconds(9)) }
             await node.received(1, of: "SESSION")
             task.cancel()
+            // If the reply overtook the cancellation, the call would return the lock instead.
+            await node.received(2, of: "SESSION")
             late.succeed(.integer(7))
             _ = await task.result
             let requests = node.requests("SESSION")
