@@ -87,7 +87,8 @@ final class DiskTrial {
     static let plans = [
         Plan(.start, steps: (37, 1), casesMin: (8, 800)),
         Plan(.restart, steps: (23, 1), casesMin: (6, 400)),
-        Plan(.work, steps: (37, 1), casesMin: (6, 700)),
+        // 60 commits of three calls, and three cases for each. The calls for snapshots vary.
+        Plan(.work, steps: (37, 1), casesMin: (6, 540)),
         Plan(.checkpoint, steps: (17, 3), casesMin: (4, 500)),
         Plan(.stop, steps: (1, 1), casesMin: (4, 12)),
     ]
