@@ -3,8 +3,8 @@
 // cluster when they start.
 //
 //     the whole backup is read     a damaged one is refused before anything is written
-//     DIR.restoring is created     each group's snapshot, with the members of the configuration
-//     it is renamed to DIR         a crash before that leaves nothing that could start
+//     a folder in DIR is filled    each group's snapshot, with the members of the configuration
+//     its files move to DIR        a crash before the last one leaves nothing that could start
 //
 // The new cluster needs a new id: otherwise the old and new clusters would accept each other's
 // nodes as members. A restore must never write into a directory that is not empty.
@@ -67,7 +67,7 @@ package struct Restore {
         self.file = file
         self.configuration = configuration
         self.node = node
-        self.directory = LogStore.resolved(directory: directory)
+        self.directory = directory
         self.ending = ending
         if case .listed(let list) = ending {
             let groupCount = configuration.groupCount
@@ -95,7 +95,7 @@ package struct Restore {
             let backup = try BackupReader(path: file, keys: keys)
             try check(backup.header)
             if case .listed(let list) = ending { try check(list, of: backup.header) }
-            try checkDirectory()
+            guard try StagedDirectory.isVacant(directory) else { throw notEmpty }
             for group in groups {
                 progress("groups read", Int(group.rawValue), configuration.groupCount)
                 _ = try loadStateMachine(of: group, in: backup)
@@ -136,22 +136,8 @@ package struct Restore {
         }
     }
 
-    private func checkDirectory() throws(StartError) {
-        guard LogStore.isVacant(directory: directory) else {
-            throw .reason(
-                .refused(
-                    "\(directory) is not empty; restore needs an empty or new directory"
-                )
-            )
-        }
-        guard !LogStore.isMountPoint(directory: directory) else {
-            throw .reason(
-                .refused(
-                    "\(directory) is the root of a file system, which a restore cannot replace; "
-                        + "name a directory in it"
-                )
-            )
-        }
+    private var notEmpty: StartError {
+        .reason(.refused("\(directory) is not empty; restore needs an empty or new directory"))
     }
 
     private func loadStateMachine(
@@ -177,35 +163,36 @@ package struct Restore {
 
     // MARK: Creating the directory
 
-    private var stagingDirectory: String { directory + ".restoring" }
-
     private var identity: NodeIdentity {
         NodeIdentity(cluster: configuration.cluster, node: node.id)
     }
 
     private func createDirectory(_ backup: BackupReader, _ keys: SealingKeys) throws -> Summary {
-        // Remove the leftovers of an interrupted restore; nothing else has this name.
-        try LogStore.discard(directory: stagingDirectory)
+        guard let staging = try StagedDirectory(in: directory) else { throw notEmpty }
         let store = try LogStore.open(
-            directory: stagingDirectory,
+            directory: staging.path,
             identity: identity,
             groupCount: configuration.groupCount,
             keys: keys
         )
         let summary: Summary
         do {
-            summary = try populate(store, from: backup)
+            summary = try populate(store, in: staging.path, from: backup)
         } catch {
             store.abandon()
             throw error
         }
         try store.close()
-        try LogStore.move(directory: stagingDirectory, to: directory)
+        try staging.commit()
         return summary
     }
 
     /// Writes each group's snapshot and initial log state, and the node's metadata files.
-    private func populate(_ store: LogStore, from backup: BackupReader) throws -> Summary {
+    private func populate(
+        _ store: LogStore,
+        in stagingDirectory: String,
+        from backup: BackupReader
+    ) throws -> Summary {
         _ = try store.recover(lostGroups: .fail, load: { _ in })
         let members = Membership(bootstrap: configuration.nodes)
         var summary = Summary(

@@ -14,6 +14,7 @@
 //     founding    exists while a new cluster is bootstrapped (`BootstrapMark`)
 //     peers       the peers that the node has met (`PeersFile`)
 //     restored    the backup that the data comes from (`RestoreRecord`)
+//     unfinished-restore  the files of a restore until it is complete (`StagedDirectory`)
 
 import Bytes
 import Glibc
@@ -38,7 +39,8 @@ struct DataDirectory {
     static let votesName = "/votes"
     static let sidecarName = "/durable"
     static let snapshotsName = "/snapshots"
-    private static let identityName = "/identity"
+    static let identityName = "/identity"
+    static let stagingName = "/unfinished-restore"
 
     /// Opens the directory of the node `expected`. If there is none, creates it with that identity.
     init(path: String, identity expected: Identity) throws(LogStoreError) {
@@ -96,6 +98,9 @@ struct DataDirectory {
         guard
             let bytes = try DurableFile.read(path + identityName, bytesMax: Limits.identityBytesMax)
         else {
+            guard access(path + stagingName, F_OK) != 0 else {
+                throw .unfinishedRestore(directory: path)
+            }
             return nil
         }
         do {
@@ -138,7 +143,7 @@ struct DataDirectory {
     // MARK: Creating and removing files
 
     /// Creates the directory and any missing parents, durably.
-    private static func createDirectories(_ path: String) throws(LogStoreError) {
+    static func createDirectories(_ path: String) throws(LogStoreError) {
         var current = path.hasPrefix("/") ? "" : "."
         for part in path.split(separator: "/") {
             let parent = current.isEmpty ? "/" : current

@@ -25,6 +25,8 @@ package enum LogStoreError: Error, Hashable, Sendable {
     case unknownFormat(directory: String, found: UInt32)
     /// Another process, or another store in this process, has the directory open.
     case inUse(directory: String)
+    /// A restore into the directory was interrupted.
+    case unfinishedRestore(directory: String)
     /// SQLite does not apply a setting on which durability depends.
     case setting(pragma: String, wanted: String, found: String)
     /// Data is sealed with a missing key. The data is not damaged.
@@ -137,6 +139,8 @@ extension LogStoreError: CustomStringConvertible {
                 + "holdfastd that wrote it. Nothing was changed."
         case .inUse(let directory):
             "\(directory) is already open. Stop the other process, or configure another directory."
+        case .unfinishedRestore(let directory):
+            "the restore into \(directory) was interrupted. Run 'holdfast restore' again."
         case .setting(let pragma, let wanted, let found):
             "SQLite runs with \(pragma) = \(found), but durability needs \(wanted). Put the data "
                 + "on a local file system, and use SQLite 3.40 or later with WAL."

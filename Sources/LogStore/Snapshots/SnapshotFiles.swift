@@ -219,8 +219,7 @@ package struct SkippedSnapshot: Hashable, Sendable {
         case .io(let call, let reason): "\(call) failed: \(reason)."
         case .otherCluster, .otherNode, .otherGroupCount, .unknownFormat, .inUse, .setting,
             .missingKey, .noSpace, .noSpaceToSeal, .namesNotDurable, .entryTooLarge,
-            .invalidSnapshot,
-            .closed:
+            .invalidSnapshot, .unfinishedRestore, .closed:
             "\(error)"
         }
     }
