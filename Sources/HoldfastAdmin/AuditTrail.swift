@@ -11,7 +11,8 @@
 // cursor, and the events after that are read again: none is lost or duplicated.
 //
 // A full file is renamed to `PATH.TIME`, in Unix seconds. Its successor is prepared as `PATH.new`,
-// and continues the chain with the line `audit_continued`.
+// and continues the chain with the line `audit_continued`. So does a new file at PATH after another
+// program has rotated the old one (`AuditRotation.swift`).
 
 package import Bytes
 import Crypto
@@ -41,7 +42,9 @@ package protocol AuditLog: AnyObject {
     var head: String { get }
     /// The position of the event reader after the last batch.
     var cursor: String { get }
-    func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure)
+    /// Stores a batch. Returns `false` if the reader must read again from `cursor` instead.
+    @discardableResult
+    func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure) -> Bool
 }
 
 /// An audit log in a local file.
@@ -51,15 +54,19 @@ package final class AuditTrail: AuditLog {
     private let startCursor: String
     /// The file is rotated when it reaches this size.
     private let bytesMax: Int
-    private var file: CInt
-    private var byteCount: Int
+    private let positionFile: AuditPositionFile
+    private let notice: (String) -> Void
+    private var hasReportedPosition = false
+    private var file: CInt = -1
+    private var byteCount = 0
+    private var recentCopy: AuditCopy?
     private var chain = AuditChain()
     package var head: String { chain.head }
     package private(set) var cursor: String
 
     /// The `previous` hash of the first line: 64 hexadecimal digits, like every SHA-256.
     package static let firstHash = String(repeating: "0", count: 64)
-    fileprivate static let lineStart = "{\"previous\":\""
+    static let lineStart = "{\"previous\":\""
     private static let cursorKey = ",\"cursor\":\""
 
     package enum Failure: Error, CustomStringConvertible {
@@ -77,27 +84,61 @@ package final class AuditTrail: AuditLog {
         }
     }
 
-    /// Opens a trail to append to, or creates one for a reader at the cursor `start`.
-    package init(_ path: String, bytesMax: Int, from start: String) throws(Failure) {
+    /// Opens a trail to append to, or creates one for a reader at the cursor `start`. `notice`
+    /// receives messages for the operator.
+    package init(
+        _ path: String,
+        bytesMax: Int,
+        from start: String,
+        notice: @escaping (String) -> Void = { _ in }
+    ) throws(Failure) {
         self.path = path
         self.bytesMax = bytesMax
+        self.notice = notice
+        positionFile = AuditPositionFile(ofTrail: path)
         startCursor = start
-        file = try Self.open(path)
         cursor = start
-        byteCount = 0
-        let size = Int(lseek(file, 0, SEEK_END))
-        if let end = try Self.lastBatchEnd(of: file, size, path) {
-            (chain.head, cursor, byteCount) = (Self.hash(end.line), end.cursor, end.offset)
-        }
+        try resume { positionFile.read() }
+    }
+
+    deinit { if file >= 0 { close(file) } }
+
+    private var position: AuditPosition {
+        get { AuditPosition(head: chain.head, cursor: cursor) }
+        set { (chain.head, cursor) = (newValue.head, newValue.cursor) }
+    }
+
+    /// Opens the file at `path`, and continues after its last batch. If it has none, continues
+    /// after `previous`, or begins a new trail.
+    private func resume(orAfter previous: () -> AuditPosition?) throws(Failure) {
+        if file >= 0 { close(file) }
+        file = -1
+        file = try Self.open(path)
+        let end = try Self.lastBatchEnd(of: file, Int(lseek(file, 0, SEEK_END)), path)
+        byteCount = end?.offset ?? 0
         guard ftruncate(file, off_t(byteCount)) == 0 else {
             throw .file(.systemError("truncation of \(path)"))
         }
-        // The first line needs a cursor: `lastBatchEnd` refuses a file that has lines but no
-        // cursor, which a crash during the first batch would otherwise leave.
-        if byteCount == 0 { try add([["event": .text("audit_begun")]], cursor: start) }
+        if let end {
+            position = AuditPosition(head: Self.hash(end.line), cursor: end.cursor)
+        } else {
+            // The first line needs a cursor: `lastBatchEnd` refuses a file that has lines but no
+            // cursor, which a crash during the first batch would otherwise leave.
+            let previous = previous()
+            if let previous { position = previous }
+            let event: JSON = ["event": .text(previous == nil ? "audit_begun" : "audit_continued")]
+            let line = chain.line(event, cursor: cursor) + [UInt8(ascii: "\n")]
+            try appendDurably(line)
+            do {
+                try DurableFile.syncNames(beside: path)
+            } catch {
+                // Syncing a directory needs the permission to read it, which a writer may lack.
+                if case .namesNotDurable = error { throw .file(error) }
+            }
+            byteCount = line.count
+        }
+        savePosition()
     }
-
-    deinit { close(file) }
 
     /// Opens and locks the file at `path`.
     static func open(_ path: String) throws(Failure) -> CInt {
@@ -174,35 +215,112 @@ package final class AuditTrail: AuditLog {
         return String(decoding: value, as: UTF8.self)
     }
 
-    fileprivate static func hash(_ line: ArraySlice<UInt8>) -> String {
+    static func hash(_ line: ArraySlice<UInt8>) -> String {
         String(decoding: Hex.digits(SHA256.hash(data: line)), as: UTF8.self)
     }
 
     // MARK: Adding
 
     /// Appends a line for each event, and returns when they are durable. `cursor` is the reader's
-    /// position after them.
-    package func add(_ events: [JSON], cursor: String) throws(Failure) {
+    /// position after them. Returns `false` if another program has rotated the file.
+    @discardableResult
+    package func add(_ events: [JSON], cursor: String) throws(Failure) -> Bool {
+        guard isAtPath, fileSize >= byteCount else {
+            try continueAfterRotation()
+            return false
+        }
         var events = events
         if events.isEmpty {
             // Store the first real cursor even without events. A later run that began at
             // `startCursor` again could not detect that the cluster has dropped events in between.
-            guard self.cursor == startCursor, cursor != startCursor else { return }
+            guard self.cursor == startCursor, cursor != startCursor else { return true }
             events = [["event": .text("audit_nothing_yet")]]
         }
         if byteCount >= bytesMax { try rotateFile() }
+        var extended = chain
         var lines: [UInt8] = []
         for (index, event) in events.enumerated() {
             let lineCursor = index == events.count - 1 ? cursor : nil
-            lines += chain.line(event, cursor: lineCursor) + [UInt8(ascii: "\n")]
+            lines += extended.line(event, cursor: lineCursor) + [UInt8(ascii: "\n")]
         }
+        guard try append(lines) else {
+            try continueAfterRotation()
+            return false
+        }
+        position = AuditPosition(head: extended.head, cursor: cursor)
+        savePosition()
+        return true
+    }
+
+    /// Appends a batch durably. Returns `false` if a rotation during the write may have lost it.
+    private func append(_ lines: [UInt8]) throws(Failure) -> Bool {
+        let code = writeAll(lines[...], to: file)
+        guard code == 0 else {
+            throw .file(.io(call: "write of \(path)", reason: String(cString: strerror(code))))
+        }
+        // These checks precede the slow sync: a rotation that begins after them has the batch.
+        if recentCopy?.isRecent == false { recentCopy = nil }
+        recentCopy = AuditCopy.find(of: file, at: path) ?? recentCopy
+        var status = stat()
+        guard fstat(file, &status) == 0, status.st_nlink > 0 else { return false }
+        guard status.st_size >= byteCount + lines.count else {
+            // If the file was emptied just before the write, the batch lacks its first line.
+            if status.st_size == lines.count, ftruncate(file, 0) != 0 {
+                throw .file(.systemError("truncation of \(path)"))
+            }
+            return false
+        }
+        try appendDurably([])
+        byteCount += lines.count
+        return true
+    }
+
+    private func appendDurably(_ bytes: [UInt8]) throws(Failure) {
         do {
-            try DurableFile.append(lines, to: file, named: path)
+            try DurableFile.append(bytes, to: file, named: path)
         } catch {
             throw .file(error)
         }
-        byteCount += lines.count
-        self.cursor = cursor
+    }
+
+    /// A failure does not stop the trail: only its file, not its directory, has to be writable.
+    private func savePosition() {
+        let code = positionFile.write(position)
+        guard code != 0, !hasReportedPosition else { return }
+        hasReportedPosition = true
+        notice(
+            "\(positionFile.path) cannot be written: \(String(cString: strerror(code))). If "
+                + "\(path) is rotated while this command is stopped, events will be repeated"
+        )
+    }
+
+    // MARK: Rotating
+
+    private var fileSize: Int { Int(lseek(file, 0, SEEK_END)) }
+
+    /// Whether `path` still names the open file.
+    private var isAtPath: Bool {
+        guard let own = FileStatus(descriptor: file), let named = FileStatus(path) else {
+            return false
+        }
+        return (own.device, own.number) == (named.device, named.number)
+    }
+
+    /// Continues in the file that is now at `path`, after the last batch that the old one keeps.
+    private func continueAfterRotation() throws(Failure) {
+        var previous = position
+        let wasTruncated = isAtPath
+        if wasTruncated, let copy = recentCopy, copy.isRecent, copy.size <= byteCount,
+            let end = try? Self.lastBatchEnd(of: copy.file, copy.size, path)
+        {
+            previous = AuditPosition(head: Self.hash(end.line), cursor: end.cursor)
+        }
+        recentCopy = nil
+        // logrotate creates the new file and then sets its owner. It fails if the file exists.
+        for _ in 0..<10 where access(path, W_OK) != 0 { usleep(50_000) }
+        try resume { previous }
+        let change = wasTruncated ? "truncated" : "moved or removed"
+        notice("\(path) was \(change); the trail continues in a new file")
     }
 
     /// Renames the old file, adding a timestamp, and continues the chain in a new file.
@@ -231,90 +349,7 @@ package final class AuditTrail: AuditLog {
             throw .file(.systemError("replacement of \(path)"))
         }
         byteCount = lines.count
-    }
-}
-
-// MARK: Verifying
-
-/// Verifies the chain through all files of a trail.
-package struct AuditCheck {
-    package private(set) var lineCount = 0
-    /// Whether the oldest file is not the beginning of the trail.
-    package private(set) var isContinued = false
-    /// Whether the last line is incomplete: it is being written, or a crash has truncated it.
-    package private(set) var isUnfinished = false
-    /// Whether a line has the hash that was passed to the initializer.
-    package private(set) var isFound = false
-    /// The hash of the last line that was checked; `nil` before the first.
-    private var head: String?
-    private let expectedHash: String?
-
-    package init(lookingFor expectedHash: String? = nil) {
-        self.expectedHash = expectedHash?.lowercased()
-    }
-
-    /// Returns all files of a trail, the oldest first.
-    package static func files(of path: String) -> [String] {
-        let slash = path.lastIndex(of: "/")
-        let directory = slash.map { String(path[...$0]) } ?? "./"
-        let prefix = path[(slash.map { path.index(after: $0) } ?? path.startIndex)...] + "."
-        guard let stream = opendir(directory) else { return [path] }
-        defer { closedir(stream) }
-        var numbers: [Int] = []
-        while let entry = readdir(stream) {
-            let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-            if name.hasPrefix(prefix), let number = Int(name.dropFirst(prefix.count)) {
-                numbers.append(number)
-            }
-        }
-        return numbers.sorted().map { "\(path).\($0)" } + [path]
-    }
-
-    /// Returns the number of the first line that breaks the hash chain; `nil` if none does. Call it
-    /// for each file in the order of `files(of:)`: the chain continues from one file to the next.
-    package mutating func firstBreak(in path: String) throws(LogStoreError) -> Int? {
-        guard let stream = fopen(path, "r") else { throw .systemError("open of \(path)") }
-        defer { fclose(stream) }
-        var buffer: UnsafeMutablePointer<CChar>?
-        var capacity = 0
-        defer { free(buffer) }
-        var number = 0
-        while true {
-            let count = getline(&buffer, &capacity, stream)
-            guard count > 0, let buffer else {
-                guard ferror(stream) == 0 else { throw .systemError("read of \(path)") }
-                return nil
-            }
-            number += 1
-            let line = Array(UnsafeRawBufferPointer(start: buffer, count: count))
-            guard line.last == UInt8(ascii: "\n") else {
-                isUnfinished = true
-                return nil
-            }
-            // Only the newest file may end in a partial line: a line after one breaks the chain.
-            guard !isUnfinished, extendChain(by: line.dropLast()) else { return number }
-        }
-    }
-
-    /// Adds a line to the chain. Returns `false` if it lacks the previous line's hash.
-    private mutating func extendChain(by line: ArraySlice<UInt8>) -> Bool {
-        let start = Array(AuditTrail.lineStart.utf8)
-        guard line.starts(with: start), line.count > start.count + 64 else { return false }
-        let rest = line.dropFirst(start.count)
-        let previous = String(decoding: rest.prefix(64), as: UTF8.self)
-        if let head {
-            guard previous == head else { return false }
-        } else if previous != AuditTrail.firstHash {
-            // Only a file created by rotation may begin with a different hash.
-            let event = "\",\"event\":\"audit_continued\""
-            guard rest.dropFirst(64).starts(with: event.utf8) else { return false }
-            isContinued = true
-        }
-        head = AuditTrail.hash(line)
-        if head == expectedHash { isFound = true }
-        lineCount += 1
-        return true
+        recentCopy = nil
+        savePosition()
     }
 }

@@ -6,6 +6,7 @@
 //     # cluster ID                   a run begins, with all events that the cluster ever had
 //     # cluster ID since TIME        a run begins; events before TIME are missing
 //     # cluster ID continued TIME    a run resumes an earlier run, whose lines must be above
+//     # complete until TIME          the run has written all that ended before TIME
 //     # ...                          a comment
 //
 // A handle (`SessionHandle`) is the non-secret part of a session id. A run is one execution of
@@ -34,6 +35,10 @@ package struct EndedSessions: Hashable, Sendable {
     private var clusters: Set<String> = []
     /// The latest time before which events may be missing.
     private var latestStart: Start?
+    /// The cluster of the run that is being parsed.
+    private var currentCluster: String?
+    /// The time of the latest `# complete until` line of each cluster.
+    private var completeTimes: [String: CreationTime] = [:]
 
     /// A `# cluster` header: its line number, and the time from which its run has all events.
     package struct Start: Hashable, Sendable {
@@ -143,9 +148,15 @@ package struct EndedSessions: Hashable, Sendable {
         return words.count != 5 || CreationTime(String(words[4])) == nil
     }
 
-    /// Records the cluster and start time of a `# cluster` header; ignores other comments.
+    /// Records `# cluster` and `# complete until` lines; ignores other comments.
     private mutating func readComment(_ words: [Substring], _ line: Int) {
+        if words.dropLast() == ["#", "complete", "until"], let cluster = currentCluster,
+            let time = CreationTime(String(words[3]))
+        {
+            completeTimes[cluster] = max(time, completeTimes[cluster] ?? time)
+        }
         guard words.count >= 3, words[0] == "#", words[1] == "cluster" else { return }
+        currentCluster = words[2].lowercased()
         let isFirst = clusters.insert(words[2].lowercased()).inserted
         // A `continued` run leaves a gap only if no earlier run of its cluster is above it.
         guard words.count == 5, let time = CreationTime(String(words[4])),
@@ -163,6 +174,16 @@ package struct EndedSessions: Hashable, Sendable {
     ) -> String {
         "# cluster \(cluster)" + (start.map { " \($0.kind.rawValue) \($0.time)" } ?? "")
     }
+
+    /// Returns the line that says that all sessions which ended before `time` are above it. It is a
+    /// comment, so that earlier releases and scripts skip it.
+    package static func completenessComment(until time: CreationTime) -> String {
+        "# complete until \(time)"
+    }
+
+    /// Returns the time up to which the list is known to be complete for `cluster`; `nil` if it
+    /// does not say, as a list of an application or of an earlier release.
+    package func completeUntil(in cluster: String) -> CreationTime? { completeTimes[cluster] }
 
     /// Throws if the list cannot be from `cluster`, or begins after the backup was taken.
     func check(cluster: String, taken: CreationTime) throws(Problem) {

@@ -11,6 +11,11 @@ package struct SyslogMessage {
     /// Facility 10: security and authorization.
     private static let facility = 10
 
+    /// rsyslog reads 8,096 bytes of a message by default. The rest is for a relay's longer header.
+    package static let bytesMax = 8_000
+    /// The members that contain text of clients.
+    private static let freeTexts = ["subject", "reason", "by", "ip"]
+
     private let host: String
 
     /// Creates a formatter; `host` is the name of this host.
@@ -20,7 +25,7 @@ package struct SyslogMessage {
     package func encoded(_ event: JSON, line: [UInt8]) -> [UInt8] {
         let name = event["event"] ?? ""
         // Refusals are warnings (4), all other events are informational (6).
-        let isRefusal = ["authn_login_fail", "authz_fail", "malicious_"].contains(
+        let isRefusal = ["authn_login_fail", "authz_fail", "excess_", "malicious_"].contains(
             where: name.hasPrefix
         )
         let priority = Self.facility * 8 + (isRefusal ? 4 : 6)
@@ -28,6 +33,28 @@ package struct SyslogMessage {
         let messageID = Self.headerField(name, bytesMax: 32)
         let head = "<\(priority)>1 \(time) \(host) holdfast - \(messageID) - "
         return Array(head.utf8) + line
+    }
+
+    /// Returns the event so that its message fits: its longest texts are halved as often as needed,
+    /// and it then has `"shortened":true`. Only texts with many control characters are that long.
+    package func fitted(_ event: JSON) -> JSON {
+        func fits(_ event: JSON) -> Bool {
+            var chain = AuditChain()
+            return encoded(event, line: chain.line(event)).count <= Self.bytesMax
+        }
+        guard case .object(var members) = event, !fits(event) else { return event }
+        members.append((key: "shortened", value: .flag(true)))
+        while !fits(.object(members)) {
+            let longest = members.indices.filter { Self.freeTexts.contains(members[$0].key) }.max {
+                members[$0].value.encoded.utf8.count < members[$1].value.encoded.utf8.count
+            }
+            guard let longest, case .text(let text) = members[longest].value, !text.isEmpty else {
+                break
+            }
+            let half = text.unicodeScalars.prefix(text.unicodeScalars.count / 2)
+            members[longest].value = .text(String(String.UnicodeScalarView(half)))
+        }
+        return .object(members)
     }
 
     /// Returns a header field: visible ASCII characters, or `-` if there are none.

@@ -115,14 +115,20 @@ package final class SyslogTrail: AuditLog {
     // MARK: Messages
 
     /// Stores a message for each event until it is sent.
-    package func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure) {
+    @discardableResult
+    package func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure) -> Bool {
         // Store the first real cursor even without events. A later run that began at `startCursor`
         // again could not tell that the cluster has dropped events in between.
-        guard !events.isEmpty || self.cursor == startCursor && cursor != startCursor else { return }
-        messages = Array(unsent) + events.map { format.encoded($0, line: chain.line($0)) }
+        guard !events.isEmpty || self.cursor == startCursor && cursor != startCursor else {
+            return true
+        }
+        messages =
+            Array(unsent)
+            + events.map(format.fitted).map { format.encoded($0, line: chain.line($0)) }
         sentCount = 0
         self.cursor = cursor
         try save()
+        return true
     }
 
     /// Messages that the server has not accepted yet.

@@ -108,6 +108,9 @@ public final class HoldfastClient: Service, Sendable {
     /// The session operations.
     public var sessions: Sessions { Sessions(client: self) }
 
+    /// The nodes that the client has discovered, as seeds for a client that replaces it.
+    package var leaders: [NodeAddress] { router.leaders }
+
     // MARK: Lifecycle
 
     /// Keeps the client's slot map fresh until graceful shutdown or cancellation.

@@ -81,6 +81,9 @@ final class Router: Sendable {
     /// Whether a map was fetched or a redirection learned.
     var hasMap: Bool { state.withLockedValue { !$0.map.nodes.isEmpty } }
 
+    /// The nodes of the slot map.
+    var leaders: [NodeAddress] { state.withLockedValue { $0.map.nodes } }
+
     /// Records the leader that a server named for a slot.
     func learn(leader: NodeAddress, of slot: UInt16) {
         state.withLockedValue { $0.map.learn(leader: leader, of: slot) }

@@ -30,15 +30,19 @@ struct AuditFollow: AsyncParsableCommand {
             stopped: no event is missing or duplicated. (After a restore from a backup, events \
             from before the backup are repeated.) Each line has the hash of the previous line. \
             The latest hash is printed to standard output once an hour: keep it on another \
-            machine, for 'holdfast audit verify --head'.
+            machine, for 'holdfast audit verify --head'. If logrotate moves, removes or empties \
+            FILE, the trail continues in a new FILE.
 
             With --syslog, the lines go to a syslog server, and FILE stores only the position. If \
             the server does not accept them, they wait, and standard error reports it.
 
-            If the cluster has users, log in as one with the role 'operator'.
+            If the cluster has users, log in as one with the role 'operator'. After a failure \
+            the command reads the configuration, keys, authorities and password file again. It \
+            reports an outage once a minute, and exits if its login or the nodes' certificates \
+            stay refused.
 
             Exit codes: 0 done, 1 refused, 64 wrong arguments, 69 the cluster could not be \
-            reached, 74 the file cannot be written.
+            reached, 74 the file cannot be written, 78 an error in the configuration.
             """
     )
 
@@ -82,7 +86,13 @@ struct AuditFollow: AsyncParsableCommand {
         let start = EventCursor.start.rawValue
         do {
             guard let syslog = syslog.flatMap({ SyslogAddress($0) }) else {
-                let trail = try AuditTrail(file, bytesMax: rotate * 1024 * 1024, from: start)
+                let bytesMax = rotate * 1024 * 1024
+                let trail = try AuditTrail(
+                    file,
+                    bytesMax: bytesMax,
+                    from: start,
+                    notice: reportError
+                )
                 return try await follow(trail) {}
             }
             let trail = try SyslogTrail(file, SyslogMessage(from: hostName()), from: start)
@@ -98,30 +108,25 @@ struct AuditFollow: AsyncParsableCommand {
     private func follow(_ trail: any AuditLog, _ flush: () async throws -> Void) async throws {
         var printedHour: Int64 = -1
         try await flush()
-        try await options.run(isStreaming: true) { client in
-            // With `--once`: the position after the newest event of each group.
-            var end: String?
-            if once {
+        // With `--once`: the position after the newest event of each group.
+        var end: String?
+        try await options.follow(isOnce: once) { client in
+            if once, end == nil {
                 end = try await client.sessions.auditPage(after: .now, limit: 1).cursor.rawValue
             }
-            while true {
-                let cursor = EventCursor(rawValue: trail.cursor)
-                let page = try await client.retrying(while: { !once }) {
-                    () async throws(HoldfastError) in
-                    try await client.sessions.auditPage(after: cursor, limit: 1_000)
-                }
-                try trail.add(lines(of: page), cursor: page.cursor.rawValue)
-                try await flush()
-                let isCaughtUp =
-                    page.events.isEmpty
-                    || end.map { EventProgress.hasReached($0, at: page.cursor.rawValue) } == true
-                let hour = CreationTime.now.unixSeconds / 3_600
-                if once ? isCaughtUp : hour != printedHour { printHead(trail.head) }
-                printedHour = hour
-                if once, isCaughtUp { return }
-                // The server does not push events, so this polls it.
-                if page.events.isEmpty { try await Task.sleep(for: .milliseconds(500)) }
-            }
+            let cursor = EventCursor(rawValue: trail.cursor)
+            let page = try await client.sessions.auditPage(after: cursor, limit: 1_000)
+            guard try trail.add(lines(of: page), cursor: page.cursor.rawValue) else { return true }
+            try await flush()
+            let isCaughtUp =
+                page.events.isEmpty
+                || end.map { EventProgress.hasReached($0, at: page.cursor.rawValue) } == true
+            let hour = CreationTime.now.unixSeconds / 3_600
+            if once ? isCaughtUp : hour != printedHour { printHead(trail.head) }
+            printedHour = hour
+            // The server does not push events, so this polls it.
+            if page.events.isEmpty, !once { try await Task.sleep(for: .milliseconds(500)) }
+            return !(once && isCaughtUp)
         }
     }
 
@@ -153,6 +158,11 @@ struct AuditFollow: AsyncParsableCommand {
         let line: JSON = [
             "time": .text(timestamp(CreationTime.now.unixSeconds * 1_000)), "head": .text(head),
         ]
+        // A pipe that is full because nothing reads it must not stop the trail.
+        var output = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
+        guard once || poll(&output, 1, 0) != 0 else {
+            return reportError("the hash could not be written: nothing reads standard output")
+        }
         do {
             try DurableFile.append(
                 Array((line.encoded + "\n").utf8),
@@ -185,10 +195,10 @@ struct AuditVerify: ParsableCommand {
         commandName: "verify",
         abstract: "Checks that no line of an audit trail was changed, removed or moved.",
         discussion: """
-            Also reads the older files of the trail, FILE.TIME, if they exist. A person with write \
-            access to the files can remove the end, change the last line or create a new chain: \
-            only a hash that was kept elsewhere reveals that (--head). Exit codes: 0 the trail is \
-            intact, 65 it is not.
+            Also reads the older files of the trail, FILE.TIME and logrotate's FILE.1, FILE.2 and \
+            so on, unless they are compressed. A person with write access to the files can remove \
+            the end, change the last line or create a new chain: only a hash that was kept \
+            elsewhere reveals that (--head). Exit codes: 0 the trail is intact, 65 it is not.
             """
     )
 
@@ -255,7 +265,7 @@ extension AuditEvent {
         case "expired": "session_expired"
         case "revoked": "session_revoked"
         case "mismatch": "session_used_from_elsewhere"
-        case "limit-reached": "authn_login_fail_max"
+        case "limit-reached": "excess_sessions_exceeded"
         case "used-after-end": "session_use_after_expire"
         case "user-added": "user_created"
         case "user-removed": "user_deleted"

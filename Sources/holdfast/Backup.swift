@@ -114,8 +114,8 @@ struct RestoreCommand: ParsableCommand {
 
             Sessions that ended after the backup was taken are valid in it. End them with \
             --revoked, or all sessions with --end-all. 'holdfast session events --handles' writes \
-            the file for --revoked; a file that may be incomplete is refused. Policies are those \
-            of the backup.
+            the file for --revoked; a file with a gap is refused. The output says up to when the \
+            file is known to be complete. Policies are those of the backup.
 
             A restored node refuses nodes that were not restored from the same backup with the \
             same options. To add a node that gets its data from the restored ones, start it with \
@@ -164,12 +164,13 @@ struct RestoreCommand: ParsableCommand {
         }
         var bar = ProgressBar()
         let directory = data ?? nodeConfiguration.defaultDirectory
+        let ending = ending()
         let restore = Restore(
             file: file,
             configuration: configuration,
             node: nodeConfiguration,
             directory: directory,
-            ending: ending(),
+            ending: ending,
             progress: { bar.show($0, $1, of: $2) }
         )
         let summary: Restore.Summary
@@ -183,11 +184,18 @@ struct RestoreCommand: ParsableCommand {
         if revoked != nil, summary.ended == 0 {
             reportError("no session in the list is live in the backup: is it the right list?")
         }
-        printOutput(
-            json
-                ? [summary.json]
-                : summary.lines(directory, keepsAllSessions: revoked == nil && !endAll)
-        )
+        var completeUntil: CreationTime?
+        if case .listed(let list) = ending {
+            completeUntil = list.completeUntil(in: summary.cluster)
+        }
+        if let completeUntil, completeUntil.unixSeconds < summary.takenAt {
+            reportError(
+                "warning: the list is known to be complete only until \(completeUntil), which is "
+                    + "before the backup: sessions that ended after the backup may be valid again. "
+                    + "Restore into an empty directory with a newer list, or with --end-all"
+            )
+        }
+        printOutput(json ? [summary.json(completeUntil)] : summary.lines(directory, ending))
     }
 
     private func ending() -> Restore.Ending {
@@ -210,26 +218,34 @@ struct RestoreCommand: ParsableCommand {
 }
 
 extension Restore.Summary {
-    fileprivate func lines(_ directory: String, keepsAllSessions: Bool) -> [String] {
+    fileprivate func lines(_ directory: String, _ ending: Restore.Ending) -> [String] {
         let taken = CreationTime(unixSeconds: takenAt).map { "\($0)" } ?? "an unknown time"
         var lines = [
             "\(directory): \(groupCount) groups, \(sessions) sessions, \(values) values",
             "from the backup of \(taken), of cluster \(cluster)",
         ]
-        if keepsAllSessions {
+        if case .none = ending {
             lines.append(
                 "sessions ended after the backup are valid again: see --revoked, --end-all"
             )
         } else {
             lines.append("ended \(ended) sessions; \(unknown) handles are not in the backup")
         }
+        if case .listed(let list) = ending {
+            lines.append(
+                list.completeUntil(in: cluster).map {
+                    "the list is complete until \($0): sessions that ended later may be valid again"
+                } ?? "it is unknown up to when the list is complete: it does not say"
+            )
+        }
         lines.append("restored state \(state): it must be the same on every node")
         return lines
     }
 
-    fileprivate var json: String {
+    fileprivate func json(_ completeUntil: CreationTime?) -> String {
         "{\"cluster\":\(cluster.quoted),\"takenAt\":\(takenAt),\"groups\":\(groupCount)"
             + ",\"sessions\":\(sessions),\"values\":\(values),\"ended\":\(ended)"
-            + ",\"unknown\":\(unknown),\"state\":\(state.quoted)}"
+            + ",\"unknown\":\(unknown),\"state\":\(state.quoted)"
+            + ",\"listCompleteUntil\":\(completeUntil?.unixSeconds.description ?? "null")}"
     }
 }

@@ -20,10 +20,16 @@ struct SessionEventsCommand: AsyncParsableCommand {
             then needs --all or --cursor. --cursor FILE stores the position and continues there: \
             no event is lost between two runs, but the last ones may be repeated after a crash. \
             With --handles it prints the list for 'holdfast restore --revoked'; a line 'lost' in \
-            it means that the cluster dropped events before they were read.
+            it means that the cluster dropped events before they were read, and \
+            comments '# complete until TIME' say how far it is known to be complete.
+
+            After a failure it reads the configuration, keys, authorities and password file again. \
+            It reports an outage once a minute, and exits if its login or the nodes' certificates \
+            stay refused, or if the file of its output was deleted.
 
             Exit codes: 0 done, 1 refused, 64 wrong arguments, 69 the cluster could not be \
-            reached, 74 the output cannot be written, or the cursor cannot be read or written.
+            reached, 74 the output cannot be written, or the cursor cannot be read or written, 78 \
+            an error in the configuration.
             """
     )
 
@@ -52,32 +58,57 @@ struct SessionEventsCommand: AsyncParsableCommand {
 
     func run() async throws {
         var position = try savedCursor() ?? (all ? EventCursor.start : .now)
-        var hasStarted = false
-        try await options.run(isStreaming: true) { client in
-            // With `--once`: the position after the newest event of each group.
-            var end: String?
-            if once {
-                end = try await client.sessions.eventPage(after: .now, limit: 1).cursor.rawValue
+        var hasHeader = false
+        var marks = CompletenessMarks()
+        // With `--once`: the position after the newest event of each group, and its time.
+        var end: (cursor: String, time: CreationTime)?
+        // A temporary file may have had no name from the start.
+        let wasOutputDeleted = isOutputDeleted
+        try await options.follow(isOnce: once, isCancelled: isOutputClosed) { client in
+            let requestTime = CreationTime.now
+            if once, end == nil {
+                let newest = try await client.sessions.eventPage(after: .now, limit: 1)
+                end = (newest.cursor.rawValue, requestTime)
             }
-            while !isOutputClosed() {
-                let page = try await client.retrying(while: { !once && !isOutputClosed() }) {
-                    [position] () async throws(HoldfastError) in
-                    try await client.sessions.eventPage(after: position, limit: 1_000)
-                }
-                // The leading newline ends a partial line that a killed run may have left.
-                if handles, !hasStarted { try write("\n" + (await header(position, page, client))) }
-                hasStarted = true
-                try write(text(of: page))
-                if page.cursor != position { try save(page.cursor) }
-                position = page.cursor
-                if let end, EventProgress.hasReached(end, at: position.rawValue) { return }
-                if page.events.isEmpty {
-                    guard !once else { return }
-                    // The server does not push events, so this polls it.
-                    try await Task.sleep(for: .milliseconds(500))
-                }
+            let page = try await client.sessions.eventPage(after: position, limit: Self.pageSize)
+            // The leading newline ends a partial line that a killed run may have left. After a
+            // loss, the events may be those of another cluster.
+            if handles, !hasHeader || page.lostGroups > 0 {
+                try write("\n" + (await header(position, page, client)))
+                hasHeader = true
             }
+            var lines = self.lines(of: page)
+            // No group has more events if none can have filled its page.
+            let isCaughtUp = page.events.count < Self.pageSize
+            let hasReachedEnd =
+                end.map { EventProgress.hasReached($0.cursor, at: page.cursor.rawValue) } == true
+            let isLast = once && (hasReachedEnd || page.events.isEmpty)
+            let mark =
+                once
+                ? (isLast ? end?.time : nil)
+                : marks.next(at: requestTime, isCaughtUp: isCaughtUp, hasLines: !lines.isEmpty)
+            if handles, let mark { lines.append(EndedSessions.completenessComment(until: mark)) }
+            try write(lines.map { $0 + "\n" }.joined())
+            guard wasOutputDeleted || !isOutputDeleted else {
+                reportError("the file of the output was deleted; start again with a new one")
+                throw ExitCode(74)
+            }
+            if page.cursor != position { try save(page.cursor) }
+            position = page.cursor
+            // The server does not push events, so this polls it.
+            if page.events.isEmpty, !once { try await Task.sleep(for: .milliseconds(500)) }
+            return !isLast
         }
+    }
+
+    /// The most events that a request returns for each group.
+    private static let pageSize = 1_000
+
+    /// Whether standard output is a file without a name, as after logrotate has compressed it.
+    private var isOutputDeleted: Bool {
+        var status = stat()
+        return fstat(STDOUT_FILENO, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+            && status.st_nlink == 0
     }
 
     /// Returns the header comment that `restore` uses to validate the list. `page` must be the
@@ -116,7 +147,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         return latest.flatMap { CreationTime(unixSeconds: $0 / 1_000 + 1) } ?? .now
     }
 
-    private func text(of page: EventPage) -> String {
+    private func lines(of page: EventPage) -> [String] {
         var lines: [String] = []
         if page.lostGroups > 0 {
             reportError(
@@ -131,7 +162,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
                 lines.append("\(event.handle) \(event.kind.rawValue)")
             }
         }
-        return lines.map { $0 + "\n" }.joined()
+        return lines
     }
 
     /// Writes to standard output. Unlike `print` it reports errors.
@@ -172,22 +203,23 @@ struct SessionEventsCommand: AsyncParsableCommand {
     }
 }
 
-extension HoldfastClient {
-    /// Retries while the cluster does not answer and `shouldRetry` returns `true`.
-    func retrying<Page>(
-        while shouldRetry: () -> Bool,
-        _ request: () async throws(HoldfastError) -> Page
-    ) async throws -> Page {
-        var isWaiting = false
-        while true {
-            do throws(HoldfastError) {
-                return try await request()
-            } catch {
-                guard error.code == .deadlineExceeded, shouldRetry() else { throw error }
-                if !isWaiting { reportError("\(error); continuing when the cluster answers") }
-                isWaiting = true
-            }
-        }
+/// Decides when a list of handles gets a line `# complete until`: soon after new lines, and at
+/// intervals while no session ends.
+struct CompletenessMarks {
+    /// The lines of an idle cluster then take less than a megabyte a day.
+    private static let idleSeconds: Int64 = 5
+
+    private var last: CreationTime?
+    private var hasUnmarkedLines = false
+
+    /// Returns the time to write after a page that was requested at `time`, if a mark is due.
+    mutating func next(at time: CreationTime, isCaughtUp: Bool, hasLines: Bool) -> CreationTime? {
+        hasUnmarkedLines = hasUnmarkedLines || hasLines
+        // The clock may have been set back.
+        let age = last.map { abs(time.unixSeconds - $0.unixSeconds) } ?? .max
+        guard isCaughtUp, age >= (hasUnmarkedLines ? 1 : Self.idleSeconds) else { return nil }
+        (last, hasUnmarkedLines) = (time, false)
+        return time
     }
 }
 

@@ -39,6 +39,7 @@ struct SessionOptionsGroup: ParsableArguments {
     /// unless `isStreaming` is set.
     func run(
         isStreaming: Bool = false,
+        settings: HoldfastClient.Configuration? = nil,
         _ body: (HoldfastClient) async throws -> Void
     ) async throws {
         let waitingNotice = Task {
@@ -50,7 +51,7 @@ struct SessionOptionsGroup: ParsableArguments {
         let logger = Logger(label: "session") { _ in SwiftLogNoOpLogHandler() }
         do {
             try await HoldfastClient.withClient(
-                configuration: cluster.clientConfiguration(),
+                configuration: settings ?? cluster.clientConfiguration(),
                 logger: logger
             ) { try await body($0) }
         } catch let error as HoldfastError {

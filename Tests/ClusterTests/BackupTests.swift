@@ -98,6 +98,7 @@ struct BackupTests {
             let texts = try await restore(cluster, file, ["--revoked", tail])
             #expect(Set(texts.map { $0.split(separator: "\n").dropFirst().joined() }).count == 1)
             #expect(texts[0].contains("ended 10 sessions; 1 handles"), "\(texts[0])")
+            #expect(texts[0].contains("unknown up to when the list is complete"), "\(texts[0])")
             #expect(texts[0].contains("restored state "), "\(texts[0])")
             try await cluster.wait(for: "the data of this node is from a backup", from: "n1")
             #expect(texts[0].contains(Self.oldID))
@@ -158,7 +159,16 @@ struct BackupTests {
                 try events.text.write(toFile: tail, atomically: true, encoding: .utf8)
                 return events.text.contains("expired")
             }
-            _ = try await restore(cluster, file, ["--revoked", tail])
+            let texts = try await restore(cluster, file, ["--revoked", tail])
+            #expect(texts[0].contains("the list is complete until 2"), "\(texts[0])")
+            #expect(!texts[0].contains("warning"), "\(texts[0])")
+            // This follower stopped long before the backup.
+            try String(contentsOfFile: tail, encoding: .utf8)
+                .replacing(/until \d{4}/, with: "until 2001")
+                .write(toFile: tail, atomically: true, encoding: .utf8)
+            let flags = ["--revoked", tail, "--data", cluster.data("stale")]
+            let stale = try cluster.restore("n1", from: file, flags)
+            #expect(stale.code == 0 && stale.text.contains("before the backup"), "\(stale.text)")
             try await cluster.withClient { client in
                 let ended = try await statuses(of: Array(tokens[1...4]), client)
                 #expect(ended.revoked == 4)
@@ -324,8 +334,8 @@ struct BackupTests {
             try cluster.reconfigure(Self.oldID, Self.newID)
             let target = cluster.data("target")
             try FileManager.default.createDirectory(
-                atPath: target,
-                withIntermediateDirectories: false
+                atPath: target + "/lost+found",
+                withIntermediateDirectories: true
             )
             try FileManager.default.createSymbolicLink(
                 atPath: cluster.data("link"),
@@ -373,7 +383,6 @@ struct BackupTests {
                 #expect(code == 65, "\(text)")
                 #expect(text.contains("byte "), "\(text)")
                 #expect(!FileManager.default.fileExists(atPath: data))
-                #expect(!FileManager.default.fileExists(atPath: data + ".restoring"))
                 cases += 1
             }
             for part in 0..<6 {

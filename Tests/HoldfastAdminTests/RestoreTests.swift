@@ -91,6 +91,25 @@ struct RestoreTests {
         for text in ["", "\n\n", "# nothing\n"] { #expect(problem(text) == .empty) }
     }
 
+    @Test("a list is complete until the latest whole mark of the backup's cluster")
+    func completeness() throws {
+        let time = try #require(CreationTime("2026-12-20T02:00:00Z"))
+        let list = try EndedSessions(
+            """
+            # complete until 2026-12-20T09:00:00Z
+            # cluster aa
+            \(handles[0]) revoked
+            # complete until 2026-12-20T01:00:00Z
+            \(EndedSessions.completenessComment(until: time))
+            # complete until 2026-12-20T03:0
+            # cluster bb continued 2026-12-20T04:00:00Z
+            # complete until 2026-12-20T05:00:00Z
+            """
+        )
+        #expect(list.completeUntil(in: "aa") == time)
+        #expect(try EndedSessions("# cluster aa\n\(handles[0])").completeUntil(in: "aa") == nil)
+    }
+
     @Test("salvaged data has the time of the earliest group with sessions")
     func salvagedTime() {
         #expect(Salvage.takenAt([(11, 5), (10, 1), (0, 0), (3, 0)]) == 10)

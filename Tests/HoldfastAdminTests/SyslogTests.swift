@@ -69,6 +69,44 @@ struct SyslogTests {
         )
     }
 
+    @Test("a message fits what rsyslog reads, as JSON with its id and in the chain")
+    func long() throws {
+        var random = SeededRandom(55)
+        func text(bytesMax: Int) -> JSON {
+            let letter = ["\u{1}", "\u{1}", "\u{85}", "\"", "\u{301}", "a"][random.below(6)]
+            return .text(String(repeating: letter, count: bytesMax / letter.utf8.count))
+        }
+        let events: [JSON] = (0..<40).map { number in
+            [
+                "event": .text("session_revoked"), "subject": text(bytesMax: 1_024),
+                "reason": text(bytesMax: 256), "by": text(bytesMax: 256),
+                "ip": text(bytesMax: 256), "id": .text("0-\(number)"),
+            ]
+        }
+        try withDirectory { directory in
+            let format = SyslogMessage(from: String(repeating: "h", count: 255))
+            let trail = try SyslogTrail(directory + "/state", format, from: "0")
+            try trail.add(events, cursor: "40")
+            let lines = trail.unsent.map { Data($0.drop { $0 != UInt8(ascii: "{") }) }
+            #expect(trail.unsent.allSatisfy { $0.count <= 8_096 })
+            var shortened = 0
+            for (number, line) in lines.dropFirst().enumerated() {
+                let members = try JSONSerialization.jsonObject(with: line) as? [String: Any]
+                #expect(members?["id"] as? String == "0-\(number)")
+                let isWhole = line.reversed().starts(
+                    with: events[number].encoded.utf8.dropFirst().reversed()
+                )
+                #expect(isWhole == (members?["shortened"] == nil))
+                if !isWhole { shortened += 1 }
+            }
+            #expect((1..<40).contains(shortened))
+            let received = URL(fileURLWithPath: directory + "/received")
+            try lines.reduce(Data()) { $0 + $1 + [UInt8(ascii: "\n")] }.write(to: received)
+            var check = AuditCheck()
+            #expect(try check.firstBreak(in: received.path) == nil)
+        }
+    }
+
     @Test("each event is sent once and in order, even if processes are killed at any time")
     func resumed() throws {
         var random = SeededRandom(6)

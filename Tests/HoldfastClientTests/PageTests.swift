@@ -129,9 +129,18 @@ struct PageTests {
             withUnsafeCurrentTask { $0?.cancel() }
         }
         let reader = Task {
-            for try await page in client.sessions.events(after: saved) {
-                for event in page.events { print(event.at, event.kind, event.subject) }
-                save(page.cursor)
+            var cursor = saved
+            while !Task.isCancelled {
+                do {
+                    for try await page in client.sessions.events(after: cursor) {
+                        for event in page.events { print(event.at, event.kind, event.subject) }
+                        cursor = page.cursor
+                        save(cursor)
+                    }
+                } catch {
+                    print("no events are read:", error)
+                    try await Task.sleep(for: .seconds(1))
+                }
             }
         }
         try await reader.value

@@ -1,0 +1,59 @@
+// What `audit follow` and `session events` do about failures, and when a list is marked complete.
+
+import HoldfastClient
+import Sealing
+import Testing
+
+@testable import holdfast
+
+@Suite("A follower of events")
+struct FollowerTests {
+    private let start = ContinuousClock.now
+
+    private func reactions(
+        _ outage: inout Outage,
+        to error: HoldfastError,
+        at seconds: [Int]
+    ) -> [Outage.Reaction] {
+        seconds.map { outage.reaction(to: error, at: start + .seconds($0)) }
+    }
+
+    @Test("reports an outage once a minute, however long it lasts")
+    func outage() {
+        var outage = Outage()
+        let error = HoldfastError(.deadlineExceeded, outcome: .notDone, message: "cannot connect")
+        let found = reactions(&outage, to: error, at: [0, 59, 60, 61, 86_400])
+        #expect(found == [.reportAndRetry, .retry, .reportAndRetry, .retry, .reportAndRetry])
+        let ends = [outage.end(), outage.end()]
+        #expect(ends == [true, false])
+    }
+
+    @Test(
+        "exits if a login or a certificate stays refused, at once if it never worked",
+        arguments: ["the server refused HELLO: WRONGPASS", "NOAUTH", "CERTIFICATE_VERIFY_FAILED"]
+    )
+    func refusal(message: String) {
+        let error = HoldfastError(.deadlineExceeded, outcome: .notDone, message: message)
+        var outage = Outage()
+        let first = reactions(&outage, to: error, at: [0])
+        #expect(first == [.exit])
+        _ = outage.end()
+        let later = reactions(&outage, to: error, at: [100, 114, 115])
+        #expect(later == [.reportAndRetry, .retry, .exit])
+    }
+
+    @Test("marks a list as complete soon after new lines, seldom without, and never while behind")
+    func marks() throws {
+        var marks = CompletenessMarks()
+        let pages: [(second: Int64, isCaughtUp: Bool, hasLines: Bool, isMarked: Bool)] = [
+            (0, false, true, false), (1, true, false, true), (1, true, true, false),
+            (2, true, false, true), (6, true, false, false), (7, true, false, true),
+            (99, false, true, false),
+        ]
+        for page in pages {
+            let time = try #require(CreationTime(unixSeconds: page.second))
+            let mark = marks.next(at: time, isCaughtUp: page.isCaughtUp, hasLines: page.hasLines)
+            #expect(mark == (page.isMarked ? time : nil), "\(page)")
+        }
+    }
+}
