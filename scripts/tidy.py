@@ -27,7 +27,7 @@ IMPORTS = {
     "HoldfastServer": {
         "Bytes", "ClusterConfig", "Commands", "HoldfastWire", "Links", "LogStore", "PeerWire", "RaftCore",
         "Replica", "Sealing", "Secrets", "SessionMachine", "Glibc", "Logging", "Metrics",
-        "NIOConcurrencyHelpers", "NIOCore", "NIOHTTP1", "NIOPosix", "ServiceLifecycle", "Synchronization",
+        "NIOConcurrencyHelpers", "NIOCore", "NIOPosix", "ServiceLifecycle", "Synchronization",
     },
     "ClusterConfig": {"Bytes", "Commands", "RaftCore", "Sealing", "Glibc", "NIOCore", "Yams"},
     "Links": {

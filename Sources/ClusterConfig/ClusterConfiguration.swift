@@ -160,6 +160,8 @@ package struct ServerLimits: Hashable, Sendable {
     package var valueBytesMax = 1024 * 1024
     /// Maximum client connections across both RESP ports.
     package var clientsMax = 10_000
+    /// Maximum connections to the HTTP port.
+    package var httpConnectionsMax = 16_384
     /// Maximum unanswered requests per connection. At this limit the node stops reading from the
     /// connection.
     package var requestsPerClientMax = 1_024

@@ -121,6 +121,8 @@ extension ClusterConfiguration {
         limits.valueBytesMax =
             try section.size("value-bytes", in: 1_024...4 * 1024 * 1024) ?? limits.valueBytesMax
         limits.clientsMax = try section.number("clients", in: 1...1_000_000) ?? limits.clientsMax
+        limits.httpConnectionsMax =
+            try section.number("http-connections", in: 1...1_000_000) ?? limits.httpConnectionsMax
         limits.requestsPerClientMax =
             try section.number("requests-per-client", in: 1...65_536) ?? limits.requestsPerClientMax
         let memoryMax = 1 << 50
@@ -276,6 +278,13 @@ extension ClusterConfiguration {
             throw section.error("rotate", "must be 'on' or 'off', not '\(rotate)'")
         }
         gateway.rotates = rotate == "on"
+        if let attributes = try section.text("cookie-attributes") {
+            gateway.configuredAttributes = attributes
+            if let problem = gateway.attributesProblem {
+                throw section.error("cookie-attributes", problem)
+            }
+        }
+        gateway.wait = try section.duration("wait", in: Gateway.waits) ?? gateway.wait
         try section.finish()
         return gateway
     }

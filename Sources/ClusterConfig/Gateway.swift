@@ -10,5 +10,48 @@ package struct Gateway: Hashable, Sendable {
     /// Whether browsers get new ids by `Set-Cookie`; requires that the proxy forwards this header.
     package var rotates = false
 
+    /// The milliseconds that a check may take, unless the proxy names another time.
+    package var wait = 140
+    var configuredAttributes: String?
+
+    /// The allowed values of `wait`. The HTTP port closes a connection after 15 seconds.
+    package static let waits = 10...10_000
+
     package init() {}
+
+    /// The attributes of a cookie with a new id. A browser replaces the application's cookie only
+    /// if Domain and Path are the same; otherwise it keeps and sends both.
+    package var cookieAttributes: String {
+        configuredAttributes ?? "Path=/; Secure; HttpOnly; SameSite=Lax"
+    }
+
+    /// Whether new ids are sent with attributes that may differ from the application's.
+    package var mayDuplicateCookie: Bool {
+        rotates && configuredAttributes == nil && !isForOneHost
+    }
+
+    /// Whether browsers accept the cookie only without a Domain, and with Path=/.
+    private var isForOneHost: Bool { cookie.lowercased().utf8.starts(with: "__host-".utf8) }
+
+    /// Why browsers would drop or misplace a cookie with `cookieAttributes`; `nil` if not.
+    var attributesProblem: String? {
+        guard cookieAttributes.utf8.allSatisfy({ 0x20...0x7e ~= $0 }) else {
+            return "must be one line of ASCII, such as 'Domain=example.com; Path=/; Secure'"
+        }
+        let attributes = cookieAttributes.lowercased().utf8.filter { $0 != UInt8(ascii: " ") }
+            .split(separator: UInt8(ascii: ";"))
+        func has(_ text: String) -> Bool { attributes.contains { $0.elementsEqual(text.utf8) } }
+        func begins(_ text: String) -> Bool { attributes.contains { $0.starts(with: text.utf8) } }
+        guard begins("path=/") else {
+            return "must include the Path of the application's cookie, such as 'Path=/'"
+        }
+        if isForOneHost, begins("domain=") || !has("path=/") {
+            return "must have 'Path=/' and no Domain, because the cookie is named \(cookie)"
+        }
+        let needsSecure = isForOneHost || cookie.lowercased().utf8.starts(with: "__secure-".utf8)
+        guard has("secure") || !(needsSecure || has("samesite=none")) else {
+            return "must include 'Secure'; otherwise browsers drop this cookie"
+        }
+        return nil
+    }
 }

@@ -122,6 +122,11 @@ enum Limits {
     static let rereadDelay: UInt32 = 1_000_000
     /// File descriptors reserved for the node's own files, peer links and HTTP.
     static let filesReserved = 768
+    /// The share of `filesReserved` for HTTP connections.
+    static let filesReservedForHTTP = 384
+    /// File descriptors that further HTTP connections leave free: enough for the RESP clients that
+    /// connect before idle HTTP connections are closed for them, within a second.
+    static let filesKeptForNewClients = 1_024
 
     // MARK: Refused attempts: unknown session ids ("guesses") and denied requests
 
@@ -156,26 +161,28 @@ enum Limits {
 
     // MARK: HTTP
 
-    /// Maximum connections to the HTTP port: enough for several monitors and browsers.
-    static let httpConnectionsMax = 128
-    /// The timeout for an HTTP request and its reply, and for an idle HTTP connection.
-    static let httpTimeout = TimeAmount.seconds(15)
+    /// The time for an HTTP request to arrive, and again for its reply to be sent. Longer than a
+    /// session check may wait.
+    static let httpRequestMilliseconds: UInt64 = 15_000
+    /// The time after which an idle HTTP connection is closed. Longer than proxies keep theirs (one
+    /// or two minutes), so that they never send a request on a connection that is just closing.
+    static let httpIdleMilliseconds: UInt64 = 300_000
     /// Maximum size of an HTTP request body.
     static let httpBodyBytesMax = 16 * 1024
-    /// Maximum size of one HTTP header field. All fields together may be twice as large.
-    static let httpHeaderBytesMax = 16 * 1024
+    /// Maximum size of a request without its body: as much as Chromium sends.
+    static let httpHeadBytesMax = 256 * 1024
+    /// Maximum header fields of a request: ten times what Envoy and Apache allow.
+    static let httpFieldsMax = 1_000
+    /// The bytes of an unfinished request that each connection may hold; no login is needed.
+    static let httpSmallRequestBytes = 8 * 1024
+    /// Maximum further bytes of the unfinished requests of all connections together.
+    static let httpLargeRequestsBytesMax = 32 * 1024 * 1024
     /// The timeout for connecting to a node, and again for its reply, so that the HTTP port answers
     /// within a second.
     static let probeTimeout = Duration.milliseconds(450)
     /// The timeout for ending sessions from the dashboard: with the default timing, enough to wait
     /// for an election.
     static let revokeTimeout = Duration.seconds(3)
-    /// The timeout for a reverse proxy's session check, which delays every page load.
-    static let gatewayMilliseconds: UInt64 = 140
-    /// `gatewayMilliseconds` as a duration.
-    static let gatewayTimeout = Duration.milliseconds(gatewayMilliseconds)
-    /// Maximum concurrent session checks for reverse proxies.
-    static let gatewayRequestsMax = 128
     /// An event loop without a tick for this long counts as stuck.
     static let stuckMilliseconds: UInt64 = 10_000
 

@@ -28,6 +28,9 @@ package struct Ports {
     /// Milliseconds after which a client that does not acknowledge its replies is disconnected.
     private static let clientAckTimeout = 180_000
 
+    /// Maximum connections that wait to be accepted, as when a fleet of applications reconnects.
+    private static let backlog: CInt = 1_024
+
     /// The bound sockets of each port, one for each address of the host. `cluster` and `standalone`
     /// serve RESP clients, `peer` serves the other nodes.
     private(set) var cluster: [NIOBSDSocket.Handle] = []
@@ -205,7 +208,6 @@ package struct Ports {
         _ prepare: @escaping @Sendable (any Channel) throws -> Void
     ) async throws(StartError) -> [any Channel] {
         let bootstrap = ServerBootstrap(group: loops)
-            .serverChannelOption(.backlog, value: 1_024)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // A vanished client occupies a connection until the kernel notices: within minutes with
             // these settings, after two hours with Linux's defaults.
@@ -221,8 +223,8 @@ package struct Ports {
             )
             // Backpressure: the handler reads from a client only when it can accept more requests.
             // A client that has closed its sending side still gets its replies.
-            .childChannelOption(.autoRead, value: portKind != .clients)
-            .childChannelOption(.allowRemoteHalfClosure, value: portKind == .clients)
+            .childChannelOption(.autoRead, value: portKind == .peers)
+            .childChannelOption(.allowRemoteHalfClosure, value: portKind != .peers)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(
@@ -234,11 +236,14 @@ package struct Ports {
         var listeners: [any Channel] = []
         do {
             for socket in sockets {
-                guard Glibc.listen(socket, 1_024) == 0 else {
+                guard Glibc.listen(socket, Self.backlog) == 0 else {
                     let reason = Self.advice(errno)
                     throw BindError(text: "a port of this node cannot be used: \(reason)")
                 }
                 listeners.append(try await bootstrap.withBoundSocket(socket).get())
+                // NIO has called `listen` with a backlog of 128, whatever its options say. Another
+                // call cannot fail, and sets the backlog again.
+                Glibc.listen(socket, Self.backlog)
             }
             return listeners
         } catch {

@@ -55,6 +55,20 @@ struct ConfigurationTests {
         #expect(text?.hasSuffix("such as '[10.0.0.5]'") == true, "\(text ?? "")")
     }
 
+    @Test("attributes with which browsers would drop or misplace the cookie are refused")
+    func cookieAttributes() {
+        func problem(_ cookie: String, _ attributes: String) -> String {
+            let gateway = "gateway: {cookie: \(cookie), cookie-attributes: \"\(attributes)\"}"
+            return errorText("groups: 8", "groups: 8\n" + gateway) ?? "none"
+        }
+        #expect(problem("id", "Domain=example.com; path=/app") == "none")
+        #expect(problem("__Host-id", "Path=/; Secure; SameSite=Strict") == "none")
+        #expect(problem("id", "Domain=example.com").contains("Path"))
+        #expect(problem("__Host-id", "Domain=example.com; Path=/; Secure").contains("no Domain"))
+        #expect(problem("__Secure-id", "Path=/").contains("'Secure'"))
+        #expect(problem("id", "Path=/\\r\\nX: y") != "none")
+    }
+
     @Test("docs/CONFIGURATION.md has every setting, with its default")
     func documented() throws {
         let root = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized

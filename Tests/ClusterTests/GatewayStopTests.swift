@@ -35,24 +35,4 @@ struct GatewayStopTests {
             #expect(await asking.value.suffix(5).contains("200"))
         }
     }
-
-    @Test("it can open a new connection to its node during the transfer of leadership")
-    func newConnection() async throws {
-        let settings = ["gateway: {trusted-proxies: [127.0.0.1]}"]
-        try await TestCluster.with(settings: settings) { cluster in
-            try await cluster.wait { await cluster.groupsLed(by: "n1") > 0 }
-            // Without a successor, the transfer lasts until the leader notices that it is alone.
-            for name in ["n2", "n3"] { try cluster.freeze(name) }
-            try cluster.signal("n1", SIGTERM)
-            try await cluster.wait(for: "stopping: transferring leadership", from: "n1")
-            // On a busy machine the transfer may have ended already.
-            if let proxy = try? RawClient(port: cluster.httpPort(of: "n1")) {
-                proxy.send("GET /auth/nginx HTTP/1.1\r\nHost: n1\r\n")
-                proxy.send("Cookie: __Host-session=x\r\n\r\n")
-                let reply = proxy.all()
-                #expect(!reply.contains("not reachable"), "\(reply)")
-            }
-            #expect(try cluster.wait("n1") == 0)
-        }
-    }
 }

@@ -140,8 +140,8 @@ struct HttpTests {
             let posted = "POST /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
             #expect(try Self.send(posted, to: "n1", cluster).status == 405)
             #expect(try Self.send("hello\r\n\r\n", to: "n1", cluster).status == 400)
-            let header = "X: " + String(repeating: "x", count: 40_000)
-            #expect(try Self.get("/livez", cluster, headers: [header]).status / 100 != 2)
+            let header = "X: " + String(repeating: "x", count: 400_000)
+            #expect(try Self.get("/livez", cluster, headers: [header]).status == 431)
             let foreign =
                 "POST /sessions/end HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
                 + "Content-Length: 1\r\n\r\na"
@@ -150,7 +150,6 @@ struct HttpTests {
                 foreign.replacing("Content-Length: 1\r\n\r\na", with: "")
                 + "Content-Length: 99999\r\n\r\n" + String(repeating: "a", count: 99_999)
             #expect(try Self.send(large, to: "n1", cluster).status == 413)
-            // More connections than there are places: the oldest ones close, and others are served.
             let idle = try (0..<600).map { _ in try RawClient(port: cluster.httpPort(of: "n1")) }
             try await cluster.wait { try Self.get("/livez", cluster).status == 200 }
             try await client.set("a", [1])

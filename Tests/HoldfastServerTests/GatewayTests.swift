@@ -9,22 +9,42 @@ import Testing
 
 @Suite("The gateway for reverse proxies")
 struct GatewayTests {
-    @Test("finds the cookie among others")
-    func cookies() {
-        func values(_ header: String) -> [String] { GatewayCheck.values(of: "s", in: header) }
-        #expect(values("a=1; s=x.y; b=2") == ["x.y"])
-        #expect(values("s=\"x.y\";s=z") == ["x.y", "z"])
-        #expect(values(" s = x=y ") == ["x=y"])
-        #expect(values("S=1; as=2; s") == [])
-        #expect(values("") == [] && values(";;=;") == [])
+    @Test("finds the cookie among others, by their bytes")
+    func cookies() throws {
+        func values(_ header: String) throws -> [String] {
+            try HttpRequest.get("/", "Cookie: " + header).cookies(named: "s")
+                .map { String(decoding: $0, as: UTF8.self) }
+        }
+        #expect(try values("a=1; s=x.y; b=2") == ["x.y"])
+        #expect(try values("s=\"x.y\";s=z") == ["x.y", "z"])
+        #expect(try values(" s = x=y ") == ["x=y"])
+        #expect(try values("a=1\r\ncookie: s=x") == ["x"])
+        for none in ["S=1; as=2; s", "", ";;=;", "s=", "a=1\u{37e}s=planted", "\u{a0}s=planted"] {
+            #expect(try values(none) == [])
+        }
+        // These letters form one `Character` with the semicolon or the space after them.
+        #expect(try values("a=\u{600}; s=x") == ["x"] && values("a=\u{d4e}; s=x") == ["x"])
     }
 
-    @Test("an empty or invalid level admits no login")
-    func levels() {
-        #expect(["", "x=1", "x=1&aal=2"].map(GatewayCheck.requiredLevel) == [0, 0, 2])
-        for query in ["aal=", "aal", "aal=&x=1", "aal=two"] {
-            #expect(GatewayCheck.requiredLevel(query) == UInt64.max)
+    @Test("the highest level in the query counts, and an empty or invalid one admits no login")
+    func levels() throws {
+        func level(_ query: String) throws -> UInt64 {
+            try HttpRequest.get("/auth/nginx?" + query).requiredLevel
         }
+        #expect(try ["", "x=1", "x=1&aal=2", "aal=0&AAL=2"].map(level) == [0, 0, 2, 2])
+        for query in ["aal=", "aal", "aal=&x=1", "aal=two", "aal=-1"] {
+            #expect(try level(query) == UInt64.max)
+        }
+        let page = try HttpRequest.get("/auth/envoy/page?aal=2&wait=9")
+        #expect(page.requiredLevel == 0 && page.wait == nil)
+    }
+
+    @Test("the proxy chooses how long a check may wait, within limits")
+    func waits() throws {
+        let waits = try ["2000", "0", "99999", "2s"].map {
+            try HttpRequest.get("/?wait=" + $0).wait
+        }
+        #expect(waits == [2_000, 10, 10_000, nil])
     }
 
     @Test("text of users becomes one visible word")
@@ -42,12 +62,19 @@ struct GatewayTests {
     @Test("finds the browser's address: the last one before the trusted proxies")
     func addresses() throws {
         var gateway = Gateway()
-        #expect(gateway.clientAddress(forwarded: ["6.6.6.6", "9.9.9.9, 10.0.0.2"]) == "10.0.0.2")
+        func address(_ list: String) throws -> String? {
+            try HttpRequest.get("/", "X-Forwarded-For: " + list).browserAddress(behind: gateway)
+                .map { String(decoding: $0, as: UTF8.self) }
+        }
+        let twoFields = "6.6.6.6\r\nX-Forwarded-For: 9.9.9.9, 10.0.0.2"
+        #expect(try address(twoFields) == "10.0.0.2")
         gateway.trustedProxies = try ["10.0.0.0/8", "::1"].map { try #require(NetworkRange($0)) }
-        #expect(gateway.clientAddress(forwarded: ["6.6.6.6", "9.9.9.9, 10.0.0.2"]) == "9.9.9.9")
-        #expect(gateway.clientAddress(forwarded: ["2001:db8::7"]) == "2001:db8::7")
-        for nothing in [[], ["unknown"], ["1.2.3.4, x, 10.0.0.9"], ["10.0.0.9"]] {
-            #expect(gateway.clientAddress(forwarded: nothing) == nil)
+        for (list, expected) in [
+            (twoFields, "9.9.9.9"), ("2001:db8::7", "2001:db8::7"), ("10.0.0.9, ::1", "10.0.0.9"),
+            ("9.9.9.9:50312, 10.0.0.2:443", "9.9.9.9"), ("[2001:db8::7]:1,,[::1]", "2001:db8::7"),
+            ("", nil), ("unknown", nil), ("1.2.3.4, x, 10.0.0.9", nil), ("[1.2.3.4", nil),
+        ] {
+            #expect(try address(list) == expected)
         }
     }
 

@@ -1,7 +1,10 @@
 // Tests the error replies of the HTTP port.
 
 import Commands
-import NIOHTTP1
+import Foundation
+import NIOCore
+import NIOEmbedded
+import TestKit
 import Testing
 
 @testable import HoldfastServer
@@ -10,30 +13,35 @@ import Testing
 struct HttpRoutesTests {
     @Test("only an invalid request is the client's fault")
     func blame() {
-        #expect(HttpRoutes.blamesRequest("ERR syntax error"))
+        #expect(DashboardRoutes.blamesRequest("ERR syntax error"))
         let errors = [
             "UNAVAILABLE no leader could be reached; nothing was done",
             "OVERLOADED too many requests wait; nothing was done, try later",
-            "NOAUTH Authentication required.", "ERR max number of clients reached",
+            "NOAUTH Authentication required.",
         ]
-        for error in errors { #expect(!HttpRoutes.blamesRequest(error)) }
+        for error in errors { #expect(!DashboardRoutes.blamesRequest(error)) }
     }
 
     @Test("a session check during startup has the headers that overwrite forged ones")
-    func startupHeaders() async {
-        let request = HttpRequest(
-            method: .GET,
-            path: "/auth/nginx",
-            query: "",
-            headers: HTTPHeaders(),
-            body: [],
-            address: "127.0.0.1",
-            isLocal: true
-        )
-        let reply = await HttpRoutes(HttpServer()).reply(to: request)
+    func startupHeaders() throws {
+        let routes = HttpRoutes(HttpServer(connectionsMax: 1, RecordedLog().logger))
+        let reply = try routes.reply(to: .get("/auth/nginx"), on: EmbeddedEventLoop()).wait()
         let headers = reply.headers.map { "\($0.0): \($0.1)" }
         #expect(reply.status == .serviceUnavailable)
         #expect(headers == ["X-Session-Subject: -", "X-Session-Handle: -", "X-Session-Level: -"])
+    }
+
+    @Test("basic authentication finds a name with colons, and a password with colons")
+    func colons() throws {
+        let encoded = Data("ops:metrics:pass:word".utf8).base64EncodedString()
+        let headers = try HttpRequest.get("/", "authorization: bASIC  " + encoded).headers
+        func readings(users: [String]) -> [String] {
+            HttpLogin.credentials(headers) { users.contains(String(decoding: $0, as: UTF8.self)) }
+                .map { String(decoding: $0.name + [32] + $0.password, as: UTF8.self) }
+        }
+        #expect(readings(users: ["ops:metrics"]) == ["ops:metrics pass:word"])
+        #expect(readings(users: []) == ["ops metrics:pass:word"])
+        #expect(readings(users: ["ops", "ops:metrics"]).count == 2)
     }
 
     @Test("a removed node serves only monitoring, and reports its removal")

@@ -76,13 +76,12 @@ struct NodeProbeTests {
         #expect(error?.description.contains("not valid RESP") == true)
     }
 
-    @Test("a pooled client reports why TLS failed")
+    @Test("a probe reports why TLS failed")
     func failedTLS() async throws {
         try await withSilentNode { node, _ in
             let encryption = Encryption(trusting: "/nonexistent/ca.pem")
-            let client = NodeClient(node, using: encryption, requestsMax: 1)
             let error = await #expect(throws: ProbeError.self) {
-                try await client.send(["PING"], within: .seconds(300))
+                try await NodeProbe.send(node, ["PING"], using: encryption, timeout: .seconds(300))
             }
             #expect(error?.description.contains("/nonexistent/ca.pem") == true)
         }

@@ -13,7 +13,18 @@ struct OpenFilesTests {
     func clients() {
         let limits = [(65_536, 10_000), (10_768, 10_000), (10_767, 9_999), (1_024, 256), (100, 1)]
         for (limit, clients) in limits {
-            #expect(OpenFiles.clientsMax(10_000, limit: limit, logger) == clients)
+            #expect(OpenFiles(limit: limit).clientsMax(10_000, logger) == clients)
+        }
+    }
+
+    @Test("HTTP connections use the files that clients leave, and never those of the node")
+    func http() {
+        let files = OpenFiles(limit: 20_000)
+        #expect(files.httpConnectionsMax(besideClients: 100) >= 16_384)
+        for clients in [0, 10_000, files.clientsMax(besideHTTP: 0)] {
+            let http = files.httpConnectionsMax(besideClients: clients)
+            #expect(http >= 384 && files.clientsMax(besideHTTP: http) >= clients)
+            #expect(http + files.clientsMax(besideHTTP: http) <= 20_000 - 384)
         }
     }
 

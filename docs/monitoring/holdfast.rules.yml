@@ -26,6 +26,32 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer; sessions are safe while a majority of nodes runs"
 
+      # Prometheus reaches the node, but the node does not reach the leaders.
+      - alert: HoldfastNodeCutOff
+        expr: >-
+          count by (job, instance) (holdfast_group_has_leader == 0
+          and on (job, group) max by (job, group) (holdfast_group_has_leader) == 1)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is cut off from the leaders of {{ $value }} shard groups, and fails their requests"
+
+      - alert: HoldfastChecksFail
+        expr: >-
+          sum by (job, instance) (rate(holdfast_gateway_checks_total{status="503"}[5m]))
+          / sum by (job, instance) (rate(holdfast_gateway_checks_total[5m])) > 0.01
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot answer {{ $value | humanizePercentage }} of the session checks of proxies"
+
+      - alert: HoldfastHTTPConnectionsDropped
+        expr: increase(holdfast_http_connections_dropped_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps closing HTTP connections because it has too many"
+
       - alert: HoldfastStartTakesLong
         expr: holdfast_starting == 1
         for: 15m

@@ -43,6 +43,12 @@ tests:
             exp_annotations:
               summary: "n1 does not answer; sessions are safe while a majority of nodes runs"
       - eval_time: 10m
+        alertname: HoldfastNodeCutOff
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n2}
+            exp_annotations:
+              summary: "n2 is cut off from the leaders of 1 shard groups, and fails their requests"
+      - eval_time: 10m
         alertname: HoldfastNoLeader
         exp_alerts:
           - exp_labels: {severity: critical, job: holdfast, group: "0"}
@@ -90,6 +96,9 @@ tests:
       - {series: 'holdfast_sync_duration_seconds_bucket{le="+Inf", instance="n1"}', values: '0+20x30'}
       - {series: 'holdfast_groups_repairing{instance="n1"}', values: '2x30'}
       - {series: 'holdfast_starting{instance="n4"}', values: '1x30'}
+      - {series: 'holdfast_gateway_checks_total{status="200", instance="n1"}', values: '0+900x30'}
+      - {series: 'holdfast_gateway_checks_total{status="503", instance="n1"}', values: '0+30x30'}
+      - {series: 'holdfast_http_connections_dropped_total{instance="n1"}', values: '0+5x30'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25m
@@ -97,6 +106,8 @@ tests:
           - {labels: '{alertname="HoldfastRequestsFail"}', value: 1}
           - {labels: '{alertname="HoldfastGuessedIDs"}', value: 1}
           - {labels: '{alertname="HoldfastDenials"}', value: 1}
+          - {labels: '{alertname="HoldfastChecksFail"}', value: 1}
+          - {labels: '{alertname="HoldfastHTTPConnectionsDropped"}', value: 1}
           - {labels: '{alertname="HoldfastCertificateExpires"}', value: 1}
           - {labels: '{alertname="HoldfastDiskFillsSoon"}', value: 1}
           - {labels: '{alertname="HoldfastDiskFull"}', value: 1}

@@ -99,7 +99,7 @@ extension ClientConnection {
         case .list:
             // Only clients of this reactor: enough for a connection pool that looks for its own
             // client.
-            let all = reactor.connections.values.sorted { $0.id < $1.id }
+            let all = reactor.connections.values.filter { $0.call == nil }.sorted { $0.id < $1.id }
             writer.bulk(all.map { $0.clientInfo + "\n" }.joined())
         case .user: writer.bulk(user)
         }
@@ -158,7 +158,7 @@ extension ClientConnection {
         guard port == .cluster else {
             return writer.error("ERR This instance has cluster support disabled")
         }
-        let view = ClusterView(reactor.node, from: channel.localAddress)
+        let view = ClusterView(reactor.node, from: channel?.localAddress)
         switch query {
         case .slots: view.writeSlots(into: &writer)
         case .shards: view.writeShards(into: &writer)

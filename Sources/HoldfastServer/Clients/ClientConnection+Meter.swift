@@ -38,7 +38,7 @@ extension ClientConnection {
 
     /// The client's address and port, as Redis shows them.
     var remoteEndpoint: String {
-        let remote = channel.remoteAddress
+        let remote = channel?.remoteAddress
         return "\(remote?.ipAddress ?? "?"):\(remote?.port ?? 0)"
     }
 
@@ -120,7 +120,7 @@ extension Operation {
         }
     }
 
-    fileprivate var slot: UInt16? {
+    var slot: UInt16? {
         if case .keyed(let operation) = self { operation.slot } else { nil }
     }
 }

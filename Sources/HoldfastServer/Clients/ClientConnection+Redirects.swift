@@ -44,7 +44,7 @@ extension ClientConnection {
         if port == .standalone || isAlwaysForwarded {
             return forward(part.frame, target, .init(peer: leader, isForWrites: part.isWrite))
         }
-        let host = reactor.node.members.advertised(address, to: channel.localAddress).host
+        let host = reactor.node.members.advertised(address, to: channel?.localAddress).host
         complete(target) {
             $0.error("MOVED \(part.slot) \(host):\(address.clusterPort)")
         }

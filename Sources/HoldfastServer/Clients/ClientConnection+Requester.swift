@@ -27,7 +27,7 @@ extension ClientConnection {
     }
 
     /// The client's address without the port.
-    var address: String { channel.remoteAddress?.ipAddress ?? "" }
+    var address: String { channel?.remoteAddress?.ipAddress ?? "" }
 
     /// Adds the requester to `part` if it is a change that is recorded as an event.
     func withRequester(_ part: Part) -> Part {

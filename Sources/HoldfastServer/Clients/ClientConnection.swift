@@ -40,7 +40,9 @@ final class ClientConnection {
     let id: UInt64
     let port: ClientPort
     unowned let reactor: Reactor
-    let channel: any Channel
+    /// `nil` for a call from within this process (`LocalClient`).
+    let channel: (any Channel)?
+    var call: LocalCall?
     private var parser: RequestParser
     var writer: ReplyWriter
     /// The name from CLIENT SETNAME or HELLO.
@@ -57,8 +59,8 @@ final class ClientConnection {
     var refusedAddress: String?
     /// Whether the client is on this host.
     private(set) lazy var isLocal = HostName.isSameHost(
-        channel.localAddress?.ipAddress ?? "",
-        channel.remoteAddress?.ipAddress ?? "?"
+        channel?.localAddress?.ipAddress ?? "",
+        channel?.remoteAddress?.ipAddress ?? "?"
     )
     /// The nonce with which the client proves that it has the cluster's keys; empty until
     /// requested.
@@ -84,7 +86,7 @@ final class ClientConnection {
     /// The number of requests that were read.
     private(set) var served = 0
 
-    init(id: UInt64, port: ClientPort, reactor: Reactor, channel: any Channel) {
+    init(id: UInt64, port: ClientPort, reactor: Reactor, channel: (any Channel)?) {
         self.id = id
         self.port = port
         self.reactor = reactor
@@ -125,7 +127,7 @@ final class ClientConnection {
     }
 
     private func readIfNeeded() {
-        guard needsRead, !isClosing, !hasInputEnded, !isPaused, pipeline.hasCapacity,
+        guard needsRead, let channel, !isClosing, !hasInputEnded, !isPaused, pipeline.hasCapacity,
             channel.isWritable
         else { return }
         needsRead = false
@@ -171,7 +173,7 @@ final class ClientConnection {
     private func step() -> Bool {
         guard !isPaused else { return false }
         // A client that does not read its replies gets no new ones.
-        if pipeline.hasWaiting, channel.isWritable,
+        if pipeline.hasWaiting, channel?.isWritable != false,
             let next = pipeline.startNext(unsentBytes: writer.buffer.readableBytes)
         {
             start(next.request, next.sequence)
@@ -185,7 +187,7 @@ final class ClientConnection {
             refuse(text)
             closeWhenDone()
         case .webRequest:
-            reactor.reportWebRequest(from: channel.remoteAddress)
+            reactor.reportWebRequest(from: channel?.remoteAddress)
             close()
             return false
         }
@@ -405,6 +407,10 @@ final class ClientConnection {
     /// Sends the written replies. If the connection is closing, closes it after the last reply.
     func flush() {
         isFlushPending = false
+        guard let channel else {
+            if pipeline.isEmpty { endCall(.success(writer.buffer)) }
+            return
+        }
         if writer.buffer.readableBytes > 0 {
             channel.writeAndFlush(writer.buffer, promise: nil)
             replyStart = 0
@@ -440,7 +446,8 @@ final class ClientConnection {
 
     func close() {
         isClosing = true
-        channel.close(promise: nil)
+        channel?.close(promise: nil)
+        endCall(.failure(LocalCall.stopping))
     }
 
     /// Handles the end of the channel. Groups finish the requests that they have started.

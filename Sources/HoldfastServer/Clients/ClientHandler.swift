@@ -66,7 +66,8 @@ extension Reactor {
             channel: channel
         )
         connections[connection.id] = connection
-        if !node.board.open(limit: node.configuration.limits.clientsMax) {
+        let fitting = OpenFiles.process.clientsMax(besideHTTP: node.board.httpConnections)
+        if !node.board.open(limit: min(node.configuration.limits.clientsMax, fitting)) {
             connection.category = .onTrial
             if let oldest = reserve.open(connection.id, at: ticks) {
                 connections[oldest]?.refuseConnection()

@@ -10,125 +10,108 @@
 // sets all of them, so that they overwrite any that a browser has forged. Their values are
 // percent-encoded.
 
-import Bytes
 import ClusterConfig
 import HoldfastWire
 import Links
-import NIOHTTP1
+import NIOCore
 import RaftCore
 
 struct GatewayCheck {
     private let observed: ObservedNode
-    private let settings: Gateway
+    private let request: HttpRequest
+    private let loop: any EventLoop
+    private let start = MonotonicClock.now()
 
-    init(_ observed: ObservedNode) {
+    private var settings: Gateway { observed.context.configuration.gateway }
+
+    init(_ observed: ObservedNode, _ request: HttpRequest, on loop: any EventLoop) {
         self.observed = observed
-        settings = observed.context.configuration.gateway
+        self.request = request
+        self.loop = loop
     }
 
     /// Whether the request comes from a proxy that need not log in.
-    func isTrusted(_ request: HttpRequest) -> Bool {
-        settings.trusts(request.address)
-    }
+    var isFromTrustedProxy: Bool { settings.trusts(ArraySlice(request.address.utf8)) }
 
     /// Answers a trusted or authenticated proxy, relying on its headers for the browser's address.
-    func reply(to request: HttpRequest) async -> HttpReply {
-        let ids = request.headers["Cookie"].flatMap { Self.values(of: settings.cookie, in: $0) }
-        // With duplicate cookies, there is no way to tell which is the application's.
-        guard let id = ids.first, ids.count == 1 else {
-            return Self.reply(.unauthorized, ids.isEmpty ? "no session" : "several sessions")
+    func reply() -> EventLoopFuture<HttpReply> {
+        let ids = request.cookies(named: settings.cookie)
+        // With different cookies of one name, there is no way to tell which is the application's.
+        guard let id = ids.first, ids.allSatisfy({ $0 == id }) else {
+            let reason = ids.isEmpty ? "no session" : "several sessions"
+            return loop.makeSucceededFuture(Self.reply(.unauthorized, reason))
         }
-        let start = MonotonicClock.now()
-        let arguments = ["SESSION", "VALIDATE", id] + clientArguments(request)
-        let answer: ReplyFields
-        do {
-            let value = try await observed.client.send(arguments, within: Limits.gatewayTimeout)
-            if case .error(let text) = value { return Self.unavailable(text) }
-            answer = ReplyFields(value)
-        } catch {
-            return Self.unavailable("\(error)")
+        let wait = request.wait ?? settings.wait
+        var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
+        // A policy may bind sessions to the browser's address and user agent.
+        if let address = request.browserAddress(behind: settings) {
+            arguments += [Array("IP".utf8), Array(address)]
         }
-        guard answer.text("status") == "valid" else {
-            return Self.reply(.unauthorized, answer.text("status") ?? "unknown")
+        if let agent = request.headers["User-Agent"].first, !agent.isEmpty {
+            arguments += [Array("AGENT".utf8), Array(agent)]
         }
-        let level = answer.number("aal") ?? 0
-        // Envoy sends the page's own query, which must not choose the level.
-        let query = request.path.hasPrefix("/auth/envoy") ? "" : request.query
-        guard level >= Self.requiredLevel(query) else {
-            return Self.reply(.forbidden, "another login is needed", answer)
-        }
-        var reply = Self.reply(.ok, "valid", answer)
-        let elapsed = MonotonicClock.now().milliseconds(since: start)
-        // The field `rotate` means that the session is due for a new id. Rotate only if at least
-        // half of the time for the check is left. Otherwise a later request does it.
-        if settings.rotates, answer["rotate"] != nil, elapsed < Limits.gatewayMilliseconds / 2 {
-            let remaining = Duration.milliseconds(Limits.gatewayMilliseconds - elapsed)
-            if let newID = await rotate(id, within: remaining) {
-                let attributes = "Path=/; Secure; HttpOnly; SameSite=Lax"
-                reply.headers.append(("Set-Cookie", "\(settings.cookie)=\(newID); \(attributes)"))
+        return observed.client.call(arguments, within: .milliseconds(wait), on: loop)
+            .flatMap { result in
+                let (reply, isRotationDue) = judge(result)
+                let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
+                // Rotate only if at least half of the time for the check is left. Otherwise a later
+                // request does it.
+                guard isRotationDue, settings.rotates, elapsed < wait / 2 else {
+                    return loop.makeSucceededFuture(reply)
+                }
+                return rotate(id, in: reply, within: .milliseconds(wait - elapsed))
             }
-        }
-        return reply
     }
 
-    /// Rotates the session id. If the reply is lost, the browser keeps its old id: that stays valid
-    /// for ten minutes, and the next request gets the same new one.
-    private func rotate(_ id: String, within limit: Duration) async -> String? {
-        let arguments = ["SESSION", "ROTATE", id, "GRACE", "600"]
-        let value = try? await observed.client.send(arguments, within: limit)
-        return value.flatMap { ReplyFields($0).text("id") }
+    /// Returns the reply for the result of a validation, and whether a new id is due.
+    private func judge(_ result: Result<RESPValue, ProbeError>) -> (HttpReply, Bool) {
+        let session: ReplyFields
+        switch result {
+        case .failure(let error): return (Self.unavailable("\(error)"), false)
+        case .success(.error(let text)): return (Self.unavailable(text), false)
+        case .success(let value): session = ReplyFields(value)
+        }
+        let status = session.text("status") ?? "unknown"
+        guard status == "valid" else { return (Self.reply(.unauthorized, status), false) }
+        guard session.number("aal") ?? 0 >= request.requiredLevel else {
+            return (Self.reply(.forbidden, "another login is needed"), false)
+        }
+        return (Self.reply(.ok, status, session), session["rotate"] != nil)
     }
 
-    /// The browser's address and user agent: a policy may bind sessions to them.
-    private func clientArguments(_ request: HttpRequest) -> [String] {
-        var arguments: [String] = []
-        let forwarded = request.headers["X-Forwarded-For"]
-        if let address = settings.clientAddress(forwarded: forwarded) {
-            arguments += ["IP", address]
+    /// Adds a cookie with a new id to `reply`. If that is lost, the browser keeps its old id: that
+    /// stays valid for ten minutes, and the next request gets the same new one.
+    private func rotate(
+        _ id: ArraySlice<UInt8>,
+        in reply: HttpReply,
+        within limit: Duration
+    ) -> EventLoopFuture<HttpReply> {
+        let arguments =
+            ["SESSION", "ROTATE"].map { Array($0.utf8) } + [Array(id)]
+            + ["GRACE", "600"].map { Array($0.utf8) }
+        return observed.client.call(arguments, within: limit, on: loop).map { result in
+            guard case .success(let value) = result, let newID = ReplyFields(value).text("id")
+            else { return reply }
+            var reply = reply
+            let cookie = "\(settings.cookie)=\(newID); \(settings.cookieAttributes)"
+            reply.headers.append(("Set-Cookie", cookie))
+            return reply
         }
-        if let agent = request.headers.first(name: "User-Agent"), !agent.isEmpty {
-            arguments += ["AGENT", agent]
-        }
-        return arguments
-    }
-
-    // MARK: Text
-
-    /// Returns the values of a cookie in one header.
-    static func values(of name: String, in header: String) -> [String] {
-        header.split(separator: ";").compactMap { part in
-            let pair = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard pair.count == 2, pair[0].trimmed == name else { return nil }
-            let value = pair[1].trimmed
-            return value.count > 1 && value.hasPrefix("\"") && value.hasSuffix("\"")
-                ? String(value.dropFirst().dropLast()) : value
-        }
-    }
-
-    /// Returns the authentication level that the page requires, such as 2 for `aal=2` in the query.
-    static func requiredLevel(_ query: String) -> UInt64 {
-        let pairs = query.split(separator: "&").map { $0.split(separator: "=", maxSplits: 1) }
-        guard let pair = pairs.first(where: { $0.first == "aal" }) else { return 0 }
-        // An invalid or empty number, as from a proxy's unset variable, requires a level that no
-        // session has.
-        guard pair.count == 2 else { return .max }
-        return UInt64(pair[1]) ?? .max
     }
 
     /// Returns the reply for a session that cannot be checked now.
     static func unavailable(_ reason: String) -> HttpReply { reply(.serviceUnavailable, reason) }
 
     private static func reply(
-        _ status: HTTPResponseStatus,
+        _ status: HttpStatus,
         _ reason: String,
         _ session: ReplyFields? = nil
     ) -> HttpReply {
         var reply = HttpReply(status, reason + "\n")
-        let isValid = status == .ok
         reply.headers = [
-            ("X-Session-Subject", isValid ? encoded(session?["subject"]) : "-"),
-            ("X-Session-Handle", isValid ? encoded(session?["handle"]) : "-"),
-            ("X-Session-Level", isValid ? "\(session?.number("aal") ?? 0)" : "-"),
+            ("X-Session-Subject", encoded(session?["subject"])),
+            ("X-Session-Handle", encoded(session?["handle"])),
+            ("X-Session-Level", session.map { String($0.number("aal") ?? 0) } ?? "-"),
         ]
         return reply
     }
@@ -138,36 +121,6 @@ struct GatewayCheck {
     static func encoded(_ value: RESPValue?) -> String {
         guard case .bulk(let bytes)? = value, !bytes.isEmpty else { return "-" }
         guard bytes != [UInt8(ascii: "-")] else { return "%2D" }
-        return bytes.map { byte in
-            (0x21...0x7e).contains(byte) && byte != UInt8(ascii: "%")
-                ? String(UnicodeScalar(byte))
-                : "%" + String(decoding: Hex.digits([byte]), as: UTF8.self).uppercased()
-        }.joined()
-    }
-}
-
-extension Gateway {
-    func trusts(_ address: String) -> Bool {
-        guard let address = NetworkAddress(Array(address.utf8)[...]) else { return false }
-        return trustedProxies.contains { $0.contains(address) }
-    }
-
-    /// Returns the browser's address: the rightmost entry of `X-Forwarded-For` that is not a
-    /// trusted proxy. A browser can forge the entries to its left. Returns `nil` if there is no
-    /// such entry, or it is not an address.
-    func clientAddress(forwarded: [String]) -> String? {
-        let hops = forwarded.flatMap { $0.split(separator: ",") }.map(\.trimmed)
-        guard let address = hops.last(where: { !trusts($0) }),
-            NetworkAddress(Array(address.utf8)[...]) != nil
-        else { return nil }
-        return address
-    }
-}
-
-extension Substring {
-    fileprivate var trimmed: String {
-        String(
-            drop { $0 == " " || $0 == "\t" }.reversed().drop { $0 == " " || $0 == "\t" }.reversed()
-        )
+        return bytes[...].percentEncoded { !(0x21...0x7e ~= $0) || $0 == UInt8(ascii: "%") }
     }
 }

@@ -3,9 +3,9 @@
 // - `/livez` fails only if an event loop is stuck. A node that waits for other nodes counts as
 //   alive, because a restart would not help.
 // - `/readyz` fails, with the reason, while this node would not serve clients.
+// - `/auth/ready` fails while a proxy should ask another node about sessions.
 
 import NIOConcurrencyHelpers
-import NIOHTTP1
 import RaftCore
 
 struct Health {
@@ -26,12 +26,12 @@ struct Health {
         return HttpReply(.serviceUnavailable, "event loops do not run: \(numbers)\n")
     }
 
-    func readiness() async -> HttpReply {
+    func readiness(_ reason: (ObservedNode) async -> String?) async -> HttpReply {
         let problem =
             switch stage {
             case .starting: "starting: the node reads its data"
             case .stopping: "stopping"
-            case .running(let observed): await observed.notReadyReason.value()
+            case .running(let observed): await reason(observed)
             }
         guard let problem else { return HttpReply("ready\n") }
         return HttpReply(.serviceUnavailable, "not ready: \(problem)\n")

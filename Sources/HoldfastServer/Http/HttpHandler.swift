@@ -1,152 +1,146 @@
-// Handles one HTTP connection: collects a request, gets the reply and writes it. A request and its
-// reply must complete within a timeout, so slow or idle clients are disconnected.
+// Serves one HTTP connection, one request at a time: reads it, gets the reply, and writes it. The
+// next request starts only when the socket has taken the reply, so a client that does not read
+// makes the node hold one reply.
 
 import ClusterConfig
 import NIOCore
-import NIOHTTP1
-
-/// A request with its whole body.
-struct HttpRequest: Sendable {
-    var method: HTTPMethod
-    /// The path without the query.
-    var path: String
-    var query: String
-    var headers: HTTPHeaders
-    var body: [UInt8]
-    /// The client's address.
-    var address: String
-    /// Whether the client is on the node's own host.
-    var isLocal: Bool
-}
-
-struct HttpReply: Sendable {
-    var status = HTTPResponseStatus.ok
-    var type: String
-    var headers: [(String, String)] = []
-    var body: ByteBuffer
-
-    init(_ text: String, type: String = "text/plain; charset=utf-8") {
-        self.type = type
-        body = ByteBuffer(string: text)
-    }
-
-    init(_ status: HTTPResponseStatus, _ text: String) {
-        self.init(text)
-        self.status = status
-    }
-}
 
 final class HttpHandler: ChannelInboundHandler {
-    typealias InboundIn = HTTPServerRequestPart
-    typealias OutboundOut = HTTPServerResponsePart
+    typealias InboundIn = ByteBuffer
+
+    /// An event that asks the handler to close the connection once it owes no reply.
+    struct Finish: Sendable {}
 
     private let server: HttpServer
-    /// The head of the request that is being read; `nil` between requests, and while the rest of an
-    /// oversized body is discarded.
-    private var head: HTTPRequestHead?
-    private var body: [UInt8] = []
-    private var timeout: Scheduled<Void>?
+    private let connection: HttpConnection
+    private let channel: any Channel
+    private let address: String
+    private let isLocal: Bool
+    private var parser = HttpParser()
+    private var isAnswering = false
+    /// Whether the connection closes after the reply that is in progress.
+    private var isFinishing = false
+    /// Whether a request was unreadable. The rest of the input is then discarded.
+    private var hasFailed = false
+    /// Whether the client has closed its sending side. It may still want its replies.
+    private var hasInputEnded = false
+    /// Whether the last read has ended and the next one has not been requested.
+    private var needsRead = true
 
-    init(_ server: HttpServer) { self.server = server }
+    init(_ server: HttpServer, _ channel: any Channel) {
+        self.server = server
+        self.channel = channel
+        connection = HttpConnection(channel, at: MonotonicClock.now())
+        address = channel.remoteAddress?.ipAddress ?? ""
+        isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", address)
+    }
 
     func channelActive(context: ChannelHandlerContext) {
-        server.opened(context.channel)
-        restartTimeout(context)
-        context.fireChannelActive()
+        server.opened(connection)
+        readIfNeeded()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        timeout?.cancel()
-        server.closed(context.channel)
-        context.fireChannelInactive()
-    }
-
-    private func restartTimeout(_ context: ChannelHandlerContext) {
-        timeout?.cancel()
-        let channel = context.channel
-        timeout = context.eventLoop.scheduleTask(in: Limits.httpTimeout) {
-            channel.close(promise: nil)
-        }
+        isFinishing = true
+        server.connections.remove(connection)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        switch unwrapInboundIn(data) {
-        case .head(let head):
-            self.head = head
-            body = []
-            server.recordActivity(context.channel)
-            restartTimeout(context)
-        case .body(var part):
-            guard head != nil else { return }
-            guard body.count + part.readableBytes <= Limits.httpBodyBytesMax else {
-                head = nil
-                write(HttpReply(.payloadTooLarge, "too large\n"), context, keepsAlive: false)
-                return
-            }
-            body += part.readBytes(length: part.readableBytes) ?? []
-        case .end:
-            guard let head else { return }
-            self.head = nil
-            answer(head, context)
+        guard !hasFailed, !isFinishing else { return }
+        parser.feed(unwrapInboundIn(data))
+        guard isAnswering else { return serve() }
+        if !server.connections.hold(parser.bufferedBytes, for: connection) {
+            // The client repeats the pipelined requests that get no reply (RFC 9112 9.3.2).
+            isFinishing = true
+            parser = HttpParser()
         }
     }
 
-    private func answer(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
-        let parts = head.uri.split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
-        let remote = context.remoteAddress?.ipAddress ?? ""
-        let request = HttpRequest(
-            method: head.method,
-            path: String(parts.first ?? "/"),
-            query: parts.count > 1 ? String(parts[1]) : "",
-            headers: head.headers,
-            body: body,
-            address: remote,
-            isLocal: HostName.isSameHost(context.localAddress?.ipAddress ?? "", remote)
-        )
-        body = []
-        let server = server
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        context.eventLoop.makeFutureWithTask { await HttpRoutes(server).reply(to: request) }
-            .whenSuccess { reply in
-                let (handler, context) = bound.value
-                handler.write(
-                    reply,
-                    context,
-                    keepsAlive: head.isKeepAlive && !head.endsParsing && !handler.server.isStopping,
-                    isHead: head.method == .HEAD
-                )
-            }
+    func channelReadComplete(context: ChannelHandlerContext) {
+        needsRead = true
+        // Requesting the next read immediately saves two system calls per request.
+        if !isAnswering || parser.bufferedBytes < Limits.readAheadMax { readIfNeeded() }
     }
 
-    private func write(
-        _ reply: HttpReply,
-        _ context: ChannelHandlerContext,
-        keepsAlive: Bool,
-        isHead: Bool = false
-    ) {
-        var headers = HTTPHeaders([
-            ("Content-Type", reply.type), ("Content-Length", "\(reply.body.readableBytes)"),
-            ("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff"),
-        ])
-        headers.add(contentsOf: reply.headers)
-        if !keepsAlive { headers.add(name: "Connection", value: "close") }
-        let head = HTTPResponseHead(version: .http1_1, status: reply.status, headers: headers)
-        context.write(wrapOutboundOut(.head(head)), promise: nil)
-        if !isHead { context.write(wrapOutboundOut(.body(.byteBuffer(reply.body))), promise: nil) }
-        let channel = context.channel
-        context.writeAndFlush(wrapOutboundOut(.end(nil))).whenComplete { _ in
-            if !keepsAlive { channel.close(promise: nil) }
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .inputClosed? = event as? ChannelEvent {
+            hasInputEnded = true
+        } else if event is Finish {
+            isFinishing = true
+        } else {
+            return
         }
-        server.recordActivity(channel)
-        restartTimeout(context)
+        serve()
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        // A client that disconnects abruptly is not worth a log message.
         context.close(promise: nil)
     }
-}
 
-extension HTTPRequestHead {
-    /// Whether NIO stops parsing after this request because it expects a protocol switch.
-    fileprivate var endsParsing: Bool { method == .CONNECT || headers.contains(name: "Upgrade") }
+    private func readIfNeeded() {
+        guard needsRead, !hasInputEnded else { return }
+        needsRead = false
+        channel.read()
+    }
+
+    /// Starts the next request, or waits for it, or closes the connection if none will come.
+    private func serve() {
+        guard !isAnswering else { return }
+        guard !isFinishing else { return channel.close(promise: nil) }
+        do throws(HttpParser.Failure) {
+            if let request = try parser.next() { return answer(request) }
+        } catch {
+            return refuse(HttpReply(error.status, error.reason + "\n"))
+        }
+        guard !hasInputEnded else { return channel.close(promise: nil) }
+        guard server.connections.hold(parser.bufferedBytes, for: connection) else {
+            return refuse(HttpReply(.serviceUnavailable, "too many large requests are arriving\n"))
+        }
+        // After a failure the connection keeps the time limit of a request.
+        if !hasFailed { connection.enter(parser.bufferedBytes > 0 ? .reading : .idle) }
+        readIfNeeded()
+    }
+
+    private func answer(_ parsed: HttpRequest) {
+        var request = parsed
+        request.address = address
+        request.isLocal = isLocal
+        isAnswering = true
+        connection.enter(.answering)
+        let (keepsAlive, hasBody) = (request.keepsAlive, request.method != "HEAD")
+        HttpRoutes(server).reply(to: request, on: channel.eventLoop)
+            .assumeIsolatedUnsafeUnchecked().whenSuccess { reply in
+                if !keepsAlive || self.server.isStopping { self.isFinishing = true }
+                self.send(reply.encoded(keepsAlive: !self.isFinishing, hasBody: hasBody))
+            }
+    }
+
+    /// Sends the reply to a request that cannot be read, and closes the sending side. Closing both
+    /// sides while the client still sends would reset the connection and could destroy the reply.
+    private func refuse(_ reply: HttpReply) {
+        server.connections.countUnreadable()
+        hasFailed = true
+        parser = HttpParser()
+        isAnswering = true
+        connection.enter(.answering)
+        send(reply.encoded(keepsAlive: false, hasBody: true))
+    }
+
+    private func send(_ reply: ByteBuffer) {
+        channel.writeAndFlush(reply).assumeIsolatedUnsafeUnchecked().whenComplete { _ in
+            if self.hasFailed {
+                self.connection.enter(.reading)
+                self.channel.close(mode: .output, promise: nil)
+            }
+            guard self.parser.bufferedBytes > 0 else { return self.resume() }
+            // As a task, so that a long pipeline neither recurses nor delays other connections.
+            self.channel.eventLoop.assumeIsolatedUnsafeUnchecked().execute { self.resume() }
+        }
+    }
+
+    private func resume() {
+        isAnswering = false
+        serve()
+    }
 }

@@ -13,7 +13,6 @@ import ClusterConfig
 import Commands
 import HoldfastWire
 import NIOCore
-import NIOHTTP1
 import NIOPosix
 import SessionMachine
 
@@ -24,20 +23,39 @@ struct HttpLogin {
         case refused(HttpReply)
     }
 
+    /// One way to split credentials into a name and a password.
+    typealias Reading = (name: [UInt8], password: [UInt8])
+
     private let node: NodeContext
 
     init(_ node: NodeContext) { self.node = node }
 
     /// Decides whether the sender of `request` has `access`.
     func check(_ request: HttpRequest, _ access: Access) async -> Decision {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        return (try? await check(request, access, on: loop).get()) ?? Self.challenge
+    }
+
+    /// Decides whether the sender of `request` has `access`. The future never fails.
+    func check(
+        _ request: HttpRequest,
+        _ access: Access,
+        on loop: any EventLoop
+    ) -> EventLoopFuture<Decision> {
         let error = Self.outdatedUsersError(
             rule: node.users.rule,
             access: access,
             isRemoteWithoutUsers: !node.users.isLoginRequired && !request.isLocal
         )
-        if let error { return .refused(HttpReply(.serviceUnavailable, error + "\n")) }
-        guard node.users.isLoginRequired else { return checkWithoutUsers(request, access) }
-        return await checkCredentials(request, access)
+        if let error {
+            return loop.makeSucceededFuture(.refused(HttpReply(.serviceUnavailable, error + "\n")))
+        }
+        guard node.users.isLoginRequired else {
+            return loop.makeSucceededFuture(checkWithoutUsers(request, access))
+        }
+        let readings = Self.credentials(request.headers) { node.users.user(named: $0) != nil }
+        guard !readings.isEmpty else { return loop.makeSucceededFuture(Self.challenge) }
+        return check(readings[...], request.address, access, on: loop)
     }
 
     /// Returns the error if the request needs a current list of users and the node has none.
@@ -73,24 +91,35 @@ struct HttpLogin {
         )
     }
 
-    private func checkCredentials(_ request: HttpRequest, _ access: Access) async -> Decision {
-        guard let (name, password) = Self.credentials(request.headers) else {
-            return Self.challenge
+    /// Tries one reading of the credentials after the other.
+    private func check(
+        _ readings: ArraySlice<Reading>,
+        _ address: String,
+        _ access: Access,
+        on loop: any EventLoop
+    ) -> EventLoopFuture<Decision> {
+        guard let (name, password) = readings.first else {
+            node.recordDenial(.loginRefused, from: address)
+            return loop.makeSucceededFuture(Self.challenge)
         }
-        let user: User?
-        switch node.users.check(name, password, on: MultiThreadedEventLoopGroup.singleton.next()) {
-        case .checked(let found): user = found
-        case .later(let answer): user = (try? await answer.get()) ?? nil
+        let user: EventLoopFuture<User?>
+        switch node.users.check(name, password, on: loop) {
+        case .checked(let found): user = loop.makeSucceededFuture(found)
+        case .later(let answer): user = answer
         case .tooMany:
-            return .refused(HttpReply(.serviceUnavailable, "too many logins wait; try later\n"))
+            let reply = HttpReply(.serviceUnavailable, "too many logins wait; try later\n")
+            return loop.makeSucceededFuture(.refused(reply))
         }
-        guard let user else {
-            node.recordDenial(.loginRefused, from: request.address)
-            return Self.challenge
+        return user.flatMap { user in
+            guard let user else { return check(readings.dropFirst(), address, access, on: loop) }
+            return loop.makeSucceededFuture(checkRole(of: user, address, access))
         }
+    }
+
+    private func checkRole(of user: User, _ address: String, _ access: Access) -> Decision {
         let text = String(decoding: user.name, as: UTF8.self)
         guard user.role.allows(access) else {
-            node.recordDenial(.commandRefused, by: user.name, from: request.address)
+            node.recordDenial(.commandRefused, by: user.name, from: address)
             return .refused(
                 HttpReply(.forbidden, "the role '\(user.role.name)' does not allow this\n")
             )
@@ -100,10 +129,8 @@ struct HttpLogin {
 
     /// Whether the browser opened the page by an IP address or by one of the node's names.
     private func isForThisNode(_ request: HttpRequest) -> Bool {
-        let header = request.headers.first(name: "Host") ?? ""
-        let port = header.lastIndex(of: ":").flatMap { header[$0...].contains("]") ? nil : $0 }
-        let host = String(header[..<(port ?? header.endIndex)])
-        let bare = host.hasPrefix("[") ? String(host.dropFirst().dropLast()) : host
+        let host = HttpRequest.host(request.headers["Host"].first ?? [])
+        let bare = host.percentEncoded { $0 >= 0x80 }
         return HostName.isAddress(bare) || HostName.isLoopback(bare)
             || [node.localNode.host, node.localNode.listen].contains {
                 $0?.lowercased() == bare.lowercased()
@@ -116,22 +143,26 @@ struct HttpLogin {
         return .refused(reply)
     }
 
-    /// The name and the password of `Authorization: Basic`.
-    static func credentials(_ headers: HTTPHeaders) -> (name: [UInt8], password: [UInt8])? {
-        guard let header = headers.first(name: "Authorization") else { return nil }
-        let fields = header.split(separator: " ", omittingEmptySubsequences: true)
-        guard fields.count == 2, fields[0].lowercased() == "basic" else { return nil }
+    /// Returns the possible names and passwords in `Authorization: Basic`. A colon separates them,
+    /// but both may contain colons too: each one counts before which `isUser` finds a name.
+    static func credentials(_ headers: HttpHeaders, isUser: ([UInt8]) -> Bool) -> [Reading] {
+        guard let (scheme, encoded) = headers["Authorization"].first?.cut(at: " "),
+            scheme.equals(ignoringCase: "Basic"), encoded.count <= Limits.httpSmallRequestBytes
+        else { return [] }
         // Convert standard Base64 (RFC 4648 section 4) to the unpadded URL alphabet.
-        let digits = fields[1].utf8.filter { $0 != UInt8(ascii: "=") }.map { digit in
+        let digits = encoded.trimmed.filter { $0 != UInt8(ascii: "=") }.map { digit in
             switch digit {
             case UInt8(ascii: "+"): UInt8(ascii: "-")
             case UInt8(ascii: "/"): UInt8(ascii: "_")
             default: digit
             }
         }
-        guard let bytes = Base64URL.decode(digits),
-            let colon = bytes.firstIndex(of: UInt8(ascii: ":"))
-        else { return nil }
-        return (Array(bytes[..<colon]), Array(bytes[(colon + 1)...]))
+        guard let bytes = Base64URL.decode(digits) else { return [] }
+        let colons = bytes.indices.filter { bytes[$0] == UInt8(ascii: ":") }
+        let known = colons.filter { isUser(Array(bytes[..<$0])) }
+        // An unknown name is checked too, so that the time does not reveal which names exist.
+        return (known.isEmpty ? Array(colons.prefix(1)) : known).map {
+            (Array(bytes[..<$0]), Array(bytes[($0 + 1)...]))
+        }
     }
 }

@@ -3,14 +3,12 @@
 // quorum. It does not use the event loops that run Raft and serve RESP clients, so it also answers
 // while they are busy.
 
-import ClusterConfig
 import Links
 import LogStore
+import Logging
 import NIOConcurrencyHelpers
 import NIOCore
-import NIOHTTP1
 import NIOPosix
-import RaftCore
 
 final class HttpServer: Sendable {
     enum Stage: Sendable {
@@ -21,42 +19,57 @@ final class HttpServer: Sendable {
         case stopping(ObservedNode)
     }
 
-    private struct Connection {
-        var channel: any Channel
-        var idleSince: Instant
-    }
-
     private struct State {
         var stage = Stage.starting
-        var connections: [ObjectIdentifier: Connection] = [:]
         var listeners: [any Channel] = []
+        var sweep: RepeatedTask?
+        /// The replies to session checks, by status.
+        var checks: [HttpStatus: Int] = [:]
     }
 
+    let connections = HttpConnections()
+    private let configuredLimit: Int
+    private let logger: Logger
+    private let logLimiter = LogRateLimiter()
     private let state = NIOLockedValueBox(State())
 
+    init(connectionsMax: Int, _ logger: Logger) {
+        configuredLimit = connectionsMax
+        self.logger = logger
+    }
+
     /// Listens if the node has an HTTP port.
-    static func start(
-        _ ports: inout Ports,
-        _ encryption: Encryption
-    ) async throws(StartError) -> HttpServer {
-        let server = HttpServer()
-        let listeners = try await ports.listenForHTTP(.singleton, encryption) { channel in
-            var limits = NIOHTTPDecoderLimitConfiguration()
-            limits.maxHeaderFieldSize = Limits.httpHeaderBytesMax
-            limits.maxHeaderListSize = 2 * Limits.httpHeaderBytesMax
-            try channel.pipeline.syncOperations.configureHTTPServerPipeline(
-                withEncoderConfiguration: .init(),
-                withDecoderLimitConfiguration: limits
+    func listen(_ ports: inout Ports, _ encryption: Encryption) async throws(StartError) {
+        let loops = MultiThreadedEventLoopGroup.singleton
+        let listeners = try await ports.listenForHTTP(loops, encryption) { channel in
+            // An idle connection keeps its last buffer for reading.
+            let buffers = AdaptiveRecvByteBufferAllocator(
+                minimum: 512,
+                initial: 1_024,
+                maximum: Limits.httpSmallRequestBytes
             )
-            try channel.pipeline.syncOperations.addHandler(HttpHandler(server))
+            try channel.syncOptions?.setOption(.recvAllocator, value: buffers)
+            try channel.pipeline.syncOperations.addHandler(HttpHandler(self, channel))
         }
-        server.state.withLockedValue { $0.listeners = listeners }
-        return server
+        guard !listeners.isEmpty else { return }
+        let sweep = loops.next().scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) {
+            _ in
+            self.sweep()
+        }
+        state.withLockedValue { ($0.listeners, $0.sweep) = (listeners, sweep) }
     }
 
     var stage: Stage {
         get { state.withLockedValue { $0.stage } }
         set { state.withLockedValue { $0.stage = newValue } }
+    }
+
+    /// The running node; `nil` during startup.
+    var node: ObservedNode? {
+        switch stage {
+        case .starting: nil
+        case .running(let observed), .stopping(let observed): observed
+        }
     }
 
     var isStopping: Bool {
@@ -68,43 +81,57 @@ final class HttpServer: Sendable {
         if case .running(let observed) = stage { stage = .stopping(observed) }
     }
 
+    /// Closes the port, and each connection once its request is answered.
     func close() {
-        if case .stopping(let observed) = stage { observed.client.close() }
-        let (listeners, connections) = state.withLockedValue { state in
-            defer { state.listeners = [] }
-            return (state.listeners, state.connections.values.map(\.channel))
+        let (listeners, sweep) = state.withLockedValue { state in
+            defer { (state.listeners, state.sweep) = ([], nil) }
+            return (state.listeners, state.sweep)
         }
-        for channel in listeners + connections { channel.close(promise: nil) }
+        sweep?.cancel()
+        for listener in listeners { listener.close(promise: nil) }
+        for connection in connections.all { connection.finish() }
+    }
+
+    var checks: [HttpStatus: Int] { state.withLockedValue { $0.checks } }
+
+    func countCheck(_ status: HttpStatus) {
+        state.withLockedValue { $0.checks[status, default: 0] += 1 }
     }
 
     // MARK: Connections
 
-    /// Adds a new connection. If there are too many, closes the one that was idle for longest.
-    func opened(_ channel: any Channel) {
-        let evicted: (any Channel)? = state.withLockedValue { state in
-            var evicted: (any Channel)?
-            if state.connections.count >= Limits.httpConnectionsMax {
-                evicted = state.connections.values.min { $0.idleSince < $1.idleSince }?.channel
-            }
-            // It may take a while to close, and must not be chosen again.
-            if let evicted { state.connections[ObjectIdentifier(evicted)] = nil }
-            state.connections[ObjectIdentifier(channel)] = Connection(
-                channel: channel,
-                idleSince: MonotonicClock.now()
-            )
-            return evicted
-        }
-        evicted?.close(promise: nil)
+    /// The configured limit, or fewer if the limit of open files leaves no more.
+    var connectionsMax: Int {
+        let clients = node?.context.board.clientCounts.clients ?? 0
+        return min(configuredLimit, OpenFiles.process.httpConnectionsMax(besideClients: clients))
     }
 
-    /// Notes that a request has arrived or was answered.
-    func recordActivity(_ channel: any Channel) {
-        state.withLockedValue {
-            $0.connections[ObjectIdentifier(channel)]?.idleSince = MonotonicClock.now()
-        }
+    func opened(_ connection: HttpConnection) {
+        connections.add(connection)
+        enforceLimit()
     }
 
-    func closed(_ channel: any Channel) {
-        state.withLockedValue { $0.connections[ObjectIdentifier(channel)] = nil }
+    private func sweep() {
+        for connection in connections.overdue(at: MonotonicClock.now()) {
+            connection.channel.close(promise: nil)
+        }
+        // More RESP clients may have lowered the limit.
+        enforceLimit()
+    }
+
+    private func enforceLimit() {
+        let limit = connectionsMax
+        let surplus = connections.takeSurplus(over: limit)
+        node?.context.board.httpConnections = connections.counts.open
+        for connection in surplus { connection.finish() }
+        guard !surplus.isEmpty, logLimiter.shouldLog("limit", at: .now()) else { return }
+        logger.warning(
+            "too many HTTP connections; closing those that were idle longest",
+            metadata: [
+                "limit": "\(limit)",
+                "raise": limit < configuredLimit
+                    ? "the limit of open files" : "limits.http-connections",
+            ]
+        )
     }
 }

@@ -18,12 +18,13 @@ struct Metrics {
     private let report: NodeReport
     private var output = MetricsOutput()
 
-    init(of node: NodeContext) {
+    init(of node: NodeContext, _ http: HttpServer) {
         self.node = node
         report = node.report()
         writeNode()
         writeResources()
         writeRequests()
+        write(http)
         writeSessions()
         writeGroups()
         output.write(ProcessStatistics.read())
@@ -132,6 +133,36 @@ struct Metrics {
         ) { family in
             for (code, count) in report.errors.sorted(by: { $0.key < $1.key }) {
                 family.sample(["code": code], count)
+            }
+        }
+    }
+
+    private mutating func write(_ http: HttpServer) {
+        let counts = http.connections.counts
+        output.gauge("holdfast_http_connections", "Connections to the HTTP port.", counts.open)
+        output.gauge(
+            "holdfast_http_connections_limit",
+            "limits.http-connections, or fewer if the limit of open files leaves no more.",
+            http.connectionsMax
+        )
+        output.counter(
+            "holdfast_http_connections_dropped_total",
+            "HTTP connections that were closed because of the limit.",
+            counts.dropped
+        )
+        output.counter(
+            "holdfast_http_unreadable_requests_total",
+            "HTTP requests that were malformed or too large.",
+            counts.unreadable
+        )
+        let checks = http.checks
+        output.family(
+            "holdfast_gateway_checks_total",
+            .counter,
+            "Session checks for reverse proxies, by the status of the reply."
+        ) { family in
+            for status in [HttpStatus.ok, .unauthorized, .forbidden, .serviceUnavailable] {
+                family.sample(["status": "\(status.rawValue)"], checks[status] ?? 0)
             }
         }
     }
@@ -263,12 +294,12 @@ struct MetricsOutput {
     }
 
     private static func escaped(_ text: String) -> String {
-        text.map { character in
-            switch character {
+        text.unicodeScalars.map { scalar in
+            switch scalar {
             case "\\": "\\\\"
             case "\"": "\\\""
-            case "\n", "\r\n": "\\n"
-            default: String(character)
+            case "\n": "\\n"
+            default: String(scalar)
             }
         }.joined()
     }

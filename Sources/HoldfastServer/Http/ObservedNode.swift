@@ -2,22 +2,23 @@
 // serves clients.
 
 import ClusterConfig
-import HoldfastWire
 import Links
 import RaftCore
 
 final class ObservedNode: Sendable {
     let context: NodeContext
+    let client: LocalClient
     /// The reports of all nodes.
     let cluster: Cached<ClusterStatus>
     /// Why this node could not serve clients now; `nil` if it could.
     let notReadyReason: Cached<String?>
-    /// Connections to the node's own standalone port, which forwards requests to the leaders.
-    let client: NodeClient
+    /// Why a proxy should ask another node about sessions; `nil` if it can ask this one.
+    let cannotCheckReason: Cached<String?>
 
-    init(_ context: NodeContext) {
+    init(_ context: NodeContext, _ client: LocalClient) {
         self.context = context
-        cluster = Cached {
+        self.client = client
+        let cluster = Cached {
             var known = KnownCluster(context.configuration, context.encryption)
             let members = context.members.members
             if !members.isEmpty { known.nodes = members }
@@ -27,55 +28,10 @@ final class ObservedNode: Sendable {
                 timeout: Limits.probeTimeout
             )
         }
-        notReadyReason = Cached { await context.checkReadiness() }
-        client = NodeClient(
-            context.localAddress(.standalone),
-            using: context.encryption,
-            requestsMax: Limits.gatewayRequestsMax
-        )
-    }
-}
-
-extension NodeContext {
-    fileprivate func checkReadiness() async -> String? {
-        if let missing = bootstrap?.missing, !missing.isEmpty {
-            let names = configuration.nodes.filter { missing.contains($0.id) }.map(\.name)
-            return "the new cluster waits for \(names.joined(separator: ", "))"
-        }
-        if board.clientCounts.clients >= configuration.limits.clientsMax {
-            return "all \(configuration.limits.clientsMax) connections for clients are in use"
-        }
-        let groups = board.snapshot()
-        let leaderless = groups.indices.filter { groups[$0].leader == nil }
-        guard leaderless.isEmpty else {
-            let numbers = leaderless.map { "\($0)" }.joined(separator: ", ")
-            return "no leader in groups \(numbers)"
-        }
-        do {
-            // This command reads from every group, whichever node leads it.
-            let reply = try await NodeProbe.send(
-                localAddress(.cluster),
-                ["HOLDFAST", "POLICY", "LIST"],
-                using: encryption,
-                timeout: Limits.probeTimeout
-            )
-            if case .error(let text) = reply { return "a read failed: \(text)" }
-            return nil
-        } catch {
-            return "a read was not answered: \(error)"
-        }
-    }
-
-    /// Returns the address at which the node reaches its own `port`. The port number is put in
-    /// `clusterPort`, because `NodeClient` and `NodeProbe` always connect to that.
-    fileprivate func localAddress(_ port: ClientPort) -> NodeConfiguration {
-        var address = localNode
-        address.host = localNode.listen ?? localNode.host
-        if HostName.isWildcard(address.host) {
-            address.host = address.host.contains(":") ? "::1" : "127.0.0.1"
-        }
-        if port == .standalone { address.clusterPort = localNode.standalonePort }
-        return address
+        self.cluster = cluster
+        let readiness = Readiness(node: context, client: client, cluster: cluster)
+        notReadyReason = Cached { await readiness.forClients() }
+        cannotCheckReason = Cached { await readiness.forProxies() }
     }
 }
 

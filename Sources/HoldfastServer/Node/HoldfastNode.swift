@@ -51,9 +51,8 @@ package struct HoldfastNode: Service {
             )
         }
         var configuration = configuration
-        configuration.limits.clientsMax = OpenFiles.clientsMax(
+        configuration.limits.clientsMax = OpenFiles.process.clientsMax(
             configuration.limits.clientsMax,
-            limit: OpenFiles.raiseLimit(),
             logger
         )
         let directory = dataDirectory ?? localNode.defaultDirectory
@@ -70,7 +69,8 @@ package struct HoldfastNode: Service {
             logger
         )
         var ports = try await Ports.bind(localNode, logger)
-        let http = try await HttpServer.start(&ports, encryption)
+        let http = HttpServer(connectionsMax: configuration.limits.httpConnectionsMax, logger)
+        try await http.listen(&ports, encryption)
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
         await space.waitForSpace()
         do {
@@ -111,6 +111,14 @@ package struct HoldfastNode: Service {
                 connections are not encrypted. Once no node will go back to an earlier release, \
                 add 'transport: {peers: both, clients: both}' to the configuration of all nodes, \
                 then replace 'both' by 'tls'
+                """
+            )
+        }
+        if configuration.gateway.mayDuplicateCookie {
+            logger.warning(
+                """
+                if the application's cookie has a Domain or another Path than /, a new id locks \
+                the browser out: set gateway.cookie-attributes to those of the application
                 """
             )
         }
@@ -165,7 +173,7 @@ package struct HoldfastNode: Service {
                 "http-port": "\(localNode.httpPort.map(String.init) ?? "none")",
             ]
         )
-        http.stage = .running(ObservedNode(context))
+        http.stage = .running(ObservedNode(context, LocalClient(reactors)))
         return HoldfastNode(
             context: context,
             loops: loops,
@@ -222,9 +230,9 @@ package struct HoldfastNode: Service {
         await transferLeaderships()
         // Close the port so that proxies fail over immediately. A 503 would reach their users.
         http.close()
-        // Not before the HTTP port: the gateway connects to the standalone port for its checks.
         for listener in listeners { listener.close(promise: nil) }
         await finishRequests()
+        http.node?.client.close()
         // Clients may have been refused during the transfer.
         await events.sendRemaining()
         // Wait for the cancelled watchers: they must not use a stopped reactor.

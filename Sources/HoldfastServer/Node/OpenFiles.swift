@@ -1,11 +1,19 @@
-// Raises the process's limit of open files, and lowers the client limit to fit it. Clients must not
-// use up the descriptors that the links to other nodes need: a cluster whose nodes cannot reach
-// each other serves no client.
+// Raises the process's limit of open files, and shares it between RESP clients and the HTTP port.
+// Together they must not use up the descriptors that the links to other nodes need: a cluster whose
+// nodes cannot reach each other serves no client.
+//
+// If the limit is too low for both, HTTP connections give way, because most of them are idle and
+// their clients simply reconnect.
 
 import Glibc
 import Logging
 
-enum OpenFiles {
+struct OpenFiles {
+    /// The limit of this process, raised at the first use.
+    static let process = OpenFiles(limit: raiseLimit())
+
+    let limit: Int
+
     /// Raises the limit as far as this process may, and returns it.
     static func raiseLimit() -> Int {
         var limit = rlimit()
@@ -18,9 +26,20 @@ enum OpenFiles {
         return Int(clamping: isRaised ? limit.rlim_max : before)
     }
 
+    /// Returns how many RESP clients fit beside this many HTTP connections.
+    func clientsMax(besideHTTP connections: Int) -> Int {
+        max(limit - Limits.filesReserved - max(0, connections - Limits.filesReservedForHTTP), 1)
+    }
+
+    /// Returns how many HTTP connections fit beside this many RESP clients.
+    func httpConnectionsMax(besideClients clients: Int) -> Int {
+        let spare = limit - Limits.filesReserved - clients - Limits.filesKeptForNewClients
+        return Limits.filesReservedForHTTP + max(0, spare)
+    }
+
     /// Returns how many of the `configured` clients can connect.
-    static func clientsMax(_ configured: Int, limit: Int, _ logger: Logger) -> Int {
-        let available = max(limit - Limits.filesReserved, 1)
+    func clientsMax(_ configured: Int, _ logger: Logger) -> Int {
+        let available = clientsMax(besideHTTP: 0)
         guard configured > available else { return configured }
         logger.warning(
             """

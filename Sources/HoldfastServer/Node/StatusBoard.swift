@@ -14,6 +14,8 @@ struct GroupStatus: Sendable {
     var leader: NodeID?
     /// The leader or, if there is none, the previous one. Set by the board.
     var latestLeader: NodeID?
+    /// Since when this node has known no leader; `nil` if it knows one. Set by the board.
+    var leaderlessSince: Instant?
     var commit = LogIndex.zero
     var applied = LogIndex.zero
     var last = LogPosition.origin
@@ -53,6 +55,7 @@ final class StatusBoard: Sendable {
         /// Client connections accepted and refused since startup.
         var accepted = 0
         var refused = 0
+        var httpConnections = 0
         var isDiskStalled = false
     }
 
@@ -62,10 +65,18 @@ final class StatusBoard: Sendable {
 
     func update(_ group: GroupID, _ status: GroupStatus) {
         groups.withLockedValue { groups in
-            let previous = groups[Int(group.rawValue)].latestLeader
+            let previous = groups[Int(group.rawValue)]
+            var status = status
+            status.latestLeader = status.leader ?? previous.latestLeader
+            if status.leader == nil {
+                status.leaderlessSince = previous.leaderlessSince ?? MonotonicClock.now()
+            }
             groups[Int(group.rawValue)] = status
-            groups[Int(group.rawValue)].latestLeader = status.leader ?? previous
         }
+    }
+
+    func leaderlessSince(_ group: Int) -> Instant? {
+        groups.withLockedValue { $0[group].leaderlessSince }
     }
 
     /// Bytes that the sessions and values of all groups use.
@@ -75,6 +86,12 @@ final class StatusBoard: Sendable {
     func snapshot() -> [GroupStatus] { groups.withLockedValue { $0 } }
 
     var clientCounts: Counts { counts.withLockedValue { $0 } }
+
+    /// The connections of the HTTP port, which share the open files with clients.
+    var httpConnections: Int {
+        get { counts.withLockedValue { $0.httpConnections } }
+        set { counts.withLockedValue { $0.httpConnections = newValue } }
+    }
 
     /// Whether one write to the disk has taken too long.
     var isDiskStalled: Bool {

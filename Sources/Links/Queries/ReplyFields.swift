@@ -18,7 +18,8 @@ package struct ReplyFields {
     }
 
     package subscript(name: String) -> RESPValue? {
-        pairs.first { $0.key == .bulk(Array(name.utf8)) }?.value
+        let key = RESPValue.bulk(Array(name.utf8))
+        return pairs.first { $0.key == key }?.value
     }
 
     /// Returns a number; `nil` if it is absent or negative, which means unknown.

@@ -1,0 +1,135 @@
+// Runs commands for other parts of this process, such as the gateway and the dashboard, without a
+// socket. A call is parsed on the caller's thread, and handed to the reactor that owns its group.
+// There it is the only request of a `ClientConnection` without a channel, so it is forwarded,
+// retried and measured like a request at the standalone port. Calls do not wait for each other.
+//
+// Calls have the rights of a node: the caller checks who may make them.
+
+import ClusterConfig
+import Commands
+import HoldfastWire
+import Links
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+import RaftCore
+
+final class LocalClient: Sendable {
+    private let reactors: [Reactor]
+    private let isOpen = NIOLockedValueBox(true)
+
+    init(_ reactors: [Reactor]) { self.reactors = reactors }
+
+    /// Runs a command, and returns its reply in RESP2, or the reason why there is none within
+    /// `limit`. A write without a reply may still take effect. The future never fails.
+    func call(
+        _ arguments: [[UInt8]],
+        within limit: Duration,
+        on loop: any EventLoop
+    ) -> EventLoopFuture<Result<RESPValue, ProbeError>> {
+        let frame = RequestFrame(arguments: arguments)
+        let command: CommandSpec
+        let operation: Operation
+        do throws(RequestError) {
+            command = try reactors[0].reader.command(frame)
+            operation = try reactors[0].reader.read(frame, of: command)
+        } catch {
+            return loop.makeSucceededFuture(.success(.error(error.text)))
+        }
+        let group = operation.slot.map {
+            HashSlot.group(of: $0, groupCount: reactors[0].node.configuration.groupCount)
+        }
+        let reactor = reactors[(group ?? 0) % reactors.count]
+        let result = loop.makePromise(of: LocalCall.Outcome.self)
+        // Under the lock, so that no task reaches a reactor's loop after `close`.
+        let isSent = isOpen.withLockedValue { isOpen in
+            guard isOpen else { return false }
+            reactor.loop.execute {
+                let request = ClientConnection.Received(
+                    operation,
+                    frame,
+                    command,
+                    tick: reactor.ticks
+                )
+                reactor.start(request, in: group, within: TimeAmount(limit), result)
+            }
+            return true
+        }
+        if !isSent { result.succeed(.failure(LocalCall.stopping)) }
+        return result.futureResult.map { $0.map(RESPValue.init(encoded:)) }
+    }
+
+    /// Runs a command, and returns its reply; throws if there is none within `limit`.
+    func send(_ arguments: [String], within limit: Duration) async throws(ProbeError) -> RESPValue {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let result = try? await call(arguments.map { Array($0.utf8) }, within: limit, on: loop)
+            .get()
+        return try (result ?? .failure(LocalCall.stopping)).get()
+    }
+
+    /// Refuses further calls. Call this before the reactors stop.
+    func close() { isOpen.withLockedValue { $0 = false } }
+}
+
+/// The caller that waits for the reply of a connection without a channel.
+struct LocalCall {
+    typealias Outcome = Result<ByteBuffer, ProbeError>
+
+    static let stopping = ProbeError(description: "the node is stopping")
+
+    let result: EventLoopPromise<Outcome>
+    let timeout: Scheduled<Void>
+}
+
+extension Reactor {
+    fileprivate func start(
+        _ request: ClientConnection.Received,
+        in group: Int?,
+        within limit: TimeAmount,
+        _ result: EventLoopPromise<LocalCall.Outcome>
+    ) {
+        lastConnectionID += 1
+        let id = lastConnectionID
+        let connection = ClientConnection(id: id, port: .standalone, reactor: self, channel: nil)
+        connection.identity = .cluster
+        connections[id] = connection
+        connection.pipeline.append(request, request.operation.rule, byteCount: 0)
+        let timeout = loop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: limit) {
+            connection.failCall(request, "no reply in time")
+        }
+        connection.call = LocalCall(result: result, timeout: timeout)
+        // Waiting bridges an election. A node that is cut off must fail at once instead, so that a
+        // proxy asks another one without delay.
+        if let group, let since = node.board.leaderlessSince(group),
+            MonotonicClock.now().milliseconds(since: since) > node.configuration.timing.electionMax
+        {
+            return connection.failCall(request, "this node knows no leader for the request's group")
+        }
+        connection.serveLater()
+    }
+}
+
+extension ClientConnection {
+    /// Returns the outcome to the caller, and ends the connection. A later reply is dropped.
+    func endCall(_ outcome: LocalCall.Outcome) {
+        guard let call = call.take() else { return }
+        call.timeout.cancel()
+        call.result.succeed(outcome)
+        closed()
+        reactor.connections[id] = nil
+    }
+
+    /// Ends a call without a reply, and counts it as a request that failed.
+    fileprivate func failCall(_ request: Received, _ reason: String) {
+        // The reply may be written, and wait for the end of the turn.
+        guard !pipeline.isEmpty else { return flush() }
+        measure(request, ByteBuffer(string: "-UNAVAILABLE"), from: 0)
+        endCall(.failure(ProbeError(description: reason)))
+    }
+}
+
+extension Timing {
+    /// Milliseconds within which a cluster with a majority elects a leader, even after a split
+    /// vote: two rounds of twice the shortest timeout.
+    var electionMax: UInt64 { UInt64(4 * election) }
+}

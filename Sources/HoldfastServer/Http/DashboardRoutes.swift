@@ -1,0 +1,129 @@
+// Answers the HTTP requests of the dashboard and of monitors.
+//
+//     path                             required access, if the cluster has users
+//     /dashboard.js, /dashboard.css    none
+//     /, /status, /cluster, /metrics   monitor; during startup anybody gets a minimal /metrics
+//     /sessions/...                    admin
+
+import Bytes
+import Commands
+import HoldfastWire
+import Links
+
+struct DashboardRoutes {
+    private static let notFound = HttpReply(.notFound, "no such page\n")
+
+    private let server: HttpServer
+
+    init(_ server: HttpServer) { self.server = server }
+
+    func reply(to request: HttpRequest) async -> HttpReply {
+        switch request.path {
+        case "/metrics", "/status", "/cluster", "/", "/dashboard.js", "/dashboard.css":
+            if let refusal = request.refusal(unless: ["GET", "HEAD"]) { return refusal }
+            return await serveMonitoring(request)
+        case "/sessions/list", "/sessions/end", "/sessions/end-all":
+            if let refusal = request.refusal(unless: ["POST"]) { return refusal }
+            return await manageSessions(request)
+        default: return Self.notFound
+        }
+    }
+
+    private func serveMonitoring(_ request: HttpRequest) async -> HttpReply {
+        switch request.path {
+        // These files need no login: they are part of the published source.
+        case "/dashboard.js": return Dashboard.script
+        case "/dashboard.css": return Dashboard.style
+        default: break
+        }
+        guard let observed = server.node else {
+            return request.path == "/metrics"
+                ? HttpReply(Metrics.starting, type: Metrics.type)
+                : HttpReply(.serviceUnavailable, "starting: the node reads its data\n")
+        }
+        let node = observed.context
+        if case .refused(let reply) = await HttpLogin(node).check(request, .monitor) {
+            return reply
+        }
+        switch request.path {
+        case "/metrics": return HttpReply(Metrics(of: node, server).text, type: Metrics.type)
+        case "/status": return json(node.report().json)
+        case "/cluster": return json(await observed.cluster.value().json)
+        case "/": return Dashboard.page
+        default: return Self.notFound
+        }
+    }
+
+    private func json(_ value: JSON) -> HttpReply {
+        HttpReply(value.encoded + "\n", type: "application/json")
+    }
+
+    // MARK: Sessions
+
+    /// Lists or ends sessions for the dashboard. The body is a subject or a handle.
+    private func manageSessions(_ request: HttpRequest) async -> HttpReply {
+        // Prevents cross-site request forgery: no page of another origin can send this header.
+        guard request.headers["X-Holdfast"].first?.elementsEqual("dashboard".utf8) == true else {
+            return HttpReply(.forbidden, "the header 'X-Holdfast: dashboard' is missing\n")
+        }
+        guard let observed = server.node else {
+            return HttpReply(.serviceUnavailable, "starting\n")
+        }
+        guard let text = String(validating: request.body, as: UTF8.self) else {
+            return HttpReply(.badRequest, "the body is not UTF-8\n")
+        }
+        let name: String
+        switch await HttpLogin(observed.context).check(request, .admin) {
+        case .refused(let reply): return reply
+        case .accepted(let user): name = user ?? "dashboard"
+        }
+        let auditArguments = ["REASON", "ended by an operator", "BY", name]
+        let arguments: [String]
+        switch request.path {
+        case "/sessions/list": arguments = ["SESSION", "LIST", text]
+        case "/sessions/end": arguments = ["SESSION", "REVOKE", text] + auditArguments
+        case "/sessions/end-all": arguments = ["SESSION", "REVOKEALL", text] + auditArguments
+        default: return Self.notFound
+        }
+        let isWrite = request.path != "/sessions/list"
+        let timeout = isWrite ? Limits.revokeTimeout : Limits.probeTimeout
+        do {
+            let reply = try await observed.client.send(arguments, within: timeout)
+            guard case .error(let text) = reply else { return json(JSON(reply)) }
+            let status: HttpStatus =
+                Self.blamesRequest(text) ? .badRequest : .serviceUnavailable
+            return HttpReply(status, text + "\n")
+        } catch {
+            // A write that was sent may still take effect.
+            let effect = isWrite ? "; the outcome is unknown" : ""
+            return HttpReply(.serviceUnavailable, "\(error)\(effect)\n")
+        }
+    }
+
+    /// Whether an error reply means that the request is invalid, so that a retry cannot help.
+    static func blamesRequest(_ error: String) -> Bool { error.utf8.starts(with: "ERR ".utf8) }
+}
+
+extension JSON {
+    /// Converts a reply in RESP2, where a map is an array. An array that starts with a bulk string
+    /// is treated as a map.
+    fileprivate init(_ value: RESPValue) {
+        switch value {
+        case .integer(let number): self = .integer(number)
+        case .bulk(let bytes): self = .text(String(decoding: bytes, as: UTF8.self))
+        case .array(let items):
+            guard case .bulk? = items.first else {
+                self = .list(items.map(JSON.init))
+                return
+            }
+            self = .object(
+                stride(from: 0, to: items.count - 1, by: 2).map { index in
+                    guard case .bulk(let key) = items[index] else { return ("?", .null) }
+                    return (String(decoding: key, as: UTF8.self), JSON(items[index + 1]))
+                }
+            )
+        case .null, .status, .error, .boolean, .double, .bigNumber, .verbatim, .map, .set, .push:
+            self = .null
+        }
+    }
+}

@@ -1,0 +1,147 @@
+// The requests and replies of the HTTP port. Header fields and the query stay bytes: as a `String`,
+// U+037E would equal `;`, and text that is not UTF-8 would be repaired.
+
+import NIOCore
+
+/// A request with its whole body.
+struct HttpRequest: Sendable {
+    /// A token, and so ASCII.
+    var method = "GET"
+    /// The path without the query. Bytes other than ASCII are percent-encoded.
+    var path: String
+    var query: ArraySlice<UInt8> = []
+    var headers = HttpHeaders()
+    var body: [UInt8] = []
+    /// Whether the client allows further requests on the connection.
+    var keepsAlive = true
+    /// The client's address.
+    var address = ""
+    /// Whether the client is on the node's own host.
+    var isLocal = false
+
+    /// Returns the values of a parameter of the query, in any letter case and not decoded.
+    func parameters(_ name: StaticString) -> [ArraySlice<UInt8>] {
+        query.split(separator: UInt8(ascii: "&")).compactMap { parameter in
+            let (key, value) = parameter.cut(at: "=") ?? (parameter, [])
+            return key.equals(ignoringCase: name) ? value : nil
+        }
+    }
+}
+
+struct HttpHeaders: Sendable {
+    var fields: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)] = []
+
+    /// The values of all fields with this name.
+    subscript(name: StaticString) -> [ArraySlice<UInt8>] {
+        fields.compactMap { $0.name.equals(ignoringCase: name) ? $0.value : nil }
+    }
+
+    /// Returns the elements of the comma-separated lists in all fields with this name.
+    func elements(of name: StaticString) -> [ArraySlice<UInt8>] {
+        self[name].flatMap { $0.split(separator: UInt8(ascii: ",")) }
+            .map(\.trimmed).filter { !$0.isEmpty }
+    }
+}
+
+enum HttpStatus: Int, Sendable {
+    case ok = 200
+    case badRequest = 400
+    case unauthorized = 401
+    case forbidden = 403
+    case notFound = 404
+    case methodNotAllowed = 405
+    case payloadTooLarge = 413
+    case headersTooLarge = 431
+    case serviceUnavailable = 503
+
+    var line: StaticString {
+        switch self {
+        case .ok: "HTTP/1.1 200 OK"
+        case .badRequest: "HTTP/1.1 400 Bad Request"
+        case .unauthorized: "HTTP/1.1 401 Unauthorized"
+        case .forbidden: "HTTP/1.1 403 Forbidden"
+        case .notFound: "HTTP/1.1 404 Not Found"
+        case .methodNotAllowed: "HTTP/1.1 405 Method Not Allowed"
+        case .payloadTooLarge: "HTTP/1.1 413 Payload Too Large"
+        case .headersTooLarge: "HTTP/1.1 431 Request Header Fields Too Large"
+        case .serviceUnavailable: "HTTP/1.1 503 Service Unavailable"
+        }
+    }
+}
+
+struct HttpReply: Sendable {
+    var status = HttpStatus.ok
+    var type: String
+    /// The values must not contain line ends: text from outside is percent-encoded first.
+    var headers: [(String, String)] = []
+    var body: ByteBuffer
+
+    init(_ text: String, type: String = "text/plain; charset=utf-8") {
+        self.type = type
+        body = ByteBuffer(string: text)
+    }
+
+    init(_ status: HttpStatus, _ text: String) {
+        self.init(text)
+        self.status = status
+    }
+
+    /// Returns the bytes to send. The reply to HEAD has no body.
+    func encoded(keepsAlive: Bool, hasBody: Bool) -> ByteBuffer {
+        var bytes = ByteBufferAllocator().buffer(capacity: 448 + body.readableBytes)
+        bytes.writeStaticString(status.line)
+        func write(_ name: String, _ value: String) {
+            bytes.writeStaticString("\r\n")
+            bytes.writeString(name)
+            bytes.writeStaticString(": ")
+            bytes.writeString(value)
+        }
+        write("Content-Type", type)
+        write("Content-Length", String(body.readableBytes))
+        bytes.writeStaticString("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff")
+        for (name, value) in headers { write(name, value) }
+        // A client of HTTP/1.0 keeps the connection only if the reply says so.
+        write("Connection", keepsAlive ? "keep-alive" : "close")
+        bytes.writeStaticString("\r\n\r\n")
+        if hasBody { bytes.writeImmutableBuffer(body) }
+        return bytes
+    }
+}
+
+extension ArraySlice<UInt8> {
+    /// The bytes without spaces and tabs at both ends.
+    var trimmed: Self {
+        var rest = self
+        while rest.first == 0x20 || rest.first == 0x09 { rest.removeFirst() }
+        while rest.last == 0x20 || rest.last == 0x09 { rest.removeLast() }
+        return rest
+    }
+
+    /// Returns the bytes before and after the first `separator`; `nil` if there is none.
+    func cut(at separator: Unicode.Scalar) -> (before: Self, after: Self)? {
+        firstIndex(of: UInt8(ascii: separator)).map { (self[..<$0], self[($0 + 1)...]) }
+    }
+
+    /// Compares with `word`, ignoring the case of ASCII letters.
+    func equals(ignoringCase word: StaticString) -> Bool {
+        func lowercased(_ byte: UInt8) -> UInt8 { 0x41...0x5a ~= byte ? byte | 0x20 : byte }
+        return count == word.utf8CodeUnitCount
+            && word.withUTF8Buffer { elementsEqual($0) { lowercased($0) == lowercased($1) } }
+    }
+
+    /// Parses digits; `nil` for anything else, also for a sign or an overflow.
+    func number(radix: Int = 10) -> Int? {
+        guard let first, first >= UInt8(ascii: "0") else { return nil }
+        return Int(String(decoding: self, as: UTF8.self), radix: radix)
+    }
+
+    /// Returns the text with `%XX` for each byte for which `isEncoded` is true. It must be true for
+    /// all bytes other than ASCII.
+    func percentEncoded(where isEncoded: (UInt8) -> Bool) -> String {
+        guard contains(where: isEncoded) else { return String(decoding: self, as: UTF8.self) }
+        return map { byte in
+            guard isEncoded(byte) else { return String(Unicode.Scalar(byte)) }
+            return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+        }.joined()
+    }
+}

@@ -1,0 +1,196 @@
+// Splits the bytes of a connection into HTTP/1.1 requests (RFC 9112). It does no I/O.
+//
+//     request line -> fields -> body of a known length      -> request
+//                            -> chunks -> trailer fields    -> request
+//
+// Whatever could make a proxy and this parser disagree about the end of a request is refused: two
+// lengths, folded lines, a space before a colon, a CR alone. Values may contain any other bytes,
+// because proxies pass on what browsers send. After an error the connection must close.
+
+import NIOCore
+
+struct HttpParser {
+    /// The reply to a request that cannot be read.
+    struct Failure: Error, Hashable {
+        var status = HttpStatus.badRequest
+        var reason: String
+    }
+
+    private enum Stage {
+        case requestLine
+        case fields
+        case body(length: Int)
+        case chunkSize
+        case chunk(length: Int)
+        case chunkEnd
+        case trailers
+    }
+
+    private var input: [UInt8] = []
+    /// The index of the first byte in `input` that is not parsed yet.
+    private var start = 0
+    /// The index up to which `input` was searched for a line end, so that a line that arrives byte
+    /// by byte is searched only once.
+    private var searched = 0
+    private var stage = Stage.requestLine
+    private var request = HttpRequest(path: "")
+    /// The host in an absolute URL, which replaces the field `Host`.
+    private var authority: ArraySlice<UInt8>?
+    private var isVersion11 = true
+    /// The parsed bytes of all lines of the unfinished request.
+    private var lineBytes = 0
+
+    /// The memory held for an unfinished request and those behind it. A field costs about 128 bytes
+    /// beyond its text.
+    var bufferedBytes: Int {
+        input.count - start + lineBytes + request.body.count + 128 * request.headers.fields.count
+    }
+
+    mutating func feed(_ bytes: ByteBuffer) {
+        if start > 0 {
+            input = Array(input[start...])
+            searched -= start
+            start = 0
+        }
+        bytes.withUnsafeReadableBytes { input.append(contentsOf: $0) }
+    }
+
+    /// Returns the next request; `nil` if it is not complete yet.
+    mutating func next() throws(Failure) -> HttpRequest? {
+        while true {
+            switch stage {
+            case .requestLine:
+                guard let line = try line() else { return nil }
+                // Some clients send an empty line after a body.
+                guard !line.isEmpty else { continue }
+                try readRequestLine(line)
+                stage = .fields
+            case .fields:
+                guard let line = try line() else { return nil }
+                if line.isEmpty { stage = try stageAfterFields() } else { try readField(line) }
+            case .body(let length):
+                return readBody(length) ? finish() : nil
+            case .chunkSize:
+                guard let line = try line() else { return nil }
+                let length = try bodyLength((line.cut(at: ";")?.before ?? line).trimmed, radix: 16)
+                stage = length == 0 ? .trailers : .chunk(length: length)
+            case .chunk(let length):
+                guard readBody(length) else { return nil }
+                stage = .chunkEnd
+            case .chunkEnd:
+                guard let line = try line() else { return nil }
+                guard line.isEmpty else { throw Failure(reason: "a chunk exceeds its size") }
+                stage = .chunkSize
+            case .trailers:
+                guard let line = try line() else { return nil }
+                if line.isEmpty { return finish() }
+            }
+        }
+    }
+
+    private mutating func finish() -> HttpRequest {
+        let complete = request
+        (stage, request, lineBytes) = (.requestLine, HttpRequest(path: ""), 0)
+        // An idle connection holds no buffer.
+        if start == input.count { (input, start, searched) = ([], 0, 0) }
+        return complete
+    }
+
+    /// Takes a line without its end, which is CR LF or LF; `nil` if it is not complete yet.
+    private mutating func line() throws(Failure) -> ArraySlice<UInt8>? {
+        let end = input[searched...].firstIndex(of: UInt8(ascii: "\n"))
+        searched = end.map { $0 + 1 } ?? input.count
+        guard lineBytes + searched - start <= Limits.httpHeadBytesMax else { throw Self.longHead }
+        guard let end else { return nil }
+        var line = input[start..<end]
+        lineBytes += searched - start
+        start = searched
+        if line.last == UInt8(ascii: "\r") { line.removeLast() }
+        guard !line.contains(where: { $0 == UInt8(ascii: "\r") || $0 == 0 }) else {
+            throw Failure(reason: "a line contains a CR or a zero byte")
+        }
+        // A copy, because a slice would keep all of `input` alive.
+        return Array(line)[...]
+    }
+
+    private mutating func readRequestLine(_ line: ArraySlice<UInt8>) throws(Failure) {
+        guard let (method, rest) = line.cut(at: " "), let (target, version) = rest.cut(at: " "),
+            Self.isToken(method), !target.isEmpty,
+            version.elementsEqual("HTTP/1.1".utf8) || version.elementsEqual("HTTP/1.0".utf8)
+        else { throw Failure(reason: "this port speaks HTTP/1.1") }
+        isVersion11 = version.last == UInt8(ascii: "1")
+        var (path, query) = target.cut(at: "?") ?? (target, [])
+        authority = nil
+        if let (scheme, rest) = path.cut(at: ":"), rest.starts(with: "//".utf8),
+            scheme.equals(ignoringCase: "http") || scheme.equals(ignoringCase: "https")
+        {
+            let host = rest.dropFirst(2).prefix { $0 != UInt8(ascii: "/") }
+            authority = host
+            path = host.endIndex == rest.endIndex ? [UInt8(ascii: "/")] : rest[host.endIndex...]
+        }
+        request.method = String(decoding: method, as: UTF8.self)
+        request.path = path.percentEncoded { $0 >= 0x80 }
+        request.query = query
+        request.headers.fields.reserveCapacity(8)
+    }
+
+    private mutating func readField(_ line: ArraySlice<UInt8>) throws(Failure) {
+        guard let (name, value) = line.cut(at: ":"), Self.isToken(name) else {
+            throw Failure(reason: "a header is not of the form 'Name: value'")
+        }
+        guard request.headers.fields.count < Limits.httpFieldsMax else { throw Self.longHead }
+        request.headers.fields.append((name, value.trimmed))
+    }
+
+    private mutating func stageAfterFields() throws(Failure) -> Stage {
+        if let authority {
+            request.headers.fields.insert((Array("Host".utf8)[...], authority), at: 0)
+        }
+        let options = request.headers.elements(of: "Connection")
+        request.keepsAlive =
+            !options.contains { $0.equals(ignoringCase: "close") }
+            && (isVersion11 || options.contains { $0.equals(ignoringCase: "keep-alive") })
+        let lengths = request.headers["Content-Length"]
+        let codings = request.headers["Transfer-Encoding"]
+        guard lengths.count + codings.count <= 1 else {
+            throw Failure(reason: "the request states its length twice")
+        }
+        if let length = lengths.first { return .body(length: try bodyLength(length, radix: 10)) }
+        guard let coding = codings.first else { return .body(length: 0) }
+        guard isVersion11, coding.equals(ignoringCase: "chunked") else {
+            throw Failure(reason: "the only supported Transfer-Encoding is 'chunked'")
+        }
+        return .chunkSize
+    }
+
+    /// Parses the length of the body, or of its next chunk.
+    private func bodyLength(_ digits: ArraySlice<UInt8>, radix: Int) throws(Failure) -> Int {
+        guard let length = digits.number(radix: radix) else {
+            throw Failure(reason: "the length of the body is not a number")
+        }
+        guard length <= Limits.httpBodyBytesMax - request.body.count else {
+            throw Failure(status: .payloadTooLarge, reason: "too large")
+        }
+        return length
+    }
+
+    /// Moves `length` bytes to the body. Returns `false` if they have not all arrived yet.
+    private mutating func readBody(_ length: Int) -> Bool {
+        guard input.count - start >= length else { return false }
+        request.body += input[start..<start + length]
+        start += length
+        searched = start
+        return true
+    }
+
+    /// Whether the bytes are visible ASCII, as a method or the name of a field must be.
+    private static func isToken(_ bytes: ArraySlice<UInt8>) -> Bool {
+        !bytes.isEmpty && bytes.allSatisfy { 0x21...0x7e ~= $0 }
+    }
+
+    private static let longHead = Failure(
+        status: .headersTooLarge,
+        reason: "the headers exceed \(Limits.httpHeadBytesMax / 1_024) KiB or "
+            + "\(Limits.httpFieldsMax) fields"
+    )
+}

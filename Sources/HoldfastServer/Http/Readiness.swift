@@ -1,0 +1,74 @@
+// Finds out whether this node can serve, by reading from each group as a client's request would.
+// Each function returns the reason why it cannot, or `nil` if it can.
+
+import ClusterConfig
+import HoldfastWire
+import Links
+import RaftCore
+
+struct Readiness {
+    let node: NodeContext
+    let client: LocalClient
+    let cluster: Cached<ClusterStatus>
+
+    /// Requires that every group can be read now, and that another RESP client can connect.
+    func forClients() async -> String? {
+        if let reason = notMemberReason { return reason }
+        let clientsMax = node.configuration.limits.clientsMax
+        if node.board.clientCounts.clients >= clientsMax {
+            return "all \(clientsMax) connections for clients are in use"
+        }
+        let groups = node.board.snapshot()
+        let leaderless = groups.indices.filter { groups[$0].leader == nil }
+        guard leaderless.isEmpty else {
+            let numbers = leaderless.map { "\($0)" }.joined(separator: ", ")
+            return "no leader in groups \(numbers)"
+        }
+        guard node.users.rule != .unknown else { return "this node does not know the users yet" }
+        return await failedReads(within: Limits.probeTimeout).first?.reason
+    }
+
+    /// Requires that no other node would do better. A proxy stops asking a node that is not ready,
+    /// so a problem that all nodes share must not count: neither an election, nor a single group
+    /// that has no leader anywhere.
+    func forProxies() async -> String? {
+        if let reason = notMemberReason { return reason }
+        let failed = await failedReads(within: .milliseconds(node.configuration.timing.electionMax))
+        guard 1..<node.configuration.groupCount ~= failed.count else { return failed.first?.reason }
+        let others = await cluster.value().nodes.filter { $0.id != node.id.rawValue }
+        return failed.first { failure in
+            others.contains { ($0.groups.dropFirst(failure.group).first?.leader ?? 0) != 0 }
+        }?.reason
+    }
+
+    private var notMemberReason: String? {
+        if node.users.rule == .removed { return "this node was removed from the cluster" }
+        guard let missing = node.bootstrap?.missing, !missing.isEmpty else { return nil }
+        let names = node.configuration.nodes.filter { missing.contains($0.id) }.map(\.name)
+        return "the new cluster waits for \(names.joined(separator: ", "))"
+    }
+
+    /// Reads from all groups at once. Returns those that did not answer, in ascending order.
+    private func failedReads(within limit: Duration) async -> [(group: Int, reason: String)] {
+        await withTaskGroup(of: (group: Int, reason: String)?.self) { tasks in
+            for group in 0..<node.configuration.groupCount {
+                tasks.addTask { await read(group, within: limit).map { (group, $0) } }
+            }
+            var failed: [(group: Int, reason: String)] = []
+            for await case let failure? in tasks { failed.append(failure) }
+            return failed.sorted { $0.group < $1.group }
+        }
+    }
+
+    private func read(_ group: Int, within limit: Duration) async -> String? {
+        let slots = HashSlot.range(ofGroup: group, groupCount: node.configuration.groupCount)
+        do {
+            let arguments = ["HOLDFAST", "POLICY", "LIST", "SLOT", "\(slots.lowerBound)"]
+            let reply = try await client.send(arguments, within: limit)
+            guard case .error(let text) = reply else { return nil }
+            return "a read failed: \(text)"
+        } catch {
+            return "a read was not answered: \(error)"
+        }
+    }
+}
