@@ -6,158 +6,148 @@ import Testing
 
 @Suite("Reverse proxies", .serialized)
 struct ProxyTests {
-    private static let examples = URL(fileURLWithPath: #filePath)
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        .appendingPathComponent("docs/examples/gateway")
-
-    /// A proxy that runs with its example configuration and the ports of the cluster.
-    private struct Proxy {
-        var process = NodeProcess()
-        var port: Int
-
-        /// Returns the status, and the text with the headers.
-        func get(_ path: String, _ headers: [String]) throws -> (status: Int, text: String) {
-            let client = try RawClient(port: port)
-            let lines = ["GET \(path) HTTP/1.1", "Host: 127.0.0.1", "Connection: close"] + headers
-            client.send(lines.map { $0 + "\r\n" }.joined() + "\r\n")
-            let text = client.all()
-            return (text.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0, text)
+    /// Our three headers in every spelling that some application takes for them.
+    private static let forgeries = "-_.!#$%&'*+^`|~".map { first in
+        "-_.!#$%&'*+^`|~".flatMap { second in
+            ["Subject", "handle", "LEVEL"].map { "X\(first)session\(second)\($0): 3" }
         }
     }
 
-    private static func example(_ name: String, _ cluster: TestCluster, _ ports: [Int]) throws
-        -> String
-    {
-        var text = try String(
-            contentsOf: examples.appendingPathComponent(name),
-            encoding: .utf8
+    /// Turns on the lines of an example that are meant for `rotate: on`.
+    private static func rotating(_ example: String) -> String {
+        example.replacing("# add_header", with: "add_header")
+            .replacing("# addAuthCookies", with: "addAuthCookies")
+    }
+
+    @Test("nginx and Caddy admit users who are logged in, and nobody else")
+    func nginxAndCaddy() async throws {
+        try await check(
+            loginStatus: 302,
+            [
+                { try Proxy.nginx($0, before: $1, edit: Self.rotating) }, Proxy.caddy,
+            ]
         )
-        for (number, node) in cluster.names.enumerated() {
-            text = text.replacing(":740\(number + 1)", with: ":\(try cluster.httpPort(of: node))")
-        }
-        return text.replacing(":8000", with: ":\(ports[0])").replacing(
-            ":8080",
-            with: ":\(ports[1])"
+    }
+
+    @Test("Traefik does the same", .enabled(if: Proxy.traefik != nil, "traefik is not in PATH"))
+    func traefik() async throws {
+        try await check(
+            loginStatus: 401,
+            [{ try Proxy.traefik($0, before: $1, edit: Self.rotating) }]
         )
-    }
-
-    /// Starts nginx, which is also the application: it replies with the subject of the session.
-    private static func nginx(_ cluster: TestCluster) throws -> Proxy {
-        let ports = try TestCluster.freePorts(2)
-        let directory = cluster.directory
-        let text = """
-            daemon off; master_process off; pid \(directory)/nginx.pid; error_log stderr;
-            events {}
-            http {
-                access_log off;
-                client_body_temp_path \(directory)/body; proxy_temp_path \(directory)/proxy;
-                fastcgi_temp_path \(directory)/f; uwsgi_temp_path \(directory)/u;
-                scgi_temp_path \(directory)/s;
-                \(try example("nginx.conf", cluster, ports))
-                server {
-                    listen 127.0.0.1:\(ports[1]);
-                    location / { return 200 "application of $http_x_session_subject\\n"; }
-                }
-            }
-            """
-        let path = directory + "/nginx.conf"
-        try text.write(toFile: path, atomically: true, encoding: .utf8)
-        return try start("/usr/sbin/nginx", ["-c", path, "-p", directory], cluster, ports[0])
-    }
-
-    private static func caddy(_ cluster: TestCluster) throws -> Proxy {
-        let ports = try TestCluster.freePorts(2)
-        let text = """
-            {
-                admin off
-            }
-            \(try example("Caddyfile", cluster, ports))
-            http://127.0.0.1:\(ports[1]) {
-                respond "application of {http.request.header.X-Session-Subject}
-            "
-            }
-            """
-        let path = cluster.directory + "/Caddyfile"
-        try text.write(toFile: path, atomically: true, encoding: .utf8)
-        let arguments = ["run", "--config", path, "--adapter", "caddyfile"]
-        return try start("/usr/bin/caddy", arguments, cluster, ports[0])
-    }
-
-    private static func start(
-        _ program: String,
-        _ arguments: [String],
-        _ cluster: TestCluster,
-        _ port: Int
-    ) throws -> Proxy {
-        let proxy = Proxy(port: port)
-        try proxy.process.start(
-            arguments,
-            log: cluster.directory + "/proxy.log",
-            program: program,
-            environment: ["HOME": cluster.directory]
-        )
-        return proxy
-    }
-
-    @Test("nginx admits users who are logged in, and nobody else")
-    func nginx() async throws {
-        try await check(start: Self.nginx, noSubject: "-")
-    }
-
-    @Test("Caddy does the same")
-    func caddy() async throws {
-        try await check(start: Self.caddy, noSubject: "")
     }
 
     private func check(
-        start: (TestCluster) throws -> Proxy,
-        noSubject: String
+        loginStatus: Int,
+        _ starts: [(TestCluster, Proxy) throws -> Proxy]
     ) async throws {
-        let settings = ["gateway: {trusted-proxies: [127.0.0.1]}"]
+        let settings = [
+            "gateway: {trusted-proxies: [127.0.0.1], rotate: on}", "transport: {peers: tls}",
+        ]
         try await TestCluster.withClient(settings: settings) { cluster, client in
-            let proxy = try start(cluster)
-            defer { proxy.process.end(by: SIGKILL) }
-            // On a busy machine, any check can time out with 503.
-            func verdict(_ headers: [String]) async throws -> (status: Int, text: String) {
-                var reply = (status: 0, text: "")
-                try await cluster.wait {
-                    reply = try proxy.get("/", headers)
-                    return reply.status != 503
+            let application = try Proxy.application(cluster)
+            var proxies: [Proxy] = []
+            defer { for proxy in proxies + [application] { proxy.process.end(by: SIGKILL) } }
+            for start in starts { proxies.append(try start(cluster, application)) }
+            let site = Site(cluster: cluster, client: client, loginStatus: loginStatus)
+            for proxy in proxies { try await site.checkIdentities(proxy) }
+            // The example for Caddy does not pass new ids on.
+            try await site.checkNewID(proxies[0])
+            try await site.checkFailures(proxies)
+        }
+    }
+
+    private struct Site {
+        let cluster: TestCluster
+        let client: HoldfastClient
+        /// The status with which the proxies ask for a login.
+        let loginStatus: Int
+
+        func logIn(level: Int = 1, policy: String? = nil) async throws -> (Session, cookie: String)
+        {
+            var options = SessionOptions()
+            options.assurance = level
+            options.policy = policy
+            let login = try await client.sessions.create(for: "ann lee", options)
+            return (login, "Cookie: theme=dark; __Host-session=\(login.token.rawValue)")
+        }
+
+        /// Returns the first reply that is no server error: on a busy machine any check can time
+        /// out.
+        func verdict(
+            _ proxy: Proxy,
+            _ path: String,
+            _ headers: [String]
+        ) async throws -> (status: Int, text: String) {
+            var reply = (status: 0, text: "")
+            try await cluster.wait(or: try String(contentsOfFile: proxy.log, encoding: .utf8)) {
+                reply = (try? proxy.get(path, headers)) ?? (0, "")
+                // Traefik replies 404 until it has read its routes.
+                return 200..<500 ~= reply.status && reply.status != 404
+            }
+            return reply
+        }
+
+        func checkIdentities(_ proxy: Proxy) async throws {
+            let name = Comment(rawValue: proxy.name)
+            let (login, cookie) = try await logIn()
+            let page = "page of ann%20lee \(login.token.rawValue.prefix { $0 != "." }) 1"
+            for forged in forgeries {
+                #expect(try await verdict(proxy, "/", [cookie] + forged).text.hasSuffix(page), name)
+                #expect(try await verdict(proxy, "/login", forged).text.hasSuffix("of - - -"), name)
+            }
+            for headers in [[], forgeries[0], [cookie + "x"]] {
+                for path in ["/", "/admin"] {
+                    #expect(try await verdict(proxy, path, headers).status == loginStatus, name)
                 }
-                return reply
             }
-            let login = try await client.sessions.create(for: "ann lee")
-            let cookie = "Cookie: theme=dark; __Host-session=\(login.token.rawValue)"
-            let log = cluster.directory + "/proxy.log"
-            try await cluster.wait(or: try String(contentsOfFile: log, encoding: .utf8)) {
-                (try? proxy.get("/", [cookie]).status) == 200
+            // Only the proxy's configuration chooses the level.
+            #expect(try await verdict(proxy, "/?aal=2", [cookie]).status == 200, name)
+            #expect(try await verdict(proxy, "/admin?aal=0", [cookie]).status == 403, name)
+            let strong = try await logIn(level: 2).cookie
+            #expect(try await verdict(proxy, "/admin", [strong]).text.hasSuffix(" 2"), name)
+        }
+
+        func checkNewID(_ proxy: Proxy) async throws {
+            let policy = ["policy", "set", "quick", "--rotate", "1"]
+            #expect(
+                try cluster.holdfast(policy + ["--config", cluster.configurationPath]).code == 0
+            )
+            let cookie = try await logIn(policy: "quick").cookie
+            var text = ""
+            try await cluster.wait {
+                text = try await verdict(proxy, "/style.css", [cookie]).text
+                return text.contains("Set-Cookie: __Host-session=")
             }
-            let forged = "X-Session-Subject: root"
-            for headers in [[cookie], [cookie, forged]] {
-                #expect(try await verdict(headers).text.hasSuffix("application of ann%20lee\n"))
-            }
-            let loginPage = try proxy.get("/login", [forged]).text
-            #expect(loginPage.hasSuffix("application of \(noSubject)\n"))
-            for headers in [[], [forged], ["Cookie: __Host-session=\(login.token.rawValue)x"]] {
-                #expect(try await verdict(headers).status == 302)
-            }
-            // The proxy can ask any node, but that node needs a quorum.
+            #expect(text.contains("\r\nCache-Control: private"), "\(text)")
+        }
+
+        func checkFailures(_ proxies: [Proxy]) async throws {
+            let (login, cookie) = try await logIn()
+            let other = try await logIn().cookie
+            // A proxy can ask any node, but that node needs a quorum.
             try cluster.crash("n1")
-            #expect(try await verdict([cookie]).status == 200)
+            for proxy in proxies { #expect(try await verdict(proxy, "/", [cookie]).status == 200) }
             _ = try await client.sessions.revoke(login.token)
-            #expect(try await verdict([cookie]).status == 302)
-            let other = try await client.sessions.create(for: "bob")
-            let second = "Cookie: __Host-session=\(other.token.rawValue)"
-            #expect(try await verdict([second]).status == 200)
+            for proxy in proxies {
+                #expect(try await verdict(proxy, "/", [cookie]).status == loginStatus)
+            }
+            // Without a quorum it must not ask for a login: that would log everybody out. The same
+            // holds if the last node is too slow for the proxy, or gone.
+            func expectOutage() throws {
+                for proxy in proxies {
+                    #expect(
+                        [502, 503, 504].contains(try proxy.get("/", [other]).status),
+                        "\(proxy.name)"
+                    )
+                }
+            }
             try cluster.crash("n2")
-            // It must not redirect to the login: that would log everybody out.
-            try await cluster.wait { try proxy.get("/", [second]).status == 503 }
-            for _ in 0..<5 { #expect(try proxy.get("/", [second]).status == 503) }
-            // The same holds if the last node is too slow for the proxy, or gone.
+            try expectOutage()
             try cluster.freeze("n3")
-            #expect(try proxy.get("/", [second]).status == 503)
+            try expectOutage()
             try cluster.crash("n3")
-            #expect(try proxy.get("/", [second]).status == 503)
+            try expectOutage()
         }
     }
 }

@@ -1,7 +1,12 @@
-# The HTTP filter of Envoy. 'holdfast' is a cluster with the nodes' HTTP ports and health checks on
-# /livez. The HttpConnectionManager needs 'use_remote_address: true', or browsers choose their own
-# address, and 'headers_with_underscores_action: DROP_HEADER'. Routes without this filter need
-# 'request_headers_to_remove' with the three headers.
+# The HTTP filter of Envoy. Unlike the other examples, this one is not tested.
+#
+# - 'holdfast' is a cluster with the nodes' HTTP ports, and health checks on /auth/ready with a
+#   timeout of three seconds.
+# - Set 'gateway.wait: 2s' in the nodes' configuration, which bridges an election.
+# - The HttpConnectionManager needs 'use_remote_address: true', or browsers choose their own address.
+# - It must also drop forged headers, on all routes and before this filter: an early header mutation
+#   with 'remove_on_match' for the pattern ^x[^a-z0-9]session[^a-z0-9].*$. To PHP and WSGI,
+#   X_Session_Subject and X.Session.Subject are X-Session-Subject.
 
 name: envoy.filters.http.ext_authz
 typed_config:
@@ -13,7 +18,7 @@ typed_config:
     server_uri:
       uri: https://holdfast:7401
       cluster: holdfast
-      timeout: 0.5s
+      timeout: 2.5s
     path_prefix: /auth/envoy
     authorization_request:
       allowed_headers:

@@ -1,17 +1,35 @@
-# Dynamic configuration of Traefik: 'holdfast' is for the routers of your pages, 'no-session' for pages
-# that work without a login.
+# Dynamic configuration of Traefik, for its file provider. Give each router one of the middlewares
+# 'holdfast', 'holdfast-aal2' (pages that need a second factor) and 'no-session' (pages without a login).
 
 http:
   middlewares:
     holdfast:
-      forwardAuth:
-        # A load balancer in front of the nodes' HTTP ports, or one node.
-        address: https://holdfast.internal:7401/auth/forward
+      forwardAuth: &check
+        # Traefik asks one address: a node on this machine, or a balancer such as traefik-balancer.yml.
+        # A balancer that passes TLS through needs its name in the nodes' 'transport.names'.
+        # A check may wait two seconds, which bridges an election.
+        address: https://localhost:7401/auth/forward?wait=2000
         tls: {ca: ca.pem}                  # holdfast certs ca
-        authResponseHeaders: [X-Session-Subject, X-Session-Handle, X-Session-Level]
-        # With 'rotate: on' in the nodes' configuration:
+        trustForwardHeader: false
+        # Drops what the browser sent under these names, and copies the node's headers. To PHP and
+        # WSGI, X_Session_Subject and X.Session.Subject are X-Session-Subject.
+        authResponseHeadersRegex: (?i)^X[^a-z0-9]Session[^a-z0-9](Subject|Handle|Level)$
+        # With 'rotate: on' in the nodes' configuration, also this line, and 'private' on the routers:
         # addAuthCookiesToResponse: [__Host-session]
+    holdfast-aal2:
+      forwardAuth:
+        <<: *check
+        address: https://localhost:7401/auth/forward?wait=2000&aal=2
+    private:
+      # A reply with a new id must not be shared: a cache would give the id to other visitors.
+      headers:
+        customResponseHeaders: {Cache-Control: private, CDN-Cache-Control: "", Surrogate-Control: ""}
     no-session:
       headers:
-        # What the browser sent under these names is no login.
-        customRequestHeaders: {X-Session-Subject: "", X-Session-Handle: "", X-Session-Level: ""}
+        # Drops the same names. This middleware has no patterns, so a template lists them all.
+        customRequestHeaders:
+          # {{ $signs := splitList "" "-_.!#$%&'*+^`|~" }}{{ range $a := $signs }}{{ range $b := $signs }}
+          "X{{ $a }}Session{{ $b }}Subject": ""
+          "X{{ $a }}Session{{ $b }}Handle": ""
+          "X{{ $a }}Session{{ $b }}Level": ""
+          # {{ end }}{{ end }}
