@@ -96,6 +96,8 @@ struct ProxyTests {
                 #expect(try await verdict(proxy, "/", [cookie] + forged).text.hasSuffix(page), name)
                 #expect(try await verdict(proxy, "/login", forged).text.hasSuffix("of - - -"), name)
             }
+            let dropping = "Connection: close, X-Session-Subject, X-Session-Level"
+            #expect(try await verdict(proxy, "/", [cookie, dropping]).text.hasSuffix(page), name)
             for headers in [[], forgeries[0], [cookie + "x"]] {
                 for path in ["/", "/admin"] {
                     #expect(try await verdict(proxy, path, headers).status == loginStatus, name)
