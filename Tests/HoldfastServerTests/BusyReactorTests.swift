@@ -121,7 +121,7 @@ struct ForwarderTests {
             let given = try await Self.wait(on: loop) {
                 reactor.ticks += limit
                 for forwarder in reactor.forwarders.values { forwarder.tick() }
-                return reactor.connections[1]?.pipeline.takePostponed() ?? []
+                return reactor.connections[1]?.pipeline.takePostponed().map(\.target) ?? []
             }
             #expect(given == [forwarded])
             try await client.close()

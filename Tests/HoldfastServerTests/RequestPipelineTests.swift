@@ -94,9 +94,9 @@ struct RequestPipelineTests {
         let pipeline = Self.pipeline([Self.write, Self.write])
         check(pipeline.startNext(unsentBytes: 0)?.request, 0)
         let target = ReplyTarget(reactor: 0, connection: 1, sequence: 0, version: .two)
-        pipeline.postpone(target)
+        pipeline.postpone(.init(target: target))
         check(Self.started(pipeline), [])
-        check(pipeline.takePostponed(), [target])
+        check(pipeline.takePostponed().map(\.target), [target])
         check(Self.started(pipeline), [1])
     }
 

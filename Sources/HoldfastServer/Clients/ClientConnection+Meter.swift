@@ -1,4 +1,7 @@
 // Measures requests for INFO, the metrics and SLOWLOG.
+//
+// A request counts once, at the node that its client is connected to: only that node sees the whole
+// wait and the final reply. So the requests that nodes send to each other do not count.
 
 import Commands
 import HoldfastWire
@@ -10,12 +13,16 @@ import SessionMachine
 extension ClientConnection {
     /// Counts a request whose reply begins at `start`.
     func measure(_ request: Received, _ reply: ByteBuffer, from start: Int) {
+        let error = reply.errorWord(at: start)
+        if request.access == .anyone, request.operation.announcesNode { claimsToBeNode = true }
+        // A wrong password always counts, whatever the client calls itself.
+        if isFromNode || request.operation.isClusterLogin, error != "WRONGPASS" { return }
         let microseconds = MonotonicClock.now().microseconds(since: request.arrival)
         reactor.meter.recordReply(
             request.command,
             request.operation.kind,
             after: microseconds,
-            error: reply.errorWord(at: start)
+            error: error
         )
         // Keep logins (`.anyone`) out of the slow log: their size would reveal the length of the
         // password. Log at most one request per tick: if the disk is slow, all requests are.
@@ -34,6 +41,19 @@ extension ClientConnection {
                 clientName: name
             )
         )
+    }
+
+    /// Counts the error reply to a request that could not be parsed or admitted.
+    func measure(refusal text: String) {
+        guard !isFromNode else { return }
+        reactor.meter.recordError(String(text.prefix { $0 != " " }))
+    }
+
+    /// Whether the client is a node. Nodes never log in as users, so a user cannot hide its
+    /// requests behind a node's client name.
+    private var isFromNode: Bool {
+        guard claimsToBeNode else { return false }
+        return if case .user = identity { false } else { true }
     }
 
     /// The client's address and port, as Redis shows them.
@@ -112,6 +132,15 @@ extension ByteBuffer {
 }
 
 extension Operation {
+    /// Whether this is a step of the login with the cluster's keys, which precedes a node's HELLO.
+    fileprivate var isClusterLogin: Bool {
+        switch self {
+        case .local(.nonce): true
+        case .local(.authenticate(let credentials)): credentials.isClusterLogin
+        default: false
+        }
+    }
+
     fileprivate var kind: RequestKind {
         switch self {
         case .keyed(let operation): operation.isWrite ? .write : .read

@@ -2,6 +2,7 @@
 
 import Commands
 import HoldfastWire
+import Links
 import RaftCore
 
 extension ClientConnection {
@@ -17,6 +18,8 @@ extension ClientConnection {
         let tick: Int
         /// The exact time at which it arrived.
         let arrival = MonotonicClock.now()
+        /// Whether an attempt to pass the request to a leader has failed.
+        var wasPostponed = false
 
         init(_ operation: Operation, _ frame: RequestFrame, _ command: CommandSpec, tick: Int) {
             self.operation = operation
@@ -33,6 +36,12 @@ extension Operation {
     var isNodeHello: Bool {
         guard case .local(.hello(let hello)) = self else { return false }
         return hello.name == Array(Forwarder.clientName.utf8)
+    }
+
+    /// Whether this is a HELLO with which another node begins to forward requests or to probe.
+    var announcesNode: Bool {
+        guard case .local(.hello(let hello)) = self else { return false }
+        return isNodeHello || hello.name == Array(NodeProbe.clientName.utf8)
     }
 
     var isInfo: Bool { if case .local(.info) = self { true } else { false } }

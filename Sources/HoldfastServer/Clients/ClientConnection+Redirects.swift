@@ -7,6 +7,9 @@
 // tick (period of the Raft timer), until the parking timeout: the time that a request may wait for
 // a leader. If the connection to the leader breaks, a read is retried in the same way. A write
 // fails, because the leader may have executed it.
+//
+// A request that runs out of time is OVERLOADED if it waited behind other requests, and UNAVAILABLE
+// if it waited for a leader: the first word decides where an operator looks for the cause.
 
 import ClusterConfig
 import Commands
@@ -60,7 +63,11 @@ extension ClientConnection {
         guard let part = part(target) else { return }
         switch result {
         case .reply(.error(let text)) where !isCount(target) && Self.isNotLeaderError(text):
-            retry(target)
+            // MOVED names a leader. If the first attempt is already too late to follow it, the
+            // request has spent its time in queues.
+            let isFirstAttempt = pipeline.running(target.sequence)?.wasPostponed == false
+            let isLate = isFirstAttempt && isOverdue(target)
+            retry(target, isBusy: isLate && text.hasPrefix("MOVED "))
         case .reply(let value):
             complete(target) { $0.value(value) }
         case _ where isCount(target):
@@ -104,13 +111,21 @@ extension ClientConnection {
     /// request instead if it is older than the parking timeout; `isBusy` selects the error.
     func retry(_ target: ReplyTarget, isBusy: Bool = false) {
         guard let request = pipeline.running(target.sequence) else { return }
-        let limit = reactor.node.configuration.timing.parkingTicks
-        guard reactor.ticks - request.tick > limit else { return pipeline.postpone(target) }
+        guard isOverdue(target) else {
+            request.wasPostponed = true
+            return pipeline.postpone(.init(target: target, isBusy: isBusy))
+        }
         let problem =
             isBusy
             ? "OVERLOADED too many requests wait for the leader"
             : "UNAVAILABLE no leader could be reached"
         complete(target) { $0.error("\(problem); nothing was done") }
+    }
+
+    /// Whether a running request is older than the parking timeout.
+    private func isOverdue(_ target: ReplyTarget) -> Bool {
+        guard let request = pipeline.running(target.sequence) else { return false }
+        return reactor.ticks - request.tick > reactor.node.configuration.timing.parkingTicks
     }
 
     /// Submits postponed requests again, keeping the order of writes to each slot. Called each
@@ -119,21 +134,23 @@ extension ClientConnection {
         // A request that waits for the list of users must be checked again, too.
         if reactor.loginRule == .unknown { serveLater() }
         // Restore request order: they may have been postponed out of order.
-        let postponed = pipeline.takePostponed().sorted { $0.sequence < $1.sequence }
+        let postponed = pipeline.takePostponed().sorted { $0.target.sequence < $1.target.sequence }
         guard !postponed.isEmpty else { return }
-        let sequences = Set(postponed.map(\.sequence))
+        let sequences = Set(postponed.map(\.target.sequence))
         // If a later write to the same slot is still running, wait another tick: it may be
         // postponed, too, and then all can be submitted in their original order.
         let mustWait = postponed.contains {
-            hasLaterWrite($0, excluding: sequences, isRunning: true)
+            hasLaterWrite($0.target, excluding: sequences, isRunning: true)
         }
-        for target in postponed {
+        for request in postponed {
+            let target = request.target
             if mustWait {
-                retry(target)
+                retry(target, isBusy: request.isBusy)
             } else if hasLaterWrite(target, excluding: sequences, isRunning: false) {
                 // A later write has been answered. Executing this one now could undo it.
+                let word = request.isBusy ? "OVERLOADED" : "UNAVAILABLE"
                 complete(target) {
-                    $0.error("UNAVAILABLE a later write was executed first; nothing was done")
+                    $0.error("\(word) a later write was executed first; nothing was done")
                 }
             } else {
                 submit(target)

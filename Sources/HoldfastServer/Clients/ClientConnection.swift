@@ -53,6 +53,8 @@ final class ClientConnection {
     var join: Join?
     var category = Category.client
     var identity = Identity.anonymous
+    /// Whether the client has announced itself as a node, whose requests the statistics leave out.
+    var claimsToBeNode = false
     /// Whether the client's credentials were accepted without a check, because there were no users.
     var hasUncheckedLogin = false
     /// The client's address, if a request was refused because the client had not logged in.
@@ -248,7 +250,7 @@ final class ClientConnection {
     /// Answers a request with an error, after the replies to earlier requests.
     private func refuse(_ text: String) {
         served += 1
-        reactor.meter.recordError(String(text.prefix { $0 != " " }))
+        measure(refusal: text)
         var writer = ReplyWriter(buffer: ByteBuffer(), version: self.writer.version)
         writer.error(text)
         pipeline.append(answered: writer.buffer)

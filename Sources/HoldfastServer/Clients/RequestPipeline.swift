@@ -35,6 +35,13 @@ final class RequestPipeline<Request> {
         var replyBytesMax: Int
     }
 
+    /// A running request that has not reached its leader, and will be submitted again.
+    struct Postponed: Equatable {
+        var target: ReplyTarget
+        /// Whether the leader was too busy, as opposed to unknown or unreachable.
+        var isBusy = false
+    }
+
     /// One request and its state.
     private struct Entry {
         enum State {
@@ -60,8 +67,7 @@ final class RequestPipeline<Request> {
     private var runningWrites = 0
     private var requestBytes = 0
     private var replyBytes = 0
-    /// Running requests that found no leader and will be submitted again.
-    private var postponed: [ReplyTarget] = []
+    private var postponed: [Postponed] = []
 
     init(bounds: Bounds) { self.bounds = bounds }
 
@@ -150,10 +156,10 @@ final class RequestPipeline<Request> {
     }
 
     /// Keeps a running request for `takePostponed`. Until then no further write starts.
-    func postpone(_ target: ReplyTarget) { postponed.append(target) }
+    func postpone(_ request: Postponed) { postponed.append(request) }
 
     /// Removes and returns the postponed requests, in the order in which they were postponed.
-    func takePostponed() -> [ReplyTarget] {
+    func takePostponed() -> [Postponed] {
         defer { postponed.removeAll() }
         return postponed
     }

@@ -96,7 +96,7 @@ struct Metrics {
         output.family(
             "holdfast_request_duration_seconds",
             .histogram,
-            "From reading a request to its reply; also requests that other nodes have forwarded."
+            "From reading a client's request to its reply, at the node that the client asked."
         ) {
             $0.histogram(["kind": "read"], report.reads)
             $0.histogram(["kind": "write"], report.writes)

@@ -85,14 +85,14 @@ final class Forwarder {
         let timing = reactor.node.configuration.timing
         let expired = queue.expire(before: reactor.ticks - timing.parkingTicks)
         let isOpen = if case .open = state { true } else { false }
-        complete(expired, isOpen ? .busy : .notDone)
+        let isAlive = reactor.peers[peer.id]?.isAlive(at: reactor.ticks) == true
+        // A live peer that has accepted the connection is busy, even if the handshake is not done.
+        complete(expired, isOpen || (isAlive && channel != nil) ? .busy : .notDone)
         guard let channel, !queue.isEmpty else { return }
         // Allow an election timeout. A live peer also gets the longest time that a request may take
         // there: waiting for a leader, and then for the commit.
         var limit = timing.electionTicks
-        if isOpen, reactor.peers[peer.id]?.isAlive(at: reactor.ticks) == true {
-            limit += timing.parkingTicks + timing.commitTicks
-        }
+        if isOpen, isAlive { limit += timing.parkingTicks + timing.commitTicks }
         if reactor.ticks - lastProgress > limit { channel.close(promise: nil) }
     }
 

@@ -71,10 +71,20 @@ extension Reactor {
                 // Count an unknown id as a possible guess. SESSION GET has no address to count by.
                 node.guesses.record(validate.client.ip, at: MonotonicClock.now())
             }
+        case .noLeader where hasTimedOutInQueues(request, group):
+            reply(with: .overloaded, to: request, group, now)
         case .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow, .levelUnsupported, .unknown:
             guard let text = errorText(of: answer, slot: request.slot) else { return }
             writeReply(to: request.target) { $0.error(text) }
         }
+    }
+
+    /// Whether a request used up its time behind other requests, while its group had a leader. Such
+    /// a request fails at the shortest gap, such as a leadership transfer, which is not the cause.
+    private func hasTimedOutInQueues(_ request: GroupRequest, _ group: LocalGroup) -> Bool {
+        let limit = node.configuration.timing.parkingTicks
+        guard request.ticksWaited >= limit, let lastLed = group.lastLedTick else { return false }
+        return ticks - lastLed < limit / 2
     }
 
     /// Returns the error reply for `answer`; `nil` if the answer is not an error. The texts for

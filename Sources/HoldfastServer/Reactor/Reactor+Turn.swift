@@ -107,6 +107,7 @@ extension Reactor {
         }
         if let membership = group.effects.membership { membershipChanged(membership, group) }
         group.redirectTarget = group.effects.redirect
+        if group.replica.isLeader || group.redirectTarget != nil { group.lastLedTick = ticks }
         checkRemoval(from: group)
         if let leadership = group.effects.leadership { report(leadership, group) }
         if let index = group.effects.dispute { report(disputeAt: index, group) }

@@ -37,6 +37,8 @@ final class LocalGroup {
     /// The leader to which the replica redirects all requests, as of its last turn; `nil` if the
     /// replica must see each request.
     var redirectTarget: NodeID?
+    /// The last tick at which the group had a leader that took requests; `nil` before the first.
+    var lastLedTick: Int?
     /// The reply targets of pending membership changes.
     var changes: [ChangeToken: ReplyTarget] = [:]
     var lastChangeToken: UInt64 = 0

@@ -15,6 +15,9 @@ package struct ProbeError: Error, CustomStringConvertible {
 }
 
 package enum NodeProbe {
+    /// The client name by which a node marks its probes, which are not requests of clients.
+    package static let clientName = "holdfast-probe"
+
     private static let connectTimeoutMax = TimeAmount.seconds(10)
 
     /// Sends a command to `node`, encrypted according to `encryption`. `timeout` applies separately
@@ -58,7 +61,7 @@ package enum NodeProbe {
             on: reply.futureResult.eventLoop,
             timeout: min(limit, connectTimeoutMax)
         ) {
-            RequestHandler(encryption)
+            RequestHandler(encryption, isProbeOfNode: encryption.localNode != nil)
         }.whenComplete { result in
             switch result {
             case .success(let channel):

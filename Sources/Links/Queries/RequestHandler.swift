@@ -24,14 +24,25 @@ final class RequestHandler: ChannelDuplexHandler {
     private var request: Request?
     private var parser = ReplyParser()
     private var step = Login.Step.sent
+    /// Whether the reply to the HELLO that marks a node's probe is still to come.
+    private var awaitsHello: Bool
 
-    init(_ encryption: Encryption) { self.encryption = encryption }
+    /// Creates a handler. If `isProbeOfNode`, the connection must carry only one command.
+    init(_ encryption: Encryption, isProbeOfNode: Bool = false) {
+        self.encryption = encryption
+        awaitsHello = isProbeOfNode
+    }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let request = unwrapOutboundIn(data)
         self.request = request
         // Reset the login state for each request, in case the node requires a new login.
         step = .sent
+        if awaitsHello {
+            // Sent with the command, to save a round trip. The mark counts even if HELLO fails.
+            let hello = encode(["HELLO", "2", "SETNAME", NodeProbe.clientName], context)
+            context.write(wrapOutboundOut(hello), promise: nil)
+        }
         context.write(wrapOutboundOut(encode(request.arguments, context)), promise: promise)
     }
 
@@ -45,6 +56,10 @@ final class RequestHandler: ChannelDuplexHandler {
         var bytes = unwrapInboundIn(data)
         parser.feed(&bytes)
         do throws(ReplyError) {
+            if awaitsHello {
+                guard try parser.next() != nil else { return }
+                awaitsHello = false
+            }
             guard let value = try parser.next(), let request else { return }
             guard let next = encryption.login.next(after: value, to: request.arguments, &step)
             else {

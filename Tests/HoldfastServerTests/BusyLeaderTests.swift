@@ -1,0 +1,81 @@
+// A request that runs out of time behind other requests is OVERLOADED. Only a request that waited
+// for a leader reports that there is none.
+
+import ClusterConfig
+import HoldfastWire
+import NIOCore
+import RaftCore
+import Replica
+import SessionMachine
+import Testing
+
+@testable import HoldfastServer
+
+@Suite("A busy leader")
+struct BusyLeaderTests {
+    private let bench: Bench
+    private let parking: Int
+
+    init() throws {
+        bench = try Bench(peers: [5, 6])
+        parking = bench.node.configuration.timing.parkingTicks
+    }
+
+    @Test(
+        "a write that waits for a later write keeps the cause of its delay",
+        arguments: [(true, "-OVERLOADED too many"), (false, "-UNAVAILABLE no leader")]
+    )
+    func behindLaterWrite(isBusy: Bool, error: String) throws {
+        bench.receive("SET a 1\r\nSET a 2\r\n")
+        bench.connection.forwarded(bench.target(0), isBusy ? .busy : .notDone)
+        for _ in 0...parking {
+            #expect(try bench.written() == "")
+            bench.reactor.ticks += 1
+            bench.connection.tick()
+        }
+        #expect(try bench.written().hasPrefix(error))
+    }
+
+    @Test(
+        "a write that a later write has overtaken keeps the cause of its delay",
+        arguments: [(true, "-OVERLOADED a later"), (false, "-UNAVAILABLE a later")]
+    )
+    func overtaken(isBusy: Bool, error: String) throws {
+        bench.receive("SET a 1\r\nSET a 2\r\n")
+        bench.connection.forwarded(bench.target(0), isBusy ? .busy : .notDone)
+        bench.connection.forwarded(bench.target(1), .reply(.status("OK")))
+        bench.connection.tick()
+        #expect(try bench.written().hasPrefix(error))
+    }
+
+    @Test(
+        "a late MOVED blames the load, unless the request has looked for a leader before",
+        arguments: [(false, "-OVERLOADED"), (true, "-UNAVAILABLE no leader")]
+    )
+    func lateRedirect(hasFailedBefore: Bool, error: String) throws {
+        bench.receive("SET a 1\r\n")
+        if hasFailedBefore { bench.connection.forwarded(bench.target(0), .notDone) }
+        bench.reactor.ticks += parking + 1
+        bench.connection.forwarded(bench.target(0), .reply(.error("MOVED 15495 h:1")))
+        #expect(try bench.written().hasPrefix(error))
+    }
+
+    @Test(
+        "a short gap between leaders is not blamed for a long wait in queues",
+        arguments: [
+            (true, true, "-OVERLOADED"), (true, false, "-UNAVAILABLE no leader"),
+            (false, true, "-UNAVAILABLE no leader"),
+        ]
+    )
+    func shortGap(hasWaited: Bool, wasLedRecently: Bool, error: String) throws {
+        bench.receive("SET a 1\r\n")
+        let taken = bench.reactor.requests.take(RequestToken(rawValue: 0))
+        var request = try #require(taken)
+        let group = bench.reactor.localGroup(request.group)
+        bench.reactor.ticks = parking + 1
+        request.ticksWaited = hasWaited ? parking : 0
+        group.lastLedTick = wasLedRecently ? parking : 0
+        bench.reactor.reply(with: .noLeader, to: request, group, WallClock.now())
+        #expect(try bench.written().hasPrefix(error))
+    }
+}
