@@ -157,6 +157,10 @@ let package = Package(
                 .embedInCode("Http/Dashboard/dashboard.html"),
                 .embedInCode("Http/Dashboard/dashboard.css"),
                 .embedInCode("Http/Dashboard/dashboard.js"),
+                .embedInCode("Http/Dashboard/elements.js"),
+                .embedInCode("Http/Dashboard/rates.js"),
+                .embedInCode("Http/Dashboard/charts.js"),
+                .embedInCode("Http/Dashboard/lists.js"),
             ],
             swiftSettings: settings
         ),

@@ -186,6 +186,15 @@ enum Limits {
     /// An event loop without a tick for this long counts as stuck.
     static let stuckMilliseconds: UInt64 = 10_000
 
+    // MARK: Dashboard
+
+    /// The events that the dashboard shows in each of its two lists.
+    static let recentEventsKept = 50
+    /// Maximum events that a reactor decodes for the dashboard at once: less than a turn's work.
+    static let recentEventsPerRead = 500
+    /// How long one request of the dashboard reads events. The next request continues.
+    static let recentEventsTime = Duration.milliseconds(400)
+
     // MARK: Log output
 
     /// Maximum bytes of log lines queued for standard error: a few thousand lines. The writer

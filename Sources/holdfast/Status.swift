@@ -30,7 +30,7 @@ extension ClusterStatus {
     fileprivate var lines: [String] {
         var lines = ["node        address                 leads   behind  state"]
         for node in nodes {
-            let behind = node.problem == nil ? "\(lag(of: node))" : "?"
+            let behind = node.problem == nil && hasAnyLeader ? "\(lag(of: node))" : "?"
             lines.append(
                 [
                     node.name.padded(12), node.address.padded(24),

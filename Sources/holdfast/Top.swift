@@ -10,7 +10,8 @@ struct Top: AsyncParsableCommand {
         abstract: "Shows the nodes' load and latencies, and updates them.",
         discussion: """
             Latencies are 99th percentiles since the previous update, in milliseconds. If the \
-            output is not a terminal, prints once, after one interval.
+            output is not a terminal, prints once, after one interval. A request counts at the \
+            node that its client asked, and a session at the leader of its group.
             """
     )
 
@@ -60,11 +61,14 @@ struct Top: AsyncParsableCommand {
             let cells = [
                 node.name, rate(reads, seconds), rate(writes, seconds), percentile(reads),
                 percentile(writes),
-                percentile(node.syncs.since(before.syncs)), "\(node.sessions)",
+                percentile(node.syncs.since(before.syncs)),
+                status.sessions(ledBy: node).map { "\($0)" } ?? "-",
                 "\(node.clients.connected)", "\(status.leaderCount(of: node))",
             ]
             lines.append(cells.map { $0.padded(10) }.joined() + node.condition)
         }
+        let total = status.sessions.map { "\($0)" } ?? "unknown while a group has no leader"
+        lines += ["", ClusterVerdict(status).text, "sessions: \(total)"]
         return lines + status.notReadyReasons.map { "not ready: \($0)" }
     }
 

@@ -27,13 +27,15 @@ struct DashboardTests {
         return try String(contentsOfFile: output, encoding: .utf8)
     }
 
-    @Test("shows all nodes, and the text of users as text")
+    @Test("shows the cluster, the text of users as text, and no false zero without a majority")
     func cluster() async throws {
         try await TestCluster.withClient { cluster, client in
             let subject = "<img src=x onerror=document.title='owned'>"
             var login = SessionOptions()
             login.agent = "<script>document.title='owned'</script>"
             _ = try await client.sessions.create(for: subject, login)
+            let policy = ["policy", "set", "web", "--idle", "840", "--config"]
+            try #require(try cluster.holdfast(policy + [cluster.configurationPath]).code == 0)
             let options = ["--role", "operator", "--json", "--config", cluster.configurationPath]
             let added = try cluster.holdfast(["users", "add", "ops"] + options)
             let answer = try JSONDecoder()
@@ -46,13 +48,23 @@ struct DashboardTests {
             // A node may not know the user yet.
             try await cluster.wait(or: page) {
                 page = try Self.page("#\(path)", as: user, cluster)
-                return page.contains("All nodes are up") && page.contains("1 session of")
+                return ["Serving; it survives one failure", "1 session of", "user-added", "14 min"]
+                    .allSatisfy { page.contains(">\($0)") }
             }
             for name in cluster.names { #expect(page.contains("<td>\(name)</td>")) }
             #expect(page.contains("1 session of &lt;img src=x"), "\(page)")
             #expect(page.contains("&lt;script&gt;document"))
             #expect(page.contains("<title>Holdfast</title>"))
             #expect(!page.contains("<img") && !page.contains("<script>"))
+            #expect(page.contains("<b>1</b><span>sessions"))
+
+            for name in ["n1", "n3"] { try cluster.crash(name) }
+            try await cluster.wait(or: page) {
+                page = try Self.page("#\(path)", as: user, cluster)
+                return page.contains(">Not serving: no majority") && page.contains("search failed")
+            }
+            #expect(page.contains("<b>unknown</b><span>sessions"), "\(page)")
+            #expect(page.contains("A search changes no session") && !page.contains("0 sessions"))
         }
     }
 }

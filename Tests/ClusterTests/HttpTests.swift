@@ -95,7 +95,8 @@ struct HttpTests {
             try await cluster.wait {
                 try Self.get("/status", cluster, headers: [check]).status == 403
             }
-            for path in ["/", "/status", "/cluster", "/metrics"] {
+            let parts = ["viewer", "history", "policies", "events"].map { "/dashboard/\($0)" }
+            for path in ["/", "/status", "/cluster", "/metrics"] + parts {
                 #expect(try Self.get(path, cluster, headers: [check]).status == 403)
                 let wrong = Self.basic("monitor", "wrong")
                 #expect(try Self.get(path, cluster, headers: [wrong]).status == 401)
@@ -108,6 +109,14 @@ struct HttpTests {
                 cluster
             )
             #expect(mayEnd.status == 403)
+            #expect(try Self.get("/dashboard/events", cluster, headers: [monitor]).status == 403)
+            let viewer = try Self.get("/dashboard/viewer", cluster, headers: [monitor])
+            #expect(viewer.text.contains("\"isOperator\":false"))
+            // Each node has a sample from its startup.
+            try await cluster.wait {
+                let history = try Self.get("/dashboard/history", cluster, headers: [monitor])
+                return history.text.ranges(of: "\"samples\":[{").count == 3
+            }
             // A refused proxy always gets 503, with the reason.
             let anonymous = try Self.get("/auth/nginx", cluster)
             #expect(anonymous.status == 503 && anonymous.text.contains("log in as a user"))

@@ -1,6 +1,7 @@
 // Checks that the alert rules and the Grafana dashboard in docs/monitoring use existing metrics.
 
 import Foundation
+import Links
 import Testing
 
 @Suite("Alert rules and dashboards", .serialized)
@@ -15,11 +16,32 @@ struct MonitoringTests {
         return Set(words.filter { $0.hasPrefix("holdfast_") || $0.hasPrefix("process_") })
     }
 
-    @Test("every metric that they use exists on a running node")
+    /// Sends reads that are forwarded or split among groups, while the nodes probe each other.
+    private static func expectEachRequestCountsOnce(_ cluster: TestCluster) async throws {
+        let keys = (0..<20).map { "k\($0)" }
+        let requests = keys.map { "GET \($0)" } + ["MGET " + keys.joined(separator: " "), "QUIT"]
+        func reads() async throws -> UInt64 {
+            var status: ClusterStatus?
+            try await cluster.wait {
+                status = await ClusterStatus.fetch(cluster.configuration)
+                return status?.nodes.allSatisfy { $0.problem == nil } == true
+            }
+            return status?.nodes.reduce(0) { $0 + $1.reads.count } ?? 0
+        }
+        let before = try await reads()
+        let client = try RawClient(port: cluster.port(of: "n1"))
+        client.send(requests.map { $0 + "\r\n" }.joined())
+        #expect(client.all().hasSuffix("+OK\r\n"))
+        for path in ["/readyz", "/dashboard/policies"] { _ = try HttpTests.get(path, cluster) }
+        #expect(try await reads() - before == UInt64(keys.count + 1))
+    }
+
+    @Test("every metric that they use exists on a running node, and counts each request once")
     func names() async throws {
         try await TestCluster.with(settings: ["transport: {peers: tls, clients: both}"]) {
             cluster in
             try cluster.write(0..<3)
+            try await Self.expectEachRequestCountsOnce(cluster)
             // Only errors that have occurred are reported.
             let client = try RawClient(port: cluster.port(of: "n1"))
             client.send("nonsense\r\n")

@@ -33,6 +33,8 @@ struct NodeInfo {
         let sections =
             Self.defaultSections.filter { includesDefaults || requested.contains($0.lowercased()) }
             + Self.extraSections.filter { includesAll || requested.contains($0.lowercased()) }
+            // Only by its name: it is long, and of no use to the tools that ask for everything.
+            + (requested.contains("history") ? ["History"] : [])
         return
             sections
             .map { "# \($0)\r\n" + lines(of: $0).map { $0 + "\r\n" }.joined() }
@@ -59,7 +61,7 @@ struct NodeInfo {
             return [
                 "used_memory:\(report.memoryBytes)", "maxmemory:\(report.memoryBytesMax)",
                 "maxmemory_policy:noeviction",
-            ]
+            ] + (report.residentBytes.map { ["used_memory_rss:\($0)"] } ?? [])
         case "Persistence":
             let status = report.disk == .stalled || report.disk == .full ? "err" : "ok"
             return ["loading:0", "aof_enabled:1", "aof_last_write_status:\(status)"]
@@ -79,6 +81,7 @@ struct NodeInfo {
             return report.values == 0 ? [] : ["db0:keys=\(report.values),expires=0,avg_ttl=0"]
         case "Holdfast": return report.holdfastLines
         case "Latency": return report.latencyLines
+        case "History": return node.history.withLockedValue(\.lines)
         case "Commandstats": return node.commandReports.map(\.commandStatsLine)
         case "Latencystats": return node.commandReports.map(\.latencyStatsLine)
         default: return []

@@ -15,8 +15,14 @@ enum Dashboard {
         return reply
     }()
 
+    /// The scripts as one file. `dashboard.js` starts the page, so it comes last.
     static let script = HttpReply(
-        PackageResources.dashboard_js,
+        Array(
+            [
+                PackageResources.elements_js, PackageResources.rates_js, PackageResources.charts_js,
+                PackageResources.lists_js, PackageResources.dashboard_js,
+            ].joined()
+        ),
         type: "text/javascript; charset=utf-8"
     )
     static let style = HttpReply(PackageResources.dashboard_css, type: "text/css; charset=utf-8")

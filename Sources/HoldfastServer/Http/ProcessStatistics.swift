@@ -21,8 +21,14 @@ struct ProcessStatistics {
             statistics.openFilesMax = Int(clamping: limit.rlim_cur)
         }
         statistics.openFiles = count("/proc/self/fd")
-        statistics.residentBytes = residentPages() * Int(sysconf(Int32(_SC_PAGESIZE)))
+        statistics.residentBytes = residentBytes ?? 0
         return statistics
+    }
+
+    /// The memory of the process that is in RAM; `nil` if the kernel does not report it.
+    static var residentBytes: Int? {
+        let pages = residentPages()
+        return pages > 0 ? pages * Int(sysconf(Int32(_SC_PAGESIZE))) : nil
     }
 
     private static func count(_ path: String) -> Int {

@@ -207,9 +207,11 @@ package struct HoldfastNode: Service {
         let watch = Task { [context, reactors] in
             async let certificates: Void = CertificateWatch(context: context).run()
             async let users: Void = UserWatch(context: context, reactors: reactors).run()
+            async let history: Void = context.recordHistory()
             await RemovalWatch(context: context, reactors: reactors).run()
             await certificates
             await users
+            await history
         }
         let reporter = Task { [context, reactors] in
             await EventReporter(context: context, reactors: reactors).run()

@@ -21,6 +21,7 @@ extension NodeContext {
         report.version = Self.version
         report.clusterID = configuration.cluster.text
         report.uptimeSeconds = uptimeSeconds
+        report.uptimeMilliseconds = now.milliseconds(since: startedAt)
         report.waitsFor = configuration.nodes
             .filter { bootstrap?.missing.contains($0.id) == true }.map(\.name)
         report.restored = admissions.restored.map { restored in
@@ -35,6 +36,14 @@ extension NodeContext {
         addMeters(to: &report)
         for status in board.snapshot() { report.add(status) }
         return report
+    }
+
+    /// Adds a report to the history at intervals, until the task is cancelled.
+    func recordHistory() async {
+        repeat {
+            let report = self.report()
+            history.withLockedValue { $0.record(report) }
+        } while (try? await Task.sleep(for: NodeHistory.interval)) != nil
     }
 
     var uptimeSeconds: Int64 {
@@ -53,6 +62,7 @@ extension NodeContext {
         report.clients.accepted = counts.accepted
         report.clients.refused = counts.refused
         report.memoryBytes = board.memoryBytes
+        report.residentBytes = ProcessStatistics.residentBytes
         report.memoryBytesMax = configuration.limits.memoryBytesMax
         report.diskFreeBytes = space.free
         report.disk = counts.isDiskStalled ? .stalled : space.level.condition
@@ -89,6 +99,10 @@ extension NodeReport {
         group.last = status.last.index.rawValue
         group.lastTerm = status.last.term.rawValue
         group.members = status.membership.members.map(\.id.rawValue)
+        let sets: [VoterSet] = status.membership.isJoint ? [.old, .new] : [.new]
+        group.voterSets = sets.map { set in
+            status.membership.members.filter { $0.role.votes(in: set) }.map(\.id.rawValue)
+        }.filter { !$0.isEmpty }
         group.matches = status.progress.map { ($0.id.rawValue, $0.match.rawValue) }
         group.sessions = status.sessions
         group.values = status.values

@@ -4,6 +4,7 @@ import ClusterConfig
 import Commands
 import Links
 import Logging
+import NIOConcurrencyHelpers
 import PeerWire
 import RaftCore
 import SessionMachine
@@ -31,6 +32,7 @@ final class NodeContext: Sendable {
     /// One for each reactor.
     let meters: [ReactorMeter]
     let slowLog = SlowLog()
+    let history = NIOLockedValueBox(NodeHistory())
     let keys: NodeKeys
     let encryption: Encryption
     let disk: DiskThread

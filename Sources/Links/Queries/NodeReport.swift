@@ -15,11 +15,15 @@ package struct NodeReport: Sendable {
     package var version = ""
     package var clusterID = ""
     package var uptimeSeconds: Int64 = 0
+    /// The moment of the report, by which rates are computed; `nil` from an older release.
+    package var uptimeMilliseconds: UInt64?
 
     package var clients = Clients()
     /// Memory used by sessions and values.
     package var memoryBytes = 0
-    /// 0 for no limit.
+    /// The memory of the whole process that is in RAM; `nil` if unknown.
+    package var residentBytes: Int?
+    /// The limit of `memoryBytes`; 0 for no limit.
     package var memoryBytesMax = 0
     package var disk = DiskCondition.ok
     package var diskFreeBytes: UInt64?
@@ -43,7 +47,7 @@ package struct NodeReport: Sendable {
     /// Wrong passwords, and commands without permission.
     package var denials = RefusedAttempts()
 
-    /// Latencies of requests from clients and from other nodes.
+    /// Latencies of the requests of this node's clients, including those that it forwarded.
     package var reads = Histogram()
     package var writes = Histogram()
     /// Durations of completed log writes.
@@ -89,6 +93,9 @@ package struct NodeReport: Sendable {
         package var lastTerm: UInt64 = 0
         /// Ids of the members, including learners.
         package var members: [UInt64] = []
+        /// The ids of the voters: one set, or two during a change of members, each of which needs a
+        /// majority. Empty from an older release.
+        package var voterSets: [[UInt64]] = []
         /// On the leader: the last durable entry of each member.
         package var matches: [(id: UInt64, match: UInt64)] = []
         package var sessions = 0
@@ -119,6 +126,7 @@ extension NodeReport {
             "disk_free_bytes:\(diskFreeBytes.map(String.init) ?? "")", "sessions:\(sessions)",
             "cluster_id:\(clusterID)",
         ]
+        if let uptimeMilliseconds { lines.append("uptime_in_milliseconds:\(uptimeMilliseconds)") }
         if let certificateSeconds {
             lines.append("tls_cert_expires_in_seconds:\(certificateSeconds)")
         }
@@ -151,11 +159,13 @@ extension NodeReport {
         version = info["holdfast_version"] ?? ""
         clusterID = info["cluster_id"] ?? ""
         uptimeSeconds = Int64(info.number("uptime_in_seconds"))
+        uptimeMilliseconds = info["uptime_in_milliseconds"].flatMap { UInt64($0) }
         clients.connected = info.number("connected_clients")
         clients.max = info.number("maxclients")
         clients.accepted = info.number("total_connections_received")
         clients.refused = info.number("rejected_connections")
         memoryBytes = info.number("used_memory")
+        residentBytes = info["used_memory_rss"].flatMap { Int($0) }
         memoryBytesMax = info.number("maxmemory")
         disk = DiskCondition(rawValue: info["disk"] ?? DiskCondition.ok.rawValue) ?? .unknown
         diskFreeBytes = info["disk_free_bytes"].flatMap { UInt64($0) }
@@ -208,9 +218,11 @@ extension NodeReport.Group {
     fileprivate var text: String {
         let members = members.map { "\($0)" }.joined(separator: "/")
         let matches = matches.map { "\($0.id)=\($0.match)" }.joined(separator: "/")
+        let voters = voterSets.map { $0.map { "\($0)" }.joined(separator: "/") }
         return "role=\(role),term=\(term),leader=\(leader),commit=\(commit),applied=\(applied)"
             + ",last=\(last),last-term=\(lastTerm),members=\(members)"
             + ",sessions=\(sessions),values=\(values)"
+            + (voters.isEmpty ? "" : ",voters=\(voters.joined(separator: "+"))")
             + (matches.isEmpty ? "" : ",match=\(matches)")
     }
 
@@ -224,6 +236,9 @@ extension NodeReport.Group {
         last = number("last")
         lastTerm = number("last-term")
         members = (fields["members"] ?? "").split(separator: "/").compactMap { UInt64($0) }
+        voterSets = (fields["voters"] ?? "").split(separator: "+").map { set in
+            set.split(separator: "/").compactMap { UInt64($0) }
+        }
         sessions = Int(clamping: number("sessions"))
         values = Int(clamping: number("values"))
         for match in (fields["match"] ?? "").split(separator: "/") {

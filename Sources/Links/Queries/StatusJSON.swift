@@ -5,6 +5,12 @@ package import Bytes
 
 extension NodeReport {
     package var json: JSON {
+        guard case .object(let state) = stateJSON, case .object(let counters) = countersJSON
+        else { return .null }
+        return .object(state + counters)
+    }
+
+    private var stateJSON: JSON {
         [
             "name": .text(name), "id": .number(id), "address": .text(address),
             "up": .flag(problem == nil), "state": .text(condition), "version": .text(version),
@@ -15,10 +21,18 @@ extension NodeReport {
             "clients": .number(clients.connected), "clientsMax": .number(clients.max),
             "clientsRefused": .number(clients.refused), "repairing": .number(repairing),
             "restored": .text(origin), "sessions": .number(sessions), "values": .number(values),
+            "residentBytes": residentBytes.map { .number($0) } ?? .null,
+            "roundTripMicroseconds": Self.json(roundTrips.map { ("\($0.key)", $0.value) }),
+        ]
+    }
+
+    /// The counters from which the dashboard computes rates.
+    package var countersJSON: JSON {
+        [
+            "uptimeMilliseconds": uptimeMilliseconds.map { .number($0) } ?? .null,
             "reads": reads.json, "writes": writes.json, "syncs": syncs.json,
             "errors": Self.json(errors.map { ($0.key, $0.value) }),
             "events": Self.json(events.map { ($0.key, $0.value) }),
-            "roundTripMicroseconds": Self.json(roundTrips.map { ("\($0.key)", $0.value) }),
             "unknownIDs": unknownIDs.json, "denials": denials.json,
         ]
     }
@@ -66,7 +80,15 @@ extension ClusterStatus {
                 "committed": .number(status.commit), "members": .number(status.members.count),
             ]
         }
-        return ["nodes": .list(nodes), "groups": .list(groups)]
+        let verdict = ClusterVerdict(self)
+        return [
+            "nodes": .list(nodes), "groups": .list(groups),
+            "sessions": sessions.map { .number($0) } ?? .null,
+            "verdict": [
+                "level": .text(verdict.level.rawValue), "text": .text(verdict.text),
+                "reasons": .list(verdict.reasons.map { .text($0) }),
+            ],
+        ]
     }
 
     /// Returns how many groups a node leads.

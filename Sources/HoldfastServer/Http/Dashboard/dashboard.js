@@ -1,196 +1,137 @@
-// Shows the reports of the nodes, every two seconds. Text from the cluster is always inserted as
-// text, never as markup.
-"use strict";
+// Asks for the reports of the nodes every two seconds, and shows the verdict, the figures and the
+// nodes. A figure that is not known is shown as unknown, never as 0 or as its last value.
 
 const interval = 2000;
-const pointsKept = 150;
-/** The previous reports, by node name, and their time. */
-let previous = null;
-/** By chart: lines of points, by the name of the line. */
-const charts = { requests: new Map(), latency: new Map(), logins: new Map() };
+/** The milliseconds between updates of policies and events. */
+const listInterval = 10000;
+/** After this time without a report, the page asks the nodes for what it has missed. */
+const gapMax = 15000;
 
-/** Leaves out a name and password in the page's own address: fetch refuses them. */
-const address = (path) => `${location.origin}/${path}`;
+/** The node that serves the page, the other nodes' addresses, and the role of the user. */
+let viewer = null;
+/** The latest reports, and their time. */
+let latest = null;
+/** The latest count of sessions that the leaders gave, and its time. */
+let lastCount = null;
+let listsUpdatedAt = 0;
 
-const byId = (id) => document.getElementById(id);
+// --- The verdict ---
 
-function element(tag, text, attributes = {}) {
-  const created = document.createElement(tag);
-  if (text !== undefined) created.textContent = text;
-  for (const [name, value] of Object.entries(attributes)) created.setAttribute(name, value);
-  return created;
+function showVerdict(level, text, reasons) {
+  byId("banner").className = level;
+  setText("health", text);
+  byId("reasons").replaceChildren(...reasons.map((reason) => element("li", reason)));
 }
 
-// --- Numbers ---
-
-function compact(number) {
-  if (number === null || Number.isNaN(number)) return "–";
-  if (number >= 1e6) return `${(number / 1e6).toFixed(1)} M`;
-  if (number >= 1e4) return `${(number / 1e3).toFixed(1)} k`;
-  return number >= 10 || Number.isInteger(number) ? number.toFixed(0) : number.toFixed(1);
+/** Returns the percentage of requests that the cluster could not serve; `null` without requests. */
+function failedShare(all) {
+  const [failures, requests] = [sum(all, "failures"), sum(all, "requests")];
+  return failures || requests ? (100 * failures) / Math.max(failures, requests) : null;
 }
 
-function size(bytes) {
-  if (bytes === null) return "–";
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
-  let unit = 0;
-  while (bytes >= 1024 && unit < units.length - 1) {
-    bytes /= 1024;
-    unit += 1;
+function showHealth(cluster, all) {
+  let { level, text, reasons } = cluster.verdict;
+  const share = failedShare(all);
+  // The threshold of the alert HoldfastRequestsFail.
+  if (share > 1 && (level === "ok" || level === "warning")) {
+    reasons = [`${compact(share)} % of the requests fail`, ...reasons];
+    level = "warning";
   }
-  return `${bytes >= 10 || unit === 0 ? bytes.toFixed(0) : bytes.toFixed(1)} ${units[unit]}`;
-}
-
-function duration(seconds) {
-  if (seconds === null) return "–";
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
-  if (seconds < 172800) return `${Math.floor(seconds / 3600)} h`;
-  return `${Math.floor(seconds / 86400)} days`;
-}
-
-const thousandth = (value) => (value === null ? null : value / 1000);
-const milliseconds = (micros) => (micros === null ? "–" : `${compact(micros / 1000)} ms`);
-
-/** Returns how much each bucket has grown since `earlier`. */
-function since(now, earlier) {
-  const before = new Map(earlier ? earlier.buckets : []);
-  return now.buckets.map(([end, count]) => [end, count - (before.get(end) ?? 0)]);
-}
-
-const total = (buckets) => buckets.reduce((sum, [, count]) => sum + count, 0);
-
-/** Returns the microseconds that 99 of 100 requests did not exceed. */
-function percentile99(buckets) {
-  const rank = total(buckets) * 0.99;
-  let below = 0;
-  for (const [end, count] of buckets) {
-    below += count;
-    if (count > 0 && below >= rank) return end;
+  const isInDoubt = level === "down" && cluster.nodes.some((node) => !node.up);
+  if (isInDoubt) {
+    reasons = [...reasons, `If only ${viewer.node} is cut off, the other nodes may still serve.`];
   }
-  return null;
+  showVerdict(level, text, reasons);
+  byId("others").hidden = !isInDoubt || viewer.others.length === 0;
+  setText("source", `Holdfast, as ${viewer.node} saw it at ${clock(latest.at)}`);
 }
 
-// --- The cluster ---
-
-/** Returns a node's rates per second since the previous report. */
-function nodeRates(node, before, seconds) {
-  const isSame = before && before.up && node.up && node.uptimeSeconds >= before.uptimeSeconds;
-  if (!isSame) return null;
-  const reads = since(node.reads, before.reads);
-  const writes = since(node.writes, before.writes);
-  const events = (kind) => Math.max(0, (node.events[kind] ?? 0) - (before.events[kind] ?? 0));
-  return {
-    requests: (total(reads) + total(writes)) / seconds,
-    read: percentile99(reads),
-    write: percentile99(writes),
-    sync: percentile99(since(node.syncs, before.syncs)),
-    logins: events("created") / seconds,
-    logouts: events("revoked") / seconds,
-    expired: events("expired") / seconds,
-    refused: (node.unknownIDs.total + node.denials.total
-      - before.unknownIDs.total - before.denials.total) / seconds,
-  };
+/** Marks everything as outdated: the page knows nothing of the cluster without its own node. */
+function showNoContact(error) {
+  const name = viewer?.node ?? "the node";
+  const state = error.status ? error.message : "does not answer";
+  const reasons = [`${name}, which serves this page: ${state}`, "The cluster may still serve."];
+  showVerdict("unknown", `Unknown: no report from ${name}`, reasons);
+  document.body.classList.add("stale");
+  if (!latest) return;
+  byId("others").hidden = viewer.others.length === 0;
+  setText("source", `Holdfast; the last report is from ${clock(latest.at)}`);
+  showTiles({ nodes: [], sessions: null }, []);
+  table("nodes", ["Node", "State"], latest.cluster.nodes.map((node) => [
+    node.name,
+    node.name === name ? element("span", state, { class: "bad" }) : "unknown",
+  ]));
+  byId("groups").replaceChildren(
+    ...latest.cluster.groups.map((group) => element("li", `${group.group} unknown`)));
 }
 
-const known = (all, key) =>
-  all.map((each) => each?.[key] ?? null).filter((value) => value !== null);
-
-function max(all, key) {
-  const values = known(all, key);
-  return values.length > 0 ? Math.max(...values) : null;
+function showViewer() {
+  const links = viewer.others.map(({ name, host, port }) => {
+    const address = new URL(location.origin);
+    address.hostname = host.includes(":") ? `[${host}]` : host;
+    address.port = port;
+    return element("a", name, { href: address });
+  });
+  byId("others").replaceChildren("Ask another node:", ...links);
+  showRole(viewer.isOperator);
 }
 
-function sum(all, key) {
-  const values = known(all, key);
-  return values.length > 0 ? values.reduce((sum, value) => sum + value, 0) : null;
-}
-
-/** For events: every node counts those of the whole cluster, and a new one counts old ones too. */
-function median(all, key) {
-  const values = known(all, key).sort((a, b) => a - b);
-  return values.length > 0 ? values[Math.floor((values.length - 1) / 2)] : null;
-}
-
-function show(cluster) {
-  const now = performance.now();
-  const seconds = previous ? (now - previous.at) / 1000 : 1;
-  const all = cluster.nodes.map((node) =>
-    nodeRates(node, previous?.nodes.get(node.name), seconds));
-  showHealth(cluster);
-  showTiles(cluster, all);
-  if (previous) {
-    addPoints("requests", cluster.nodes.map((node, i) => [node.name, all[i]?.requests ?? null]));
-    addPoints("latency", [
-      ["reads", thousandth(max(all, "read"))], ["writes", thousandth(max(all, "write"))],
-    ]);
-    addPoints("logins", [["logins", median(all, "logins")], ["logouts", median(all, "logouts")]]);
-  }
-  showNodes(cluster, all);
-  showGroups(cluster);
-  showAttempts(cluster);
-  previous = { at: now, nodes: new Map(cluster.nodes.map((node) => [node.name, node])) };
-}
-
-function showHealth(cluster) {
-  const leaderless = cluster.groups.filter((group) => group.leader === null).length;
-  const problems = cluster.nodes.filter((node) => node.state !== "up")
-    .map((node) => `${node.name}: ${node.state}`);
-  if (leaderless > 0) problems.unshift(`${leaderless} shard groups have no leader`);
-  const health = byId("health");
-  health.className = problems.length === 0 ? "good" : "bad";
-  const text = problems.length === 0 ? "All nodes are up" : problems.join(" · ");
-  if (health.textContent !== text) health.textContent = text;
-}
+// --- Figures ---
 
 function showTiles(cluster, all) {
+  const answering = cluster.nodes.filter((node) => node.up).length;
+  const part = answering < cluster.nodes.length
+    ? `at ${answering} of ${cluster.nodes.length} nodes` : "";
+  // A node that is cut off sees no events, although they may happen.
+  const events = (key) => compact(cluster.verdict?.level === "down" ? null : median(all, key));
+  const share = failedShare(all);
+  const earlier = lastCount ? `${compact(lastCount.sessions)} at ${clock(lastCount.at)}` : "";
   const tiles = [
-    [compact(sum(cluster.nodes, "sessions")), "sessions"],
-    [compact(median(all, "logins")), "logins a second"],
-    [compact(median(all, "logouts")), "logouts a second"],
-    [compact(median(all, "expired")), "expired a second"],
-    [compact(sum(all, "requests")), "requests a second"],
-    [compact(sum(all, "refused")), "refused attempts a second"],
+    cluster.sessions === null
+      ? ["unknown", "sessions", earlier] : [compact(cluster.sessions), "sessions", ""],
+    [compact(sum(all, "requests")), "requests a second", part],
+    [share === null ? "–" : `${compact(share)} %`, "of requests fail", part, share > 1],
+    [events("logins"), "logins a second", ""],
+    [events("logouts"), "logouts a second", ""],
+    [events("expired"), "expired a second", ""],
+    [compact(sum(all, "refused")), "refusals a second", part],
   ];
-  byId("tiles").replaceChildren(...tiles.map(([value, name]) => {
+  byId("tiles").replaceChildren(...tiles.map(([value, name, note, isBad]) => {
     const tile = element("div", undefined, { class: "tile" });
-    tile.append(element("b", value), element("span", name));
+    tile.append(element("b", value, isBad ? { class: "bad" } : {}), element("span", name));
+    if (note) tile.append(element("small", note));
     return tile;
   }));
 }
 
-function table(id, heads, rows) {
-  const head = element("tr");
-  head.append(...heads.map((text) => element("th", text, { scope: "col" })));
-  const body = rows.map((cells) => {
-    const row = element("tr");
-    row.append(...cells.map((cell) => {
-      if (!(cell instanceof Node)) return element("td", cell);
-      const created = element("td");
-      created.append(cell);
-      return created;
-    }));
-    row.lastChild.colSpan = heads.length - cells.length + 1;
-    return row;
-  });
-  byId(id).replaceChildren(head, ...body);
+function certificate(seconds) {
+  if (seconds === null) return "–";
+  if (seconds <= 0) return element("span", "expired", { class: "bad" });
+  const days = Math.floor(seconds / 86400);
+  // The threshold of the alert HoldfastCertificateExpires.
+  return element("span", counted(days, "day"), days < 21 ? { class: "warning" } : {});
 }
-
-const series = (index) => `var(--series-${index % 7})`;
 
 function showNodes(cluster, all) {
   const heads = [
     "Node", "State", "Leads", "Behind", "Requests/s", "Read p99", "Write p99", "Sync p99", "Memory",
-    "Disk free", "Clients", "Certificate", "Release",
+    "Data", "Disk free", "Clients", "Certificate", "Release",
   ];
+  const hasLeader = cluster.groups.some((group) => group.leader !== null);
   table("nodes", heads, cluster.nodes.map((node, i) => {
-    const state = element("span", node.state, { class: node.state === "up" ? "good" : "bad" });
-    if (!node.up) return [node.name, state];
+    if (!node.up) return [node.name, element("span", node.state, { class: "bad" })];
+    let state = node.state;
+    if (state === "up" && cluster.verdict.level === "down") state = "up, no leader";
+    const hasReason = cluster.verdict.reasons.some((reason) => reason.startsWith(`${node.name}: `));
+    if (state === "up" && hasReason) state = "up, cut off";
+    const rate = (key) => all[i]?.[key] ?? null;
+    const limit = node.memoryBytesMax > 0 ? ` of ${size(node.memoryBytesMax)}` : "";
     return [
-      node.name, state, node.leads, node.behind, compact(all[i]?.requests ?? null),
-      milliseconds(all[i]?.read ?? null), milliseconds(all[i]?.write ?? null),
-      milliseconds(all[i]?.sync ?? null), size(node.memoryBytes), size(node.diskFreeBytes),
-      node.clients, duration(node.certificateSeconds), node.version,
+      node.name, element("span", state, { class: state === "up" ? "good" : "warning" }), node.leads,
+      hasLeader ? node.behind : "–", compact(rate("requests")), milliseconds(rate("read")),
+      milliseconds(rate("write")), milliseconds(rate("sync")), size(node.residentBytes),
+      size(node.memoryBytes) + limit, size(node.diskFreeBytes), node.clients,
+      certificate(node.certificateSeconds), node.version,
     ];
   }));
 }
@@ -198,7 +139,7 @@ function showNodes(cluster, all) {
 function showGroups(cluster) {
   const indexes = new Map(cluster.nodes.map((node, i) => [node.name, i]));
   byId("groups").replaceChildren(...cluster.groups.map((group) => {
-    const item = element("li", `${group.group} ${group.leader ?? "no leader"}`);
+    const item = element("li", `${group.group} ${group.leader ?? "no leader answers"}`);
     if (group.leader === null) item.className = "bad";
     else item.style.borderLeftColor = series(indexes.get(group.leader) ?? 6);
     return item;
@@ -219,148 +160,56 @@ function showAttempts(cluster) {
     const count = cluster.nodes.reduce((sum, node) => sum + node[key].total, 0);
     rows.push([kind, count, worst.join(", ") || "none"]);
   }
-  table("attempts", ["Kind", "Since the start", "In the last minute, by address"], rows);
+  table("attempts", ["Kind", "Since the running nodes started", "Last minute, by address"], rows);
 }
 
-// --- Charts ---
-
-function addPoints(chart, values) {
-  const lines = charts[chart];
-  const names = new Set(values.map(([name]) => name));
-  for (const name of [...lines.keys()]) if (!names.has(name)) lines.delete(name);
-  for (const [name, value] of values) {
-    if (!lines.has(name)) lines.set(name, Array(pointsKept).fill(null));
-    const points = lines.get(name);
-    points.push(value);
-    points.shift();
-  }
-  draw(chart, lines);
+function showCharts() {
+  if (latest) drawCharts(latest.cluster.nodes.map((node) => node.name), latest.at);
 }
 
-function draw(chart, lines) {
-  const namespace = "http://www.w3.org/2000/svg";
-  const make = (tag, attributes) => {
-    const created = document.createElementNS(namespace, tag);
-    for (const [name, value] of Object.entries(attributes)) created.setAttribute(name, value);
-    return created;
-  };
-  const top = Math.max(1, ...[...lines.values()].flat().map((value) => value ?? 0)) * 1.1;
-  // The first minute fills the whole width.
-  const begin = Math.min(...[...lines.values()].map((points) => points.findIndex((value) =>
-    value !== null)).filter((index) => index >= 0), pointsKept - 30);
-  const svg = make("svg", { viewBox: "0 0 300 100", preserveAspectRatio: "none" });
-  svg.setAttribute("aria-hidden", "true");
-  for (const share of [0, 0.5, 1]) {
-    const y = 99 - share * 98;
-    svg.append(make("line", { x1: 0, x2: 300, y1: y, y2: y }));
-  }
-  const legend = element("div", undefined, { class: "legend" });
-  legend.append(element("span", `up to ${compact(top)}`));
-  [...lines].forEach(([name, points], index) => {
-    // A gap in the figures is a gap in the line.
-    let part = [];
-    const parts = [part];
-    points.forEach((value, i) => {
-      const x = ((i - begin) / (pointsKept - 1 - begin)) * 300;
-      if (value !== null) part.push(`${x},${99 - (value / top) * 98}`);
-      else if (part.length > 0) parts.push(part = []);
-    });
-    for (const each of parts.filter((each) => each.length > 0)) {
-      const line = make("polyline", { points: each.join(" ") });
-      line.style.stroke = series(index);
-      svg.append(line);
-    }
-    const latest = points[points.length - 1];
-    const entry = element("span");
-    const mark = element("i");
-    mark.style.background = series(index);
-    entry.append(mark, `${name} ${compact(latest)}`);
-    legend.append(entry);
-  });
-  byId(`chart-${chart}`).replaceChildren(svg, legend);
-}
-
-// --- Sessions ---
-
-async function send(path, text) {
-  const headers = { "X-Holdfast": "dashboard", "Content-Type": "text/plain; charset=utf-8" };
-  const answer = await fetch(address(path), { method: "POST", headers, body: text });
-  if (!answer.ok) throw new Error((await answer.text()).trim() || `status ${answer.status}`);
-  return answer.json();
-}
-
-/** Counts the searches: a late answer to an earlier one must not be shown. */
-let searches = 0;
-
-async function find(subject) {
-  searches += 1;
-  const search = searches;
-  const all = byId("end-all");
-  // If this fails, no sessions of the previous subject may be left that could be ended.
-  byId("sessions").replaceChildren();
-  all.hidden = true;
-  const found = await send("sessions/list", subject);
-  if (search !== searches) return;
-  const count = found.length === 1 ? "1 session" : `${found.length} sessions`;
-  byId("found").textContent = `${count} of ${subject}`;
-  const time = (value) => (value === null ? "–" : new Date(value).toLocaleString());
-  const rows = found.map((session) => {
-    const end = element("button", "End", { class: "danger", type: "button" });
-    end.addEventListener("click", () => attempt(async () => {
-      await send("sessions/end", session.handle);
-      await find(subject);
-    }));
-    return [
-      time(session["logged-in-at"]), time(session["last-used-at"]), session.ip, session.agent,
-      session.device, end,
-    ];
-  });
-  const heads = ["Logged in", "Last used", "Address", "Agent", "Device", ""];
-  table("sessions", rows.length > 0 ? heads : [], rows);
-  all.hidden = found.length === 0;
-  all.onclick = () => confirm(`End all sessions of ${subject}?`) && attempt(async () => {
-    await send("sessions/end-all", subject);
-    await find(subject);
-  });
-}
-
-async function attempt(action) {
-  try {
-    await action();
-  } catch (error) {
-    byId("found").textContent =
-      `No confirmation: ${error.message}. Find the subject again to see what is left.`;
-  }
-}
-
-byId("find").addEventListener("submit", (event) => {
-  event.preventDefault();
-  const subject = byId("subject").value;
-  // Puts the subject into the page's address, so that the page can be shared.
-  history.replaceState(null, "", `#${encodeURIComponent(subject)}`);
-  attempt(() => find(subject));
-});
-
-if (location.hash.length > 1) {
-  attempt(() => {
-    byId("subject").value = decodeURIComponent(location.hash.slice(1));
-    return find(byId("subject").value);
-  });
+function show({ cluster, at }) {
+  const all = cluster.nodes.map((node) => ratesAt(node.name, at));
+  if (cluster.sessions !== null) lastCount = { sessions: cluster.sessions, at };
+  document.body.classList.remove("stale");
+  showHealth(cluster, all);
+  showTiles(cluster, all);
+  showCharts();
+  showNodes(cluster, all);
+  showGroups(cluster);
+  showAttempts(cluster);
 }
 
 // --- Every two seconds ---
 
-async function refresh() {
-  try {
-    const answer = await fetch(address("cluster"), { signal: AbortSignal.timeout(5000) });
-    if (!answer.ok) throw new Error((await answer.text()).trim() || `status ${answer.status}`);
-    show(await answer.json());
-  } catch (error) {
-    const health = byId("health");
-    health.className = "bad";
-    health.textContent = `The dashboard cannot be updated: ${error.message}`;
+async function update() {
+  if (!viewer) {
+    viewer = await ask("dashboard/viewer");
+    showViewer();
   }
+  const hasGap = !latest || Date.now() - latest.at > gapMax;
+  // Without the history the charts only start empty.
+  const [cluster, history] = await Promise.all([
+    ask("cluster"), hasGap ? ask("dashboard/history").catch(() => []) : [],
+  ]);
+  const at = Date.now();
+  for (const node of cluster.nodes.filter((node) => node.up)) {
+    addHistory(node, history.find((each) => each.name === node.name)?.samples ?? [], at);
+    addSample(node.name, node, at);
+  }
+  latest = { cluster, at };
+  show(latest);
+  const isDue = at - listsUpdatedAt >= listInterval || events?.complete === false;
+  // A page that nobody sees need not make the node read events.
+  if (!isDue || (document.hidden && listsUpdatedAt > 0)) return;
+  listsUpdatedAt = at;
+  refreshPolicies();
+  if (viewer.isOperator) refreshEvents(cluster.sessions !== null);
+}
+
+async function refresh() {
+  await update().catch(showNoContact);
   setTimeout(refresh, interval);
 }
 
+addEventListener("resize", showCharts);
 refresh();

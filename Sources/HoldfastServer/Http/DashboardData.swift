@@ -1,0 +1,54 @@
+// Collects what the dashboard needs when it opens: who looks at it, and the last minutes.
+
+import Bytes
+import ClusterConfig
+import Commands
+import Links
+import NIOConcurrencyHelpers
+import RaftCore
+import SessionMachine
+
+extension NodeContext {
+    /// The members of the cluster or, until they are known, the nodes of the configuration.
+    var knownNodes: [NodeConfiguration] {
+        let known = members.members
+        return known.isEmpty ? configuration.nodes : known
+    }
+
+    /// Describes this node, the other dashboards, and the rights of `user`, who is `nil` if the
+    /// cluster has no users.
+    func viewerJSON(_ user: String?) -> JSON {
+        let isOperator = user.map { users.user(named: Array($0.utf8))?.role.allows(.admin) == true }
+        // Only the configuration has HTTP ports.
+        let others = configuration.nodes.compactMap { node -> JSON? in
+            guard node.id != id, let port = node.httpPort else { return nil }
+            return ["name": .text(node.name), "host": .text(node.host), "port": .number(port)]
+        }
+        return [
+            "node": .text(localNode.name), "isOperator": .flag(isOperator ?? true),
+            "others": .list(others),
+        ]
+    }
+
+    /// Returns the history of each node.
+    func historyJSON() async -> JSON {
+        await withTaskGroup(of: JSON.self) { tasks in
+            for node in knownNodes {
+                tasks.addTask {
+                    let samples = await self.fetchHistory(of: node).reports(of: node)
+                    return [
+                        "name": .text(node.name), "samples": .list(samples.map(\.countersJSON)),
+                    ]
+                }
+            }
+            var all: [JSON] = []
+            for await history in tasks { all.append(history) }
+            return .list(all)
+        }
+    }
+
+    private func fetchHistory(of node: NodeConfiguration) async -> NodeHistory {
+        guard node.id != id else { return history.withLockedValue { $0 } }
+        return await NodeHistory.fetch(node, using: encryption, timeout: Limits.probeTimeout)
+    }
+}

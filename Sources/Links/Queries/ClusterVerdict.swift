@@ -1,0 +1,147 @@
+// Derives from the nodes' reports whether the cluster serves, and how many more nodes it can lose.
+// Also derives the figures that are known only while groups have leaders.
+
+/// The state of a cluster in one line, for the dashboard and `holdfast top`.
+package struct ClusterVerdict: Sendable {
+    package enum Level: String, Sendable {
+        /// All requests are served, and no node needs attention.
+        case ok
+        /// All requests are served, but a node needs attention.
+        case warning
+        /// Some requests fail, or may fail.
+        case partial
+        /// No request is served, as far as the nodes that answer know.
+        case down
+    }
+
+    package let level: Level
+    package let text: String
+    /// What is wrong, by node.
+    package let reasons: [String]
+
+    package init(_ status: ClusterStatus) {
+        let groups = (0..<status.groupCount).map { GroupHealth($0, status) }
+        let members = status.nodes.filter { node in groups.contains { $0.mayInclude(node) } }
+        reasons = members.compactMap { Self.problem(of: $0, groups) }
+        (level, text) = Self.judge(groups, isFlawless: reasons.isEmpty)
+    }
+
+    private static func judge(_ groups: [GroupHealth], isFlawless: Bool) -> (Level, String) {
+        let stopped = groups.filter { !$0.isServing }
+        let hasMajority = stopped.allSatisfy(\.hasMajority)
+        if stopped.count == groups.count {
+            let reason = hasMajority ? "a majority is up, but has no leader" : "no majority"
+            return (.down, "Not serving: \(reason)")
+        }
+        if !stopped.isEmpty {
+            let verb = stopped.count == 1 ? "has" : "have"
+            let lack = hasMajority ? "no leader" : "no majority"
+            let share = "\(stopped.count) of \(groups.count) shard groups"
+            return (.partial, "Partly serving: \(share) \(verb) \(lack)")
+        }
+        // Nodes notice the loss of a leader or a majority only after a timeout. Or they work, and
+        // just this question has not reached them in time.
+        guard groups.allSatisfy(\.hasMajority) else {
+            return (.partial, "Uncertain: all shard groups have leaders, but no majority answers")
+        }
+        if groups.contains(where: \.refusesData) {
+            return (.partial, "Partly serving: a leader is out of space, and refuses logins")
+        }
+        let spare = groups.map(\.spareVoters).min() ?? 0
+        let more = isFlawless ? "" : "more "
+        let margin =
+            switch spare {
+            case ...0: "one \(more)failure stops it"
+            case 1: "it survives one \(more)failure"
+            default: "it survives \(spare) \(more)failures"
+            }
+        return (isFlawless ? .ok : .warning, "Serving; \(margin)")
+    }
+
+    private static func problem(of node: NodeReport, _ groups: [GroupHealth]) -> String? {
+        guard node.condition == "up" else { return "\(node.name): \(node.condition)" }
+        let lost = groups.count { $0.isServing && $0.mayInclude(node) && !$0.knowsLeader(node) }
+        return lost == 0 ? nil : "\(node.name): has no contact with the leader of \(lost) groups"
+    }
+}
+
+/// What the reports show of one group.
+private struct GroupHealth {
+    private let number: Int
+    private let nodes: [NodeReport]
+    private let leader: NodeReport?
+    /// The group as its leader sees it or, without one, the node with the newest log.
+    private let view: NodeReport.Group?
+
+    init(_ number: Int, _ status: ClusterStatus) {
+        self.number = number
+        nodes = status.nodes.filter { $0.problem == nil && number < $0.groups.count }
+        leader = status.leader(of: number)
+        view =
+            leader?.groups[number]
+            ?? nodes.map { $0.groups[number] }.filter { !$0.members.isEmpty }
+            .max { ($0.lastTerm, $0.last) < ($1.lastTerm, $1.last) }
+    }
+
+    /// Whether the node is a member, or the members are unknown.
+    func mayInclude(_ node: NodeReport) -> Bool { view?.members.contains(node.id) ?? true }
+
+    func knowsLeader(_ node: NodeReport) -> Bool {
+        number < node.groups.count && node.groups[number].leader != 0
+    }
+
+    /// Whether a majority of the voters answers.
+    var hasMajority: Bool { spare(among: nodes) >= 0 }
+
+    /// Whether the group has a leader. One that is too busy to answer counts if a voter follows it.
+    var isServing: Bool {
+        leader != nil || working.contains { node in voterSets.contains { $0.contains(node.id) } }
+    }
+
+    /// How many more voters may fail.
+    var spareVoters: Int { spare(among: working) }
+
+    /// The nodes that know the leader, and can vote and store entries.
+    private var working: [NodeReport] {
+        nodes.filter { node in
+            knowsLeader(node) && node.repairing == 0 && node.disk != .stalled && node.disk != .full
+        }
+    }
+
+    private var voterSets: [[UInt64]] {
+        guard let view else { return [] }
+        // An older release does not report which of its members vote.
+        return view.voterSets.isEmpty ? [view.members] : view.voterSets
+    }
+
+    var refusesData: Bool {
+        leader.map { $0.isMemoryFull || [.low, .full].contains($0.disk) } ?? false
+    }
+
+    /// Returns by how many voters `candidates` exceed a majority; negative if they are too few.
+    private func spare(among candidates: [NodeReport]) -> Int {
+        let margins = voterSets.map { voters in
+            candidates.count { voters.contains($0.id) } - (voters.count / 2 + 1)
+        }
+        return margins.min() ?? -1
+    }
+}
+
+extension ClusterStatus {
+    /// Whether any group has a leader. If none has, the lag of the nodes is unknown.
+    package var hasAnyLeader: Bool { (0..<groupCount).contains { leader(of: $0) != nil } }
+
+    /// The sessions of the cluster; `nil` if a group has no leader. A follower's count is no
+    /// substitute: after a restart it has applied nothing until a leader reports the commit index.
+    package var sessions: Int? {
+        guard (0..<groupCount).allSatisfy({ leader(of: $0) != nil }) else { return nil }
+        return nodes.reduce(0) { $0 &+ (sessions(ledBy: $1) ?? 0) }
+    }
+
+    /// Returns the sessions of the groups that `node` leads; `nil` if it leads none. A deposed
+    /// leader that has not noticed it yet leads nothing.
+    package func sessions(ledBy node: NodeReport) -> Int? {
+        let led = (0..<min(groupCount, node.groups.count)).filter { leader(of: $0)?.id == node.id }
+        return led.isEmpty ? nil : led.reduce(0) { $0 &+ node.groups[$1].sessions }
+    }
+}

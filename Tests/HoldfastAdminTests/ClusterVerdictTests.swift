@@ -1,0 +1,116 @@
+// Tests the verdict on a cluster and its count of sessions, from the INFO replies of its nodes.
+
+import ClusterConfig
+import Links
+import RaftCore
+import Testing
+
+@Suite("The verdict on a cluster")
+struct ClusterVerdictTests {
+    /// Returns the status of a cluster with two groups. Each node is `down`, or has the leader that
+    /// it knows in each group, and then further lines of INFO: `1 2 disk:low`.
+    private func status(_ nodes: [String], members: String = "members=1/2/3") -> ClusterStatus {
+        let reports = nodes.enumerated().map { index, text in
+            let id = index + 1
+            let words = text.split(separator: " ").map(String.init)
+            let groups = words.prefix(2).enumerated().map { group, leader in
+                let role = leader == "\(id)" ? "leader" : "follower"
+                return
+                    "group\(group):role=\(role),term=\(id),leader=\(leader),sessions=25,\(members)"
+            }
+            let lines = text == "down" ? [] : groups + words.dropFirst(2)
+            var report = NodeReport(of: address(id), InfoReply(lines.joined(separator: "\r\n")))
+            if text == "down" { report.problem = "not reachable" }
+            return report
+        }
+        return ClusterStatus(nodes: reports, groupCount: 2)
+    }
+
+    private func address(_ id: Int) -> NodeConfiguration {
+        NodeConfiguration(
+            name: "n\(id)",
+            id: NodeID(UInt64(id)),
+            host: "h",
+            clusterPort: 1,
+            standalonePort: 2,
+            peerPort: 3
+        )
+    }
+
+    private func line(_ status: ClusterStatus) -> String {
+        let verdict = ClusterVerdict(status)
+        return "\(verdict.level): \(verdict.text)"
+    }
+
+    @Test("says whether three nodes serve, and what they survive")
+    func threeNodes() {
+        let last = "warning: Serving; one more failure stops it"
+        let cases: [([String], String)] = [
+            (["1 2", "1 2", "1 2"], "ok: Serving; it survives one failure"),
+            (["1 2", "1 2", "down"], last),
+            (["1 2", "1 2", "0 0"], last),
+            (["1 2", "1 2", "1 2 groups_repairing:1"], last),
+            (["1 2", "1 2", "1 2 disk:full"], last),
+            (["1 2", "1 2", "1 2 disk:low"], "warning: Serving; it survives one more failure"),
+            // A leader that does not answer the question, but its followers.
+            (["1 3", "1 3", "down"], last),
+            // A fourth node that was removed.
+            (["1 2", "1 2", "1 2", "down"], "ok: Serving; it survives one failure"),
+            (["1 0", "1 0", "down"], "partial: Partly serving: 1 of 2 shard groups has no leader"),
+            (
+                ["1 2 disk:low", "1 2", "1 2"],
+                "partial: Partly serving: a leader is out of space, and refuses logins"
+            ),
+            (["0 0", "0 0", "down"], "down: Not serving: a majority is up, but has no leader"),
+            (["0 0", "down", "down"], "down: Not serving: no majority"),
+            // The others have just crashed, or are too busy to answer.
+            (
+                ["1 2", "down", "down"],
+                "partial: Uncertain: all shard groups have leaders, but no majority answers"
+            ),
+            (["down", "down", "down"], "down: Not serving: no majority"),
+        ]
+        for (nodes, expected) in cases { #expect(line(status(nodes)) == expected, "\(nodes)") }
+        #expect(ClusterVerdict(status(["1 2", "1 2", "down"])).reasons == ["n3: not reachable"])
+    }
+
+    @Test("counts only voters, and both majorities during a change of members")
+    func voters() {
+        let nodes = ["1 2", "1 2", "down", "1 2", "1 2"]
+        for (voters, margin) in [
+            ("1/2/3/4/5", "it survives one more failure"), ("1/2/3", "one more failure stops it"),
+            ("1/2/4+1/2/3", "one more failure stops it"),
+        ] {
+            let status = status(nodes, members: "members=1/2/3/4/5,voters=\(voters)")
+            #expect(line(status) == "warning: Serving; \(margin)")
+        }
+        #expect(line(status(["1 1"], members: "members=1")) == "ok: Serving; one failure stops it")
+    }
+
+    @Test("counts each session once, and gives no count while a group has no leader")
+    func sessions() {
+        #expect(status(["1 2", "1 2", "down"]).sessions == 50)
+        // Node 1 was deposed, and has not noticed it yet.
+        #expect(status(["1 1", "2 3", "2 3"]).sessions == 50)
+        #expect(status(["1 0", "1 0", "down"]).sessions == nil)
+        #expect(status(["0 0", "down", "down"]).sessions == nil)
+    }
+
+    @Test("a node's history is bounded, and is parsed from INFO as it was recorded")
+    func history() {
+        var history = NodeHistory()
+        var report = NodeReport()
+        for number in 1...200 {
+            report.uptimeMilliseconds = UInt64(number)
+            report.reads.add(microseconds: UInt64(number))
+            report.errors = ["OOM": UInt64(number)]
+            report.denials.total = number
+            history.record(report)
+        }
+        let read = NodeHistory(InfoReply(history.lines.joined(separator: "\r\n")))
+            .reports(of: address(1))
+        #expect(history.lines.count == NodeHistory.samplesMax && read.count == history.lines.count)
+        #expect(read.last?.uptimeMilliseconds == 200 && read.last?.denials.total == 200)
+        #expect(read.last?.reads == report.reads && read.last?.errors == report.errors)
+    }
+}
