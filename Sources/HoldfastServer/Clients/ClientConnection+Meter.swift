@@ -17,6 +17,8 @@ extension ClientConnection {
         if request.access == .anyone, request.operation.announcesNode { claimsToBeNode = true }
         // A wrong password always counts, whatever the client calls itself.
         if isFromNode || request.operation.isClusterLogin, error != "WRONGPASS" { return }
+        // The health checks and the dashboard of this node read the policies.
+        if channel == nil, request.access == .monitor { return }
         let microseconds = MonotonicClock.now().microseconds(since: request.arrival)
         reactor.meter.recordReply(
             request.command,

@@ -67,6 +67,15 @@ final class LocalClient: Sendable {
         return try (result ?? .failure(LocalCall.stopping)).get()
     }
 
+    /// Runs `body` on the reactor that owns a group, unless the node is stopping.
+    func withGroup(_ number: Int, _ body: @escaping @Sendable (LocalGroup) -> Void) {
+        let reactor = reactors[number % reactors.count]
+        isOpen.withLockedValue { isOpen in
+            guard isOpen else { return }
+            reactor.loop.execute { body(reactor.localGroup(GroupID(UInt16(number)))) }
+        }
+    }
+
     /// Refuses further calls. Call this before the reactors stop.
     func close() { isOpen.withLockedValue { $0 = false } }
 }

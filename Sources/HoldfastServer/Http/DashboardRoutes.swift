@@ -3,6 +3,8 @@
 //     path                             required access, if the cluster has users
 //     /dashboard.js, /dashboard.css    none
 //     /, /status, /cluster, /metrics   monitor; during startup anybody gets a minimal /metrics
+//     /dashboard/events                admin: events name subjects and addresses
+//     /dashboard/...                   monitor
 //     /sessions/...                    admin
 
 import Bytes
@@ -19,7 +21,8 @@ struct DashboardRoutes {
 
     func reply(to request: HttpRequest) async -> HttpReply {
         switch request.path {
-        case "/metrics", "/status", "/cluster", "/", "/dashboard.js", "/dashboard.css":
+        case "/metrics", "/status", "/cluster", "/", "/dashboard.js", "/dashboard.css",
+            "/dashboard/viewer", "/dashboard/history", "/dashboard/policies", "/dashboard/events":
             if let refusal = request.refusal(unless: ["GET", "HEAD"]) { return refusal }
             return await serveMonitoring(request)
         case "/sessions/list", "/sessions/end", "/sessions/end-all":
@@ -42,14 +45,22 @@ struct DashboardRoutes {
                 : HttpReply(.serviceUnavailable, "starting: the node reads its data\n")
         }
         let node = observed.context
-        if case .refused(let reply) = await HttpLogin(node).check(request, .monitor) {
-            return reply
+        let access: Access = request.path == "/dashboard/events" ? .admin : .monitor
+        let user: String?
+        switch await HttpLogin(node).check(request, access) {
+        case .refused(let reply): return reply
+        case .accepted(let name): user = name
         }
         switch request.path {
         case "/metrics": return HttpReply(Metrics(of: node, server).text, type: Metrics.type)
         case "/status": return json(node.report().json)
         case "/cluster": return json(await observed.cluster.value().json)
         case "/": return Dashboard.page
+        case "/dashboard/viewer": return json(node.viewerJSON(user))
+        case "/dashboard/history": return json(await node.historyJSON())
+        case "/dashboard/events": return json(await observed.events.json())
+        case "/dashboard/policies":
+            return await run(["HOLDFAST", "POLICY", "LIST"], at: observed, isWrite: false)
         default: return Self.notFound
         }
     }
@@ -85,7 +96,13 @@ struct DashboardRoutes {
         case "/sessions/end-all": arguments = ["SESSION", "REVOKEALL", text] + auditArguments
         default: return Self.notFound
         }
-        let isWrite = request.path != "/sessions/list"
+        return await run(arguments, at: observed, isWrite: request.path != "/sessions/list")
+    }
+
+    /// Runs a command, and returns its reply as JSON.
+    private func run(_ arguments: [String], at observed: ObservedNode, isWrite: Bool) async
+        -> HttpReply
+    {
         let timeout = isWrite ? Limits.revokeTimeout : Limits.probeTimeout
         do {
             let reply = try await observed.client.send(arguments, within: timeout)

@@ -8,6 +8,7 @@ import RaftCore
 final class ObservedNode: Sendable {
     let context: NodeContext
     let client: LocalClient
+    let events: RecentEvents
     /// The reports of all nodes.
     let cluster: Cached<ClusterStatus>
     /// Why this node could not serve clients now; `nil` if it could.
@@ -18,10 +19,10 @@ final class ObservedNode: Sendable {
     init(_ context: NodeContext, _ client: LocalClient) {
         self.context = context
         self.client = client
+        events = RecentEvents(client, groupCount: context.configuration.groupCount)
         let cluster = Cached {
             var known = KnownCluster(context.configuration, context.encryption)
-            let members = context.members.members
-            if !members.isEmpty { known.nodes = members }
+            known.nodes = context.knownNodes
             return await ClusterStatus.fetch(
                 known,
                 localReport: context.report(),

@@ -8,7 +8,6 @@ import Bytes
 import Commands
 import NIOCore
 import NIOPosix
-import RaftCore
 import Replica
 import SessionMachine
 
@@ -34,15 +33,15 @@ struct EventLists: Sendable {
 }
 
 actor RecentEvents {
-    private let reactors: [Reactor]
+    private let client: LocalClient
     /// By group: the last event that was read; `nil` before the first.
     private var positions: [EventID?]
     private var lists = EventLists()
     /// The group to read next. It is kept between requests, so that no busy group starves another.
     private var nextGroup = 0
 
-    init(_ reactors: [Reactor], groupCount: Int) {
-        self.reactors = reactors
+    init(_ client: LocalClient, groupCount: Int) {
+        self.client = client
         positions = Array(repeating: nil, count: groupCount)
     }
 
@@ -75,13 +74,12 @@ actor RecentEvents {
 
     /// Returns the next events of a group; `nil` if its reactor does not answer in time.
     private func read(_ group: Int, after position: EventID?) async -> [SessionEvent]? {
-        let reactor = reactors[group % reactors.count]
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let result = loop.makePromise(of: [SessionEvent]?.self)
         let timeout = loop.scheduleTask(in: TimeAmount(Limits.probeTimeout)) { result.succeed(nil) }
         defer { timeout.cancel() }
-        reactor.loop.execute {
-            reactor.localGroup(GroupID(UInt16(group))).replica.withMachine { machine in
+        client.withGroup(group) { local in
+            local.replica.withMachine { machine in
                 let limit = Limits.recentEventsPerRead
                 var events = machine.events(
                     after: position,

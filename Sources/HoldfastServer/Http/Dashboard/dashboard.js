@@ -79,9 +79,9 @@ function showViewer() {
 // --- Figures ---
 
 function showTiles(cluster, all) {
-  const answering = cluster.nodes.filter((node) => node.up).length;
-  const part = answering < cluster.nodes.length
-    ? `at ${answering} of ${cluster.nodes.length} nodes` : "";
+  const members = cluster.nodes.filter((node) => node.member !== false);
+  const answering = members.filter((node) => node.up).length;
+  const part = answering < members.length ? `at ${answering} of ${members.length} nodes` : "";
   // A node that is cut off sees no events, although they may happen.
   const events = (key) => compact(cluster.verdict?.level === "down" ? null : median(all, key));
   const share = failedShare(all);
@@ -119,6 +119,7 @@ function showNodes(cluster, all) {
   ];
   const hasLeader = cluster.groups.some((group) => group.leader !== null);
   table("nodes", heads, cluster.nodes.map((node, i) => {
+    if (node.member === false) return [node.name, node.state];
     if (!node.up) return [node.name, element("span", node.state, { class: "bad" })];
     let state = node.state;
     if (state === "up" && cluster.verdict.level === "down") state = "up, no leader";
