@@ -224,6 +224,13 @@ extension ClusterConfiguration {
         _ root: inout YAMLMapping,
         _ atRest: AtRest
     ) throws(ConfigurationError) -> Transport? {
+        // `transport: {}` means TLS and no section means none, so null could mean either.
+        guard !root.isNull("transport") else {
+            throw root.error(
+                "transport",
+                "has no value: write 'transport: {peers: tls}', or remove it for no encryption"
+            )
+        }
         guard var section = try root.mapping("transport") else { return nil }
         var transport = Transport()
         transport.peers = try mode("peers", &section) ?? .tls
@@ -232,6 +239,7 @@ extension ClusterConfiguration {
         transport.keys = keys.map { .file(path($0, relativeTo: section.file)) }
         let certificate = try section.text("certificate")
         let privateKey = try section.text("private-key")
+        transport.names = try certificateNames(&section)
         try section.finish()
         switch (certificate, privateKey) {
         case (let certificate?, let key?):
@@ -243,6 +251,12 @@ extension ClusterConfiguration {
         case (_?, nil): throw section.error("certificate", "needs 'transport.private-key'")
         case (nil, _?): throw section.error("private-key", "needs 'transport.certificate'")
         }
+        guard transport.files == nil || transport.names.isEmpty else {
+            throw section.error(
+                "names",
+                "cannot be combined with 'transport.certificate': put the names in that certificate"
+            )
+        }
         let isPlain = transport.peers == .plain && transport.clients == .plain
         guard isPlain || transport.keys != nil || atRest.source != nil else {
             throw root.error(
@@ -252,6 +266,24 @@ extension ClusterConfiguration {
             )
         }
         return transport
+    }
+
+    private static func certificateNames(
+        _ section: inout YAMLMapping
+    ) throws(ConfigurationError) -> [String] {
+        let texts = try section.texts("names", example: "[lb.example.com]", canBeEmpty: true) ?? []
+        guard texts.count <= Transport.namesMax else {
+            throw section.error("names", "must have at most \(Transport.namesMax) items")
+        }
+        var names: [String] = []
+        for text in texts {
+            do {
+                names.append(try HostName.parseForCertificate(text))
+            } catch {
+                throw section.error("names", error.problem)
+            }
+        }
+        return names
     }
 
     private static func gateway(_ root: inout YAMLMapping) throws(ConfigurationError) -> Gateway {
@@ -310,8 +342,11 @@ extension ClusterConfiguration {
 
     /// Resolves a relative path against the directory of the configuration file.
     private static func path(_ path: String, relativeTo file: String) -> String {
-        guard !path.hasPrefix("/"), let slash = file.lastIndex(of: "/") else { return path }
-        return file[...slash] + path
+        let slash = UInt8(ascii: "/")
+        guard path.utf8.first != slash, let end = file.utf8.lastIndex(of: slash) else {
+            return path
+        }
+        return String(decoding: file.utf8[...end], as: UTF8.self) + path
     }
 
     private static let encryptionHint =

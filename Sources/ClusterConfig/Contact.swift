@@ -36,16 +36,17 @@ extension NodeConfiguration {
         guard bytes.count <= RaftCore.Limits.contactBytesMax,
             let text = String(validating: bytes, as: UTF8.self)
         else { return nil }
-        let fields = text.split(separator: " ", omittingEmptySubsequences: false)
+        let fields = text.utf8.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
         guard fields.count == 5, fields.allSatisfy({ !$0.isEmpty }),
             !text.unicodeScalars.contains(where: { $0.value < 0x20 || $0.value == 0x7f })
         else { return nil }
         let ports = fields[2...].compactMap { Int($0) }
         guard ports.count == 3, ports.allSatisfy((1...65_535).contains) else { return nil }
         self.init(
-            name: String(fields[0]),
+            name: fields[0],
             id: id,
-            host: String(fields[1]),
+            host: fields[1],
             clusterPort: ports[0],
             standalonePort: ports[1],
             peerPort: ports[2],

@@ -13,16 +13,46 @@ package enum HostName {
             if isIPv6(inner) { return inner }
         }
         guard !isIPv6(text) else { return text }
-        guard !text.contains("/") else {
+        guard !text.utf8.contains(UInt8(ascii: "/")) else {
             throw Invalid(problem: "must be only a name or an address, not '\(text)'")
         }
-        guard !text.contains(":") else {
+        guard !text.utf8.contains(UInt8(ascii: ":")) else {
             throw Invalid(
                 problem:
                     "must not include a port, unlike '\(text)': the ports have their own settings"
             )
         }
         return text
+    }
+
+    /// Returns the address or name in `text`, as a certificate contains it. A name may begin with
+    /// `*.`.
+    static func parseForCertificate(_ text: String) throws(Invalid) -> String {
+        let host = try parse(text)
+        let isVisible = host.utf8.allSatisfy { (0x21...0x7e).contains($0) }
+        if isVisible, isAddress(host), !isWildcard(host) { return host }
+        let name = (host.hasSuffix(".") ? String(host.dropLast()) : host).lowercased()
+        var labels = name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+        if labels.count > 2, labels[0].elementsEqual("*".utf8) { labels.removeFirst() }
+        let digits = "0123456789".utf8
+        let allowed = Set("abcdefghijklmnopqrstuvwxyz-_".utf8).union(digits)
+        guard isVisible, name.utf8.count <= 253,
+            labels.allSatisfy({ (1...63).contains($0.count) && $0.allSatisfy(allowed.contains) }),
+            // A name that ends in a number is a mistyped address.
+            labels.last?.allSatisfy({ digits.contains($0) }) == false
+        else {
+            throw Invalid(
+                problem: "must be host names in ASCII or addresses, such as lb.example.com, "
+                    + "*.example.com or 10.0.0.5, not '\(text)'"
+            )
+        }
+        guard !name.hasSuffix(Transport.internalSuffix) else {
+            throw Invalid(
+                problem: "must not include '\(text)': nodes identify each other by names that end "
+                    + "in '\(Transport.internalSuffix)'"
+            )
+        }
+        return name
     }
 
     /// Returns whether the host is an address and not a name.

@@ -19,6 +19,11 @@ package struct Transport: Hashable, Sendable {
         package var privateKey: String
     }
 
+    /// The end of the names by which nodes identify each other in their certificates.
+    package static let internalSuffix = ".holdfast.internal"
+    /// Maximum number of `names`: the certificate is sent in every handshake.
+    static let namesMax = 64
+
     /// The mode of connections between nodes.
     package var peers = Mode.tls
     /// The mode of the client ports. `nil` means `both` if the node can be reached only from its
@@ -28,6 +33,8 @@ package struct Transport: Hashable, Sendable {
     package var keys: KeySource?
     /// The certificate for clients; `nil` for one that the node creates.
     package var files: Files?
+    /// Further names and addresses in the certificates that the nodes create, such as a balancer's.
+    package var names: [String] = []
 
     package init() {}
 

@@ -1,6 +1,6 @@
 // Reads typed values from one mapping of a YAML file. Each method checks the value and reports an
 // invalid one with its line. `finish` rejects keys that were not read, so that a misspelled setting
-// is not silently ignored.
+// is not silently ignored. A key whose value is null counts as absent.
 
 import Yams
 
@@ -35,7 +35,7 @@ struct YAMLMapping {
                     problem: "a key must be a string"
                 )
             }
-            values[name] = value
+            if !value.isNull { values[name] = value }
             keys.append((name, key.mark?.line))
         }
         self.values = values
@@ -44,13 +44,16 @@ struct YAMLMapping {
 
     /// Returns an error that names `key` and the line of its value.
     func error(_ key: String, _ problem: String) -> ConfigurationError {
-        let line = values[key]?.mark?.line ?? line
+        let line = values[key]?.mark?.line ?? keys.first { $0.name == key }?.line ?? line
         return ConfigurationError(file: file, line: line, problem: "'\(fullPath(key))' \(problem)")
     }
 
     private func fullPath(_ key: String) -> String { path.isEmpty ? key : "\(path).\(key)" }
 
     // MARK: Values
+
+    /// Returns whether the key is there, with null as its value.
+    func isNull(_ key: String) -> Bool { values[key] == nil && keys.contains { $0.name == key } }
 
     /// Reads a string; `nil` if the key is absent.
     mutating func text(_ key: String) throws(ConfigurationError) -> String? {
@@ -72,6 +75,12 @@ struct YAMLMapping {
         consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
         if canBeEmpty, node.sequence?.isEmpty == true { return [] }
+        guard node.sequence?.contains(where: \.isNull) != true else {
+            throw error(
+                key,
+                "has an item without a value: remove it, or put 'null' or '~' in quotes"
+            )
+        }
         let texts = node.sequence?.compactMap(\.scalar?.string) ?? []
         guard let first = texts.first, !first.isEmpty, texts.count == node.sequence?.count else {
             throw error(key, "must be a list of strings, such as '\(example)'")
@@ -87,6 +96,7 @@ struct YAMLMapping {
     /// Returns the error for a required key that is absent. If an unread key is similar, the error
     /// reports that as a misspelling.
     func missing(_ key: String, _ problem: String = "is missing") -> ConfigurationError {
+        if isNull(key) { return error(key, "needs a value") }
         let unread = keys.filter { !consumedKeys.contains($0.name) }
         guard let nearest = Spelling.nearest(to: key, among: unread.map(\.name)) else {
             return error(key, problem)
@@ -259,4 +269,9 @@ struct YAMLMapping {
             )
         }
     }
+}
+
+extension Node {
+    /// Whether the node is `null`, `~` or empty, and not in quotes; or has the tag `!!null`.
+    fileprivate var isNull: Bool { scalar != nil && tag == Tag(.null) }
 }

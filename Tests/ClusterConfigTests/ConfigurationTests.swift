@@ -69,6 +69,66 @@ struct ConfigurationTests {
         #expect(problem("id", "Path=/\\r\\nX: y") != "none")
     }
 
+    @Test(
+        "null is no text",
+        arguments: ["null", "Null", "NULL", "~", "", "!!null ''", "!!null x", "&anchor ~"]
+    )
+    func null(word: String) throws {
+        let unset = good + "\n    data: \(word)\n    listen: \(word)\ndisk: \(word)\n"
+        let gateway = "gateway:\n  cookie: \(word)\n  trusted-proxies: \(word)"
+        #expect(
+            try ClusterConfiguration(yaml: unset + gateway, file: "c.yaml")
+                == ClusterConfiguration(yaml: good, file: "c.yaml")
+        )
+        for (old, new, problem) in [
+            ("name: n2", "name: \(word)", "c.yaml:13: 'nodes[0].name' needs a value"),
+            ("keys-file: keys", "keys-file: \(word)", "names no keys"),
+            ("keys-file: keys", "keys-command:\n  - cat\n  - \(word)", "an item without a value"),
+            ("groups: 8", "transport: \(word)", "c.yaml:2: 'transport' has no value"),
+            ("groups: 8", "grups: \(word)", "did you mean 'groups'"),
+        ] {
+            #expect(errorText(old, new)?.contains(problem) == true, "\(new)")
+        }
+    }
+
+    @Test("null in quotes is text", arguments: ["'null'", "\"null\"", "!!str null"])
+    func quotedNull(word: String) throws {
+        let yaml = good + "\ngateway: {cookie: \(word) }"
+        #expect(try ClusterConfiguration(yaml: yaml, file: "c.yaml").gateway.cookie == "null")
+    }
+
+    @Test("'transport.names' are names and addresses that a certificate can contain")
+    func certificateNames() throws {
+        let names = "[LB.example.com., '*.a.test', holdfast.internal, 10.0.0.5, '[::2]']"
+        let yaml = good + "\ntransport: {names: \(names)}"
+        #expect(
+            try ClusterConfiguration(yaml: yaml, file: "c.yaml").transport?.names
+                == ["lb.example.com", "*.a.test", "holdfast.internal", "10.0.0.5", "::2"]
+        )
+        for name in [
+            "lb:7401", "https://lb", "a b", "a..b", "*", "*.com", "a.*.com", "10.0.0.256",
+            "0.0.0.0",
+            "b\u{fc}ro", "\u{212a}", ".", "node-2.x.Holdfast.internal.", "10.0.0.0/8",
+        ] {
+            let text = errorText("groups: 8", "transport: {names: ['\(name)']}")
+            #expect(text?.hasPrefix("c.yaml:2: 'transport.names' must") == true, "\(name)")
+        }
+        let both = "transport: {names: [lb], certificate: a, private-key: b}"
+        #expect(errorText("groups: 8", both)?.contains("cannot be combined") == true)
+    }
+
+    @Test("paths and contacts are split at bytes, also beside characters that combine")
+    func combiningCharacters() throws {
+        let yaml = good.replacing("keys-file: keys", with: "keys-file: /\u{301}keys")
+            .replacing("name: n1", with: "name: n\u{600}")
+        let configuration = try ClusterConfiguration(yaml: yaml, file: "etc/c.yaml")
+        #expect(configuration.atRest.source == .file("/\u{301}keys"))
+        let relative = try ClusterConfiguration(yaml: good, file: "etc/\u{301}c.yaml")
+        #expect(relative.atRest.source == .file("etc/keys"))
+        let node = configuration.nodes[0]
+        #expect(NodeConfiguration(node.id, contact: node.contact.utf8) == node)
+    }
+
     @Test("docs/CONFIGURATION.md has every setting, with its default")
     func documented() throws {
         let root = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized
