@@ -33,6 +33,9 @@ enum Limits {
     static let runningMax = 128
     /// Maximum unparsed bytes that a connection reads ahead while it waits to be served.
     static let readAheadMax = 4 * 1024
+    /// Maximum bytes of an incomplete request, and of unsent replies, before a client has logged
+    /// in. Redis allows as much for one argument; a login needs far less.
+    static let beforeLoginBytesMax = 16 * 1024
     /// Maximum password checks that are running or queued on the node.
     static let passwordChecksMax = 16
     /// Replaces `passwordChecksMax` if the user does not exist or is disabled, so that such logins
@@ -62,6 +65,11 @@ enum Limits {
     /// Maximum unsent bytes on a peer's socket: two full windows of appends. Beyond this, messages
     /// are dropped until the peer catches up.
     static let peerOutstandingBytesMax = 16 * 1024 * 1024
+    /// Maximum bytes that a peer connection buffers before its hello, which takes about a hundred.
+    static let beforeHelloBytesMax = 16 * 1024
+    /// The time after which an accepted peer connection without a hello is closed. A node sends its
+    /// hello at once.
+    static let helloTimeout = TimeAmount.seconds(10)
     /// Maximum buffer capacity that a peer link retains between writes.
     static let peerBytesKept = 64 * 1024
     /// Maximum forwarded requests in flight per connection: as many as the peer runs at once. More

@@ -98,6 +98,20 @@ package struct RequestParser: Sendable {
         }
     }
 
+    /// Drops the array for which `next()` needs more bytes, and its rest as it arrives; `next()`
+    /// then returns `tooLarge` with `error`. Returns `false` if there is no such array.
+    package mutating func skipIncompleteRequest(error: String) -> Bool {
+        switch state {
+        case .idle, .failed: return false
+        case .length, .payload:
+            guard skipError == nil else { return false }
+            skipError = error
+            argumentRanges = []
+            dropParsed()
+            return true
+        }
+    }
+
     /// The result of reading one part of a request.
     private enum Step {
         case progressed

@@ -225,6 +225,8 @@ package struct Ports {
             // A client that has closed its sending side still gets its replies.
             .childChannelOption(.autoRead, value: portKind == .peers)
             .childChannelOption(.allowRemoteHalfClosure, value: portKind != .peers)
+            // Buffers for reading never shrink, and there can be thousands of clients.
+            .childChannelOption(.maxMessagesPerRead, value: UInt(portKind == .peers ? 4 : 1))
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(

@@ -100,6 +100,22 @@ struct PeerTests {
         #expect(link.version == .v1)
     }
 
+    @Test("before its hello, a connection may buffer little and stay only for a while")
+    func beforeHello() throws {
+        let bench = try Bench(peers: [23])
+        let (large, silent) = (try bench.connect(nil), try bench.connect(nil))
+        let known = try bench.connect(peer)
+        for socket in [large, known] {
+            var frame = ByteBuffer()
+            frame.writeInteger(UInt32(1_000_000), endianness: .little)
+            frame.writeRepeatingByte(0, count: 20_000)
+            try socket.writeInbound(frame)
+        }
+        #expect(!large.isActive && silent.isActive)
+        for socket in [silent, known] { socket.embeddedEventLoop.advanceTime(by: .seconds(10)) }
+        #expect(!silent.isActive && known.isActive)
+    }
+
     @Test("a node that is added to a restored cluster belongs to it, also after a restart")
     func adoption() throws {
         let bench = try Bench(first: .join)

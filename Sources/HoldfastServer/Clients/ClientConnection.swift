@@ -43,7 +43,7 @@ final class ClientConnection {
     /// `nil` for a call from within this process (`LocalClient`).
     let channel: (any Channel)?
     var call: LocalCall?
-    private var parser: RequestParser
+    var parser: RequestParser
     var writer: ReplyWriter
     /// The name from CLIENT SETNAME or HELLO.
     var name: [UInt8] = []
@@ -69,6 +69,10 @@ final class ClientConnection {
     var nonce: [UInt8] = []
     /// Whether a password is being checked.
     var isLoggingIn = false
+    /// Whether replies that were sent before a login still wait for the socket.
+    private(set) var hasUnsentReplies = false
+    /// The tick since which a large, incomplete request waits for the list of users.
+    var largeRequestTick: Int?
     /// MULTI is not supported; this refuses the commands between it and EXEC.
     private var transaction = RefusedTransaction()
     /// Where the reply to the request in front begins in the output.
@@ -129,8 +133,8 @@ final class ClientConnection {
     }
 
     private func readIfNeeded() {
-        guard needsRead, let channel, !isClosing, !hasInputEnded, !isPaused, pipeline.hasCapacity,
-            channel.isWritable
+        guard needsRead, let channel, !isClosing, !hasInputEnded, !isPaused, hasCapacity,
+            largeRequestTick == nil, channel.isWritable
         else { return }
         needsRead = false
         channel.read()
@@ -158,7 +162,7 @@ final class ClientConnection {
         isQueued = false
         // After the end of the input, close unless a pause or a full pipeline has left requests
         // unparsed.
-        if hasInputEnded, !isClosing, !isPaused, pipeline.hasCapacity { closeWhenDone() }
+        if hasInputEnded, !isClosing, !isPaused, hasCapacity { closeWhenDone() }
         readIfNeeded()
         return false
     }
@@ -181,7 +185,9 @@ final class ClientConnection {
             start(next.request, next.sequence)
             return true
         }
-        guard !isClosing, pipeline.hasCapacity, let parsed = parser.next() else { return false }
+        guard !isClosing, hasCapacity else { return false }
+        guard let parsed = parser.next() else { return skipLargeRequest() }
+        largeRequestTick = nil
         switch parsed {
         case .request(let frame): process(frame)
         case .tooLarge(let text): refuse(text)
@@ -414,7 +420,7 @@ final class ClientConnection {
             return
         }
         if writer.buffer.readableBytes > 0 {
-            channel.writeAndFlush(writer.buffer, promise: nil)
+            channel.writeAndFlush(writer.buffer, promise: isBeforeLogin ? pauseUntilSent() : nil)
             replyStart = 0
             // Reuse only a small buffer, so that idle connections hold little memory.
             if writer.buffer.storageCapacity == Limits.replyBytesKept {
@@ -430,6 +436,17 @@ final class ClientConnection {
         channel.writeAndFlush(ByteBuffer()).whenComplete { [channel] _ in
             channel.close(promise: nil)
         }
+    }
+
+    /// Accepts no request until the returned promise is completed.
+    private func pauseUntilSent() -> EventLoopPromise<Void> {
+        hasUnsentReplies = true
+        let promise = reactor.loop.makePromise(of: Void.self)
+        promise.futureResult.assumeIsolated().whenSuccess {
+            self.hasUnsentReplies = false
+            self.serveLater()
+        }
+        return promise
     }
 
     // MARK: Closing

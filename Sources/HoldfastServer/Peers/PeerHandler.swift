@@ -50,11 +50,22 @@ final class PeerHandler: ChannelInboundHandler {
     private var returnPath: ReturnPath?
     /// The node that the peer's certificate names; `nil` without TLS.
     private var certifiedNode: NodeID?
+    private var helloTimeout: Scheduled<Void>?
 
     init(reactor: Reactor, openedBy opener: Opener) {
         self.reactor = reactor
         self.opener = opener
         decoder = FrameDecoder(cluster: reactor.node.configuration.cluster)
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        if opener == .peer {
+            let loop = context.eventLoop.assumeIsolated()
+            helloTimeout = loop.scheduleTask(in: Limits.helloTimeout) {
+                if case .awaitingHello = self.state { self.refuse("it sent no hello", context) }
+            }
+        }
+        context.fireChannelActive()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -78,6 +89,9 @@ final class PeerHandler: ChannelInboundHandler {
             if buffer.readableBytes == 0 {
                 // The socket's next read can use the storage again.
                 buffer = ByteBuffer()
+            } else if case .awaitingHello = state {
+                guard buffer.readableBytes > Limits.beforeHelloBytesMax else { return }
+                refuse("its first frames are too large for a hello", context)
             } else if mayRead {
                 buffer.reserveCapacity(
                     minimumWritableBytes: decoder.bytesToReserve(in: buffer)
@@ -101,6 +115,8 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
+        helloTimeout?.cancel()
+        helloTimeout = nil
         if case .open(let peer) = state { closed(peer) }
         state = .refused
     }

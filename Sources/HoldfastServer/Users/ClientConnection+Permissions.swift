@@ -49,6 +49,17 @@ extension ClientConnection {
         }
     }
 
+    /// Returns the error for an unread request of a client that has not logged in.
+    func refuseBeforeLogin() -> String {
+        switch reactor.loginRule {
+        case .unknown: return Self.usersUnknownError
+        case .removed: return Reactor.removedError
+        case .notNeeded, .neededUnlessLocal, .needed:
+            refusedAddress = address
+            return reactor.loginRule == .needed ? Self.loginRequiredError : Self.noUsersError
+        }
+    }
+
     private func authorizeByRole(_ request: Received) -> String? {
         guard case .user(let user) = identity else {
             refusedAddress = address

@@ -1,0 +1,110 @@
+// What a client can make a node hold before it has logged in.
+
+import ClusterConfig
+import Commands
+import HoldfastWire
+import NIOCore
+import NIOEmbedded
+import SessionMachine
+import Testing
+
+@testable import HoldfastServer
+
+/// A socket whose other end does not read: no write completes until the test says so.
+private final class FullSocket: ChannelOutboundHandler {
+    typealias OutboundIn = ByteBuffer
+
+    var writes: [(bytes: ByteBuffer, promise: EventLoopPromise<Void>?)] = []
+    var reads = 0
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        writes.append((unwrapOutboundIn(data), promise))
+    }
+
+    func read(context: ChannelHandlerContext) { reads += 1 }
+}
+
+@Suite("Clients that have not logged in")
+struct BeforeLoginTests {
+    private let bench: Bench
+    private let value = String(repeating: "x", count: 50_000)
+    /// The start of a request with a value of twice that size.
+    private let start = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000\r\n"
+
+    init() throws { bench = try Bench(peers: [5, 6]) }
+
+    @Test(
+        "a large request is dropped as it arrives, and the connection stays usable",
+        arguments: [LoginRule.needed, .neededUnlessLocal, .removed]
+    )
+    func largeRequest(rule: LoginRule) throws {
+        bench.reactor.loginRule = rule
+        let empties = String(repeating: "$0\r\n\r\n", count: 10_000)
+        for parts in [
+            [start + value, value, "\r\n"], ["*20001\r\n" + empties, empties, "$0\r\n\r\n"],
+        ] {
+            for part in parts {
+                bench.receive(part)
+                #expect(bench.connection.parser.bufferedBytes < 16)
+            }
+            #expect(try bench.written().hasPrefix(rule == .removed ? "-UNAVAILABLE" : "-NOAUTH"))
+        }
+        bench.receive("QUIT\r\n")
+        #expect(try bench.written() == "+OK\r\n")
+    }
+
+    @Test("a large request may follow a login that is still being checked")
+    func pipelinedLogin() {
+        bench.reactor.loginRule = .needed
+        bench.connection.isLoggingIn = true
+        bench.receive(start + value)
+        bench.connection.identity = .user(User(name: [97], role: .app, verifier: []))
+        bench.connection.isLoggingIn = false
+        bench.receive(value + "\r\n")
+        #expect(bench.connection.pipeline.running(0)?.frame.byteCount(2) == 100_000)
+    }
+
+    @Test(
+        "a large request waits, unread, until the node knows its users",
+        arguments: [true, false]
+    )
+    func unknownUsers(isInTime: Bool) throws {
+        let socket = FullSocket()
+        try bench.channel.pipeline.syncOperations.addHandler(socket)
+        bench.reactor.loginRule = .unknown
+        bench.receive(start + value)
+        #expect(socket.reads == 0)
+        if isInTime {
+            bench.reactor.loginRule = .notNeeded
+        } else {
+            bench.reactor.ticks += bench.node.configuration.timing.parkingTicks + 1
+        }
+        bench.receive("")
+        #expect(socket.reads == 1)
+        bench.receive(value + "\r\n")
+        #expect((bench.connection.pipeline.running(0) != nil) == isInTime)
+        #expect(String(buffer: bench.connection.writer.buffer).hasPrefix("-UNAVAIL") != isInTime)
+    }
+
+    @Test("replies that the client does not read stop its requests")
+    func unreadReplies() throws {
+        let socket = FullSocket()
+        try bench.channel.pipeline.syncOperations.addHandler(socket)
+        bench.reactor.loginRule = .needed
+        bench.receive(String(repeating: "x\nGET a\n", count: 1_000))
+        var replies = 0
+        for _ in 0..<100 where replies < 2_000 {
+            #expect(socket.reads == 0)
+            for _ in 0..<3 {
+                bench.receive("")
+                bench.connection.flush()
+            }
+            try #require(socket.writes.count == 1)
+            let write = socket.writes.removeFirst()
+            #expect(write.bytes.readableBytes < 17 * 1024)
+            replies += write.bytes.readableBytesView.count { $0 == UInt8(ascii: "\n") }
+            write.promise?.succeed()
+        }
+        #expect(replies == 2_000)
+    }
+}
