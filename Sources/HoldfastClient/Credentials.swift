@@ -77,7 +77,7 @@ private struct PasswordFile {
         let bytes = try contents()
         do {
             let text = try UserText.string(bytes)
-            return String(text.prefix { !$0.isNewline })
+            return String(decoding: text.utf8.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
         } catch {
             throw failure("\(error)")
         }

@@ -82,8 +82,8 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         var context = context
         let origin = configuration.origin(request, context)
         let session = RequestSession(store, from: origin)
-        if let cookie = request.cookies[configuration.cookieName] {
-            try await session.load(fromCookie: cookie.value)
+        if let value = request.cookieValue(named: configuration.cookieName) {
+            try await session.load(fromCookie: value)
         }
         context.session = session
         do {
@@ -120,6 +120,25 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
             httpOnly: true,
             sameSite: .lax
         )
+    }
+}
+
+extension Request {
+    /// Returns the value of the first cookie with exactly this name. `cookies` compares characters:
+    /// it takes U+037E for `;` and skips Unicode spaces before a name, so a sibling domain could
+    /// plant a `__Host-` cookie.
+    fileprivate func cookieValue(named name: String) -> String? {
+        let start = Array("\(name)=".utf8)
+        for field in headers[fields: .cookie] {
+            for pair in field.withUnsafeBytesOfValue({ Array($0) }).split(
+                separator: UInt8(ascii: ";")
+            ) {
+                let cookie = pair.drop { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
+                guard cookie.starts(with: start) else { continue }
+                return String(decoding: cookie.dropFirst(start.count), as: UTF8.self)
+            }
+        }
+        return nil
     }
 }
 

@@ -144,8 +144,8 @@ struct DataDirectory {
 
     /// Creates the directory and any missing parents, durably.
     static func createDirectories(_ path: String) throws(LogStoreError) {
-        var current = path.hasPrefix("/") ? "" : "."
-        for part in path.split(separator: "/") {
+        var current = path.unicodeScalars.first == "/" ? "" : "."
+        for part in path.unicodeScalars.split(separator: "/").map(String.init) {
             let parent = current.isEmpty ? "/" : current
             current += "/" + part
             if mkdir(current, 0o700) == 0 {
@@ -206,7 +206,7 @@ struct DataDirectory {
 
     /// Makes the directory entry of `path` durable.
     static func sync(parentOf path: String) throws(LogStoreError) {
-        guard let slash = path.lastIndex(of: "/") else { return try sync(".") }
+        guard let slash = path.unicodeScalars.lastIndex(of: "/") else { return try sync(".") }
         try sync(slash == path.startIndex ? "/" : String(path[..<slash]))
     }
 

@@ -135,7 +135,7 @@ package enum KeyFile {
 
     private static func syncDirectory(of path: String) throws(KeySourceError) {
         // Includes the slash: the directory of "/keys" is "/".
-        let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let directory = path.unicodeScalars.lastIndex(of: "/").map { "\(path[..<$0])/" } ?? "."
         let handle = Glibc.open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard handle >= 0 else { throw .systemError("open", directory) }
         defer { Glibc.close(handle) }

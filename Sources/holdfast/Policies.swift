@@ -132,7 +132,9 @@ struct PolicyExplain: AsyncParsableCommand {
 
     func run() async throws {
         try await options.run { client in
-            let found = try await client.policies.list().first { $0.policy.name == name }
+            let found = try await client.policies.list().first {
+                $0.policy.name.utf8.elementsEqual(name.utf8)
+            }
             guard let policy = found?.policy ?? (name == "default" ? Policy(name: name) : nil)
             else {
                 reportError("no policy '\(name)'; see 'holdfast policy list'")

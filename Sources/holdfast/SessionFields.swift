@@ -9,11 +9,11 @@ struct NameAndValue: ExpressibleByArgument {
     let value: String
 
     init?(argument: String) {
-        guard let separator = argument.firstIndex(of: "="), separator > argument.startIndex else {
-            return nil
-        }
-        name = String(argument[..<separator])
-        value = String(argument[argument.index(after: separator)...])
+        let bytes = argument.utf8
+        guard let separator = bytes.firstIndex(of: UInt8(ascii: "=")), separator > bytes.startIndex
+        else { return nil }
+        name = String(decoding: bytes[..<separator], as: UTF8.self)
+        value = String(decoding: bytes[separator...].dropFirst(), as: UTF8.self)
     }
 }
 

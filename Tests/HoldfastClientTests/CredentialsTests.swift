@@ -42,6 +42,12 @@ struct CredentialsTests {
         #expect(found == "pw")
     }
 
+    @Test("only CR and LF end the password")
+    func separators() async throws {
+        let text = "a\u{85}b\u{2028}c\u{c}d"
+        #expect(try await password(inFile: Array((text + "\nrest").utf8)) == text)
+    }
+
     @Test("the error for another encoding names the file and the cause")
     func otherEncoding() async {
         do {

@@ -63,7 +63,7 @@ struct SessionMiddlewareTests {
         }
         var head = HTTPRequest(method: .get, scheme: "https", authority: "host", path: "/" + path)
         head.headerFields[.userAgent] = agent
-        if let cookie { head.headerFields[.cookie] = cookie }
+        if let cookie { head.headerFields.append(HTTPField(name: .cookie, value: cookie)) }
         let source = ApplicationRequestContextSource(
             channel: EmbeddedChannel(),
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
@@ -78,6 +78,17 @@ struct SessionMiddlewareTests {
     private func cookie(_ response: Response) throws -> String {
         let given = try #require(response.headers[.setCookie])
         return String(given.prefix { $0 != ";" })
+    }
+
+    @Test("another cookie can neither pose as the session's cookie nor hide it")
+    func foreignCookies() async throws {
+        let own = try cookie(await ask("login"))
+        for prefix in ["theme=dark\u{37e}", "\u{2000}", "a=b; \u{a0}", "x", "a="] {
+            #expect(try await ask("who", cookie: prefix + own).status == .unauthorized)
+        }
+        for prefix in ["a=\u{600}; ", "a=b;", "a=b\u{37e}__Host-session=x; ", ";;\t"] {
+            #expect(try await ask("who", cookie: prefix + own + "; z=1").status == .ok)
+        }
     }
 
     @Test("the cookie is hidden from scripts, unencrypted connections and other hosts")

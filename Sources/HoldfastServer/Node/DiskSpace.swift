@@ -261,7 +261,7 @@ private func freeBytes(below directory: String) -> Result<UInt64, IOError> {
             return .failure(IOError(errnoCode: code, reason: "statvfs"))
         }
         // The directory does not exist yet. It will be on the same disk as its parent.
-        guard let slash = path.lastIndex(of: "/") else {
+        guard let slash = path.unicodeScalars.lastIndex(of: "/") else {
             path = "."
             continue
         }

@@ -8,9 +8,12 @@ package struct InfoReply {
     private var lines: [(name: Substring, value: Substring)] = []
 
     package init(_ text: String) {
-        for line in text.split(whereSeparator: \.isNewline) where !line.hasPrefix("#") {
-            let parts = line.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-            if parts.count == 2 { lines.append((parts[0], parts[1])) }
+        // Values include the names of nodes, which may have any character but a space or a control.
+        for line in text.utf8.split(whereSeparator: { "\r\n".utf8.contains($0) }) {
+            guard line.first != UInt8(ascii: "#"),
+                let colon = line.firstIndex(of: UInt8(ascii: ":"))
+            else { continue }
+            lines.append((Substring(line[..<colon]), Substring(line[colon...].dropFirst())))
         }
     }
 
