@@ -78,6 +78,14 @@ let package = Package(
             dependencies: ["Bytes", .product(name: "NIOCore", package: "swift-nio")],
             swiftSettings: settings
         ),
+        .target(
+            name: "HoldfastTLS",
+            dependencies: [
+                "Bytes", .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+            ],
+            swiftSettings: settings
+        ),
 
         // Row 2.
         .target(
@@ -128,7 +136,8 @@ let package = Package(
         .target(
             name: "Links",
             dependencies: [
-                "Bytes", "ClusterConfig", "HoldfastWire", "LogStore", "RaftCore", "Sealing",
+                "Bytes", "ClusterConfig", "HoldfastTLS", "HoldfastWire", "LogStore", "RaftCore",
+                "Sealing",
                 .product(name: "Crypto", package: "swift-crypto"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -178,7 +187,7 @@ let package = Package(
         .target(
             name: "HoldfastClient",
             dependencies: [
-                "Bytes", "HoldfastWire",
+                "Bytes", "HoldfastTLS", "HoldfastWire",
                 .product(
                     name: "Configuration",
                     package: "swift-configuration",
@@ -302,8 +311,12 @@ let package = Package(
         .testTarget(
             name: "HoldfastServerTests",
             dependencies: [
-                "ClusterConfig", "Commands", "HoldfastServer", "HoldfastWire", "Links", "LogStore",
-                "PeerWire", "RaftCore", "Replica", "Sealing", "SessionMachine", "TestKit",
+                "ClusterConfig", "Commands", "HoldfastServer", "HoldfastTLS", "HoldfastWire",
+                "Links", "LogStore", "PeerWire", "RaftCore", "Replica", "Sealing", "SessionMachine",
+                "TestKit",
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+                .product(name: "X509", package: "swift-certificates"),
+                .product(name: "Crypto", package: "swift-crypto"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),

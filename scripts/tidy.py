@@ -20,6 +20,7 @@ IMPORTS = {
     "Bytes": {"CChecksum"},
     "RaftCore": set(),
     "HoldfastWire": {"Bytes", "NIOCore"},
+    "HoldfastTLS": {"Bytes", "Glibc", "Musl", "NIOCore", "NIOSSL"},
     "SessionMachine": {"Bytes"},
     "Sealing": {"Bytes", "Crypto", "Foundation", "Glibc", "Synchronization"},
     "Replica": {"Bytes", "RaftCore", "SessionMachine"},
@@ -32,7 +33,7 @@ IMPORTS = {
     "ClusterConfig": {"Bytes", "Commands", "RaftCore", "Sealing", "Glibc", "NIOCore", "Yams"},
     "Links": {
         "Bytes", "ClusterConfig", "HoldfastWire", "LogStore", "RaftCore", "Sealing", "Crypto", "Foundation", "Glibc", "Logging",
-        "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "SwiftASN1", "Synchronization", "X509",
+        "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "SwiftASN1", "Synchronization", "X509", "HoldfastTLS",
     },
     "HoldfastAdmin": {
         "Bytes", "ClusterConfig", "Commands", "HoldfastWire", "Links", "LogStore", "PeerWire", "RaftCore",
@@ -53,7 +54,7 @@ IMPORTS = {
     "Secrets": {"Bytes", "Commands", "HoldfastWire", "Sealing", "SessionMachine", "Crypto", "CryptoExtras"},
     "HoldfastClient": {
         "Bytes", "HoldfastWire", "Configuration", "FoundationEssentials", "Logging", "Metrics", "Tracing", "NIOConcurrencyHelpers", "NIOCore",
-        "NIOPosix", "NIOSSL", "ServiceLifecycle", "Synchronization", "Glibc", "Musl",
+        "NIOPosix", "NIOSSL", "ServiceLifecycle", "Synchronization", "Glibc", "Musl", "HoldfastTLS",
     },
     "HoldfastHummingbird": {
         "HoldfastClient", "HoldfastWire", "FoundationEssentials", "HTTPTypes", "Hummingbird",

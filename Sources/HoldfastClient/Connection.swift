@@ -1,6 +1,7 @@
 // A thread-safe handle to a `ConnectionCore`, which does all its work on one event loop. Each
 // request gets exactly one result. The core must never be used off its loop.
 
+import HoldfastTLS
 import HoldfastWire
 import NIOCore
 import NIOPosix
@@ -59,7 +60,7 @@ final class Connection: Sendable {
         resolver: (any Resolver & Sendable)? = nil
     ) {
         let core = core
-        let host = address.host
+        let host = tls?.expectedName(at: address.host) ?? address.host
         loop.execute { core.value.start() }
         let helloCommand =
             credentials?.helloCommand(on: loop) ?? loop.makeSucceededFuture(["HELLO", "3"])
@@ -71,7 +72,7 @@ final class Connection: Sendable {
                 self.connect(timeout, resolver).flatMapThrowing { channel in
                     core.value.helloCommand = helloCommand
                     let pipeline = channel.pipeline.syncOperations
-                    if let context { try pipeline.addHandler(context.handler(host: host)) }
+                    if let context { try pipeline.addTLSClient(context, host: host) }
                     try pipeline.addHandler(core.value)
                 }
             }
@@ -80,7 +81,8 @@ final class Connection: Sendable {
 
     /// Describes a failure of `open`. A password file fails before the client tries to connect.
     static func closeReason(for error: any Error) -> String {
-        error is PasswordFileError ? "\(error)" : "cannot connect: \(error)"
+        if error is TLSProblem { return ConnectFailures.tlsPrefix + "\(error)" }
+        return error is PasswordFileError ? "\(error)" : "cannot connect: \(error)"
     }
 
     private func connect(

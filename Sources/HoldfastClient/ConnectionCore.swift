@@ -2,6 +2,7 @@
 // event loop. `ConnectionMachine` makes the decisions, such as which caller a reply belongs to.
 // Every submitted request must be completed exactly once, with a reply or a failure.
 
+import HoldfastTLS
 import HoldfastWire
 import NIOCore
 
@@ -129,7 +130,8 @@ final class ConnectionCore: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        close("the connection failed: \(error)")
+        let problem = TLSProblem(error, in: context.pipeline.syncOperations)
+        close(problem.map(Connection.closeReason) ?? "the connection failed: \(error)")
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -154,6 +156,9 @@ final class ConnectionCore: ChannelInboundHandler {
     }
 
     private func handleReply(_ reply: RESPValue) {
+        if case .error("ERR " + TLSProblem.requiredMessage) = reply {
+            return close(ConnectFailures.tlsPrefix + TLSProblem.requiredMessage)
+        }
         if case .push = reply { return close("the server sent a push message") }
         switch machine.matchReply() {
         case .handshakeCompleted:

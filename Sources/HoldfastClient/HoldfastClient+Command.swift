@@ -46,12 +46,18 @@ extension HoldfastClient {
         var progress = initialProgress
         var target: NodeAddress?
         var avoided: NodeAddress?
+        var failures = ConnectFailures()
         router.requestMapUnlessFresh()
         while true {
             let candidate = router.node(for: slot, target: target, avoided: avoided, now: .now())
             guard let node = candidate else { throw progress.shutDown() }
             let action: CallProgress.Action
-            switch await sendToNode(node, bytes, deadline) {
+            let result = await sendToNode(node, bytes, deadline)
+            failures.record(result, at: node.address)
+            if let problem = failures.tlsProblem(among: router.addresses) {
+                throw HoldfastError(.tlsFailed, outcome: progress.outcome, message: problem)
+            }
+            switch result {
             case .success(let reply):
                 recordRedirection(from: reply, by: node.address)
                 action = progress.handleReply(

@@ -11,7 +11,7 @@ public struct HoldfastError: Error, Hashable, Sendable {
     public struct Code: Hashable, Sendable, CustomStringConvertible {
         private enum Name: String {
             case refused, outcomeUnknown, deadlineExceeded, cancelled, shutdown
-            case protocolViolation, invalidArgument, undecodable
+            case protocolViolation, invalidArgument, undecodable, tlsFailed
         }
 
         private var name: Name
@@ -34,6 +34,9 @@ public struct HoldfastError: Error, Hashable, Sendable {
         public static let invalidArgument = Code(.invalidArgument)
         /// The session's fields do not decode to the requested type.
         public static let undecodable = Code(.undecodable)
+        /// No node can be reached, because their certificates fail verification or the client's TLS
+        /// settings do not fit. ``HoldfastError/message`` names the cause.
+        public static let tlsFailed = Code(.tlsFailed)
 
         /// The code's name.
         public var description: String { name.rawValue }

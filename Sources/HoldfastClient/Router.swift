@@ -84,6 +84,9 @@ final class Router: Sendable {
     /// The nodes of the slot map.
     var leaders: [NodeAddress] { state.withLockedValue { $0.map.nodes } }
 
+    /// The addresses of the map's nodes and of the seeds.
+    var addresses: [NodeAddress] { state.withLockedValue { knownAddresses($0) } }
+
     /// Records the leader that a server named for a slot.
     func learn(leader: NodeAddress, of slot: UInt16) {
         state.withLockedValue { $0.map.learn(leader: leader, of: slot) }

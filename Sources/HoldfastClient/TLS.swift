@@ -1,6 +1,7 @@
 // Encrypts the client's connections. A file of trusted certificates is read each time a connection
 // is opened; the TLS context is rebuilt only if the certificates have changed.
 
+import HoldfastTLS
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
@@ -8,7 +9,7 @@ import NIOSSL
 
 extension HoldfastClient {
     /// How a client checks the certificates of nodes. A node's certificate must contain the name or
-    /// address that the client connects to.
+    /// address that the client connects to; the address to which a name resolves does not count.
     public struct TLS: Hashable, Sendable {
         enum Authority: Hashable, Sendable {
             case system
@@ -17,6 +18,8 @@ extension HoldfastClient {
         }
 
         let authority: Authority
+        /// The name to request from every node and to verify, instead of the node's host.
+        package var serverName: String?
 
         /// Trusts the certificate authorities of the system.
         public static let system = TLS(authority: .system)
@@ -47,6 +50,9 @@ final class SharedTLS: Sendable {
 
     init(_ tls: HoldfastClient.TLS) { self.tls = tls }
 
+    /// Returns the name or address that the certificate of the node at `host` must contain.
+    func expectedName(at host: String) -> String { tls.serverName ?? host }
+
     /// Loads the certificates on a thread pool and returns the TLS context. If a reload fails, the
     /// previous certificates stay in use.
     func context(on loop: any EventLoop) -> EventLoopFuture<NIOSSLContext> {
@@ -68,25 +74,16 @@ final class SharedTLS: Sendable {
     private func authorities() throws -> [NIOSSLCertificate]? {
         switch tls.authority {
         case .system: nil
-        case .text(let text): try NIOSSLCertificate.fromPEMBytes(Array(text.utf8))
-        case .file(let path): try NIOSSLCertificate.fromPEMFile(path)
+        case .text(let text): try PEMText(Array(text.utf8), from: "the text").certificates()
+        case .file(let path): try PEMText(file: path).certificates()
         }
     }
 
     private static func context(trusting roots: [NIOSSLCertificate]?) throws -> NIOSSLContext {
         var settings = TLSConfiguration.makeClientConfiguration()
-        settings.minimumTLSVersion = .tlsv12
+        settings.allowOnlyModernCiphers()
         settings.shutdownTimeout = .zero
         if let roots { settings.trustRoots = .certificates(roots) }
         return try NIOSSLContext(configuration: settings)
-    }
-}
-
-extension NIOSSLContext {
-    /// Creates the TLS handler of a connection to `host`.
-    func handler(host: String) throws -> NIOSSLClientHandler {
-        // Server Name Indication allows only host names, not IP addresses.
-        let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-        return try NIOSSLClientHandler(context: self, serverHostname: isAddress ? nil : host)
     }
 }

@@ -1,6 +1,7 @@
 // Implements `holdfast certs`: certificates that clients need to trust the nodes.
 
 import ArgumentParser
+import ClusterConfig
 import Links
 import LogStore
 
@@ -28,8 +29,16 @@ struct CertsAuthority: ParsableCommand {
     @OptionGroup var cluster: ConfigurationOptions
 
     func run() {
+        let configuration = cluster.load()
+        if let files = configuration.transport?.files {
+            reportError(
+                "warning: clients cannot verify the nodes with this authority, because the nodes "
+                    + "present \(files.certificate) ('transport.certificate'). Give clients, and "
+                    + "--ca, the authority that issued that certificate"
+            )
+        }
         do {
-            let text = try Encryption.authorityPEM(of: cluster.load())
+            let text = try Encryption.authorityPEM(of: configuration)
             printOutput(text.split(separator: "\n").map(String.init))
         } catch {
             fail(.configuration("the certificates cannot be created: \(error)"))

@@ -149,16 +149,23 @@ struct ClusterOptions: ParsableArguments {
         } else if let configuration, let transport = configuration.transport,
             configuration.nodes.contains(where: { transport.clients(of: $0) == .tls })
         {
-            settings.tls = transport.files == nil ? derivedTLS(configuration) : .system
+            settings.tls = derivedTLS(configuration)
         }
         return settings
     }
 
-    /// Returns the TLS settings for nodes that issue their own certificates.
+    /// Returns the TLS settings that verify nodes by the cluster's keys. Without the keys, the
+    /// operator's certificate may still be from an authority of the system.
     private func derivedTLS(_ configuration: ClusterConfiguration) -> HoldfastClient.TLS {
+        let hasOwnCertificate = configuration.transport?.files != nil
         do {
-            return .authority(pem: try Encryption.authorityPEM(of: configuration))
+            var tls = HoldfastClient.TLS.authority(
+                pem: try Encryption.authorityPEM(of: configuration)
+            )
+            if hasOwnCertificate { tls.serverName = Encryption.internalName(of: configuration) }
+            return tls
         } catch {
+            if hasOwnCertificate { return .system }
             fail(.configuration("TLS cannot be used: \(error)"))
         }
     }

@@ -47,7 +47,7 @@ extension HoldfastError {
     /// Whether waiting alone cannot help, as after a refused login or certificate.
     fileprivate var isRefusal: Bool {
         code != .deadlineExceeded
-            || ["WRONGPASS", "NOAUTH", "CERTIFICATE_VERIFY_FAILED"].contains {
+            || ["WRONGPASS", "NOAUTH", "TLS failed"].contains {
                 message.contains($0)
             }
     }

@@ -84,6 +84,9 @@ extension HoldfastError {
         case .deadlineExceeded:
             return "the cluster did not answer in time; \(effect) (\(message)). 'holdfast status' "
                 + "shows which nodes and groups are missing"
+        case .tlsFailed:
+            return "\(message); \(effect). Check that --ca names the authority of the nodes' "
+                + "certificates ('holdfast certs ca'), and that they contain the host"
         case .outcomeUnknown:
             return "the connection was lost before the reply; \(effect) (\(message))"
         default: return "\(message); \(effect)"

@@ -30,7 +30,7 @@ struct FollowerTests {
 
     @Test(
         "exits if a login or a certificate stays refused, at once if it never worked",
-        arguments: ["the server refused HELLO: WRONGPASS", "NOAUTH", "CERTIFICATE_VERIFY_FAILED"]
+        arguments: ["the server refused HELLO: WRONGPASS", "NOAUTH", "TLS failed"]
     )
     func refusal(message: String) {
         let error = HoldfastError(.deadlineExceeded, outcome: .notDone, message: message)

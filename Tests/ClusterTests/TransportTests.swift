@@ -109,6 +109,7 @@ struct TransportTests {
             for name in cluster.names { try cluster.start(name) }
             try await cluster.waitUntilReady()
             try await Self.expect(cluster, trusting: first)
+            try Self.expectToolToConnectOrExplain(cluster)
             // This key does not belong to the certificate, so the previous pair stays in use.
             let key = cluster.directory + "/own.key"
             let good = try String(contentsOfFile: key, encoding: .utf8)
@@ -126,6 +127,27 @@ struct TransportTests {
                 try await Self.use(client)
             }
             try await Self.expect(cluster, trusting: second)
+        }
+    }
+
+    /// Runs the tool against nodes that present a certificate of a private authority.
+    private static func expectToolToConnectOrExplain(_ cluster: TestCluster) throws {
+        let config = ["--config", cluster.configurationPath]
+        let withKeys = try cluster.holdfast(["policy", "list"] + config)
+        #expect(withKeys.code == 0, "\(withKeys.text)")
+        let derived = try cluster.holdfast(["certs", "ca"] + config)
+        #expect(derived.text.contains("clients cannot verify the nodes"))
+        let (useless, own) = (cluster.directory + "/ca.pem", cluster.directory + "/own.pem")
+        try derived.text.write(toFile: useless, atomically: true, encoding: .utf8)
+        let port = try cluster.clusterPort(of: "n1")
+        for (arguments, cause) in [
+            (config + ["--ca", useless], "not from a trusted authority"),
+            (["--node", "localhost:\(port)", "--ca", own], "for other names"),
+            (["--node", "127.0.0.1:\(port)"], "TLS connections only"),
+        ] {
+            let result = try cluster.holdfast(["policy", "list"] + arguments)
+            #expect(result.code == 69 && result.text.contains(cause), "\(result.text)")
+            #expect(result.text.contains("--ca"), "\(result.text)")
         }
     }
 

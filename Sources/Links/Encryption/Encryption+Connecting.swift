@@ -1,6 +1,7 @@
 // Connects to the ports of nodes, encrypted according to the configuration.
 
 package import ClusterConfig
+import HoldfastTLS
 package import NIOCore
 import NIOSSL
 import RaftCore
@@ -62,29 +63,29 @@ extension Encryption {
     private func performHandshake(
         on channel: any Channel,
         _ context: NIOSSLContext,
-        _ name: String?,
+        _ name: String,
         _ limit: TimeAmount
     ) -> EventLoopFuture<Void> {
         let completion = channel.eventLoop.makePromise(of: Void.self)
         do {
-            try channel.pipeline.syncOperations.addHandlers([
-                NIOSSLClientHandler(context: context, serverHostname: name),
-                HandshakeWatcher(self, completing: completion, limit: limit),
-            ])
+            try channel.pipeline.syncOperations.addTLSClient(context, host: name)
+            try channel.pipeline.syncOperations.addHandler(
+                HandshakeWatcher(self, completing: completion, limit: limit)
+            )
         } catch {
             completion.fail(error)
         }
         return completion.futureResult
     }
 
-    /// Returns the name that the certificate must contain, or `nil` to verify the IP address.
-    private func name(of node: NodeConfiguration) -> String? {
+    /// Returns the name or address that the certificate must contain.
+    private func name(of node: NodeConfiguration) -> String {
         switch verification {
         case .node(let cluster):
             // Id 0 marks a node that is known only by its address.
             node.id.rawValue == 0
                 ? NodeName.any(in: cluster) : NodeName.of(node.id, in: cluster)
-        case .host: HostName.isAddress(node.host) ? nil : node.host
+        case .host: node.host
         }
     }
 }

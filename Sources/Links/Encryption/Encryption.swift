@@ -162,7 +162,7 @@ package final class Encryption: Sendable {
 
     func contexts() throws(Failure) -> TLSContexts { try state.withLock { $0 }.get() }
 
-    /// Seconds until the certificate that clients see expires; `nil` if the node has none.
+    /// Seconds until the chain of certificates that clients see expires; `nil` if there is none.
     package var secondsToExpiry: Int64? {
         guard let expires = try? contexts().clientCertificateExpiresAt else { return nil }
         return Int64(expires.timeIntervalSinceNow)
@@ -211,7 +211,13 @@ package final class Encryption: Sendable {
         guard let transport else { return }
         guard let keys else { throw Self.noKeys }
         let now = Date()
-        var contexts = try TLSContexts(of: localNode, in: cluster, keys, at: now)
+        var contexts = try TLSContexts(
+            of: localNode,
+            in: cluster,
+            keys,
+            names: transport.names,
+            at: now
+        )
         guard let files = transport.files else {
             return state.withLock { $0 = .success(contexts) }
         }
@@ -221,6 +227,12 @@ package final class Encryption: Sendable {
         do throws(Failure) {
             let certificate = try OperatorCertificate(files, at: now)
             warnIfHostMismatch(certificate, files, localNode)
+            if certificate.expires <= now {
+                logger?.warning(
+                    "an intermediate certificate has expired: clients that need it refuse the node",
+                    metadata: ["certificate": "\(files.certificate)"]
+                )
+            }
             try contexts.useForClients(certificate)
             problem = nil
         } catch {
@@ -283,6 +295,12 @@ extension ClusterConfiguration {
 }
 
 extension Encryption {
+    /// Returns the name for which every node of a cluster presents the certificate that it created,
+    /// even if clients get the operator's.
+    package static func internalName(of configuration: ClusterConfiguration) -> String {
+        NodeName.any(in: configuration.cluster)
+    }
+
     /// Returns the certificates that clients of a cluster must trust, as PEM text.
     package static func authorityPEM(of configuration: ClusterConfiguration) throws(Failure)
         -> String

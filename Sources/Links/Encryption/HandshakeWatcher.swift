@@ -5,6 +5,7 @@
 // connection, a failure is logged; on the peer port, a success fires a `CertifiedPeer` event.
 
 import ClusterConfig
+import HoldfastTLS
 import NIOCore
 import NIOSSL
 import NIOTLS
@@ -86,7 +87,9 @@ final class HandshakeWatcher: ChannelInboundHandler, RemovableChannelHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {}
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        finish(.failure(error))
+        let problem =
+            completion == nil ? nil : TLSProblem(error, in: context.pipeline.syncOperations)
+        finish(.failure(problem ?? error))
         context.close(promise: nil)
     }
 

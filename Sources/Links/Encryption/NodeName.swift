@@ -1,11 +1,12 @@
 // Names of nodes in their certificates. Nodes identify each other by cluster and id, never by
 // address: addresses can change or be translated.
 
+import ClusterConfig
 import LogStore
 import RaftCore
 
 enum NodeName {
-    private static let suffix = ".holdfast.internal"
+    private static let suffix = Transport.internalSuffix
 
     /// Returns `node-ID.CLUSTER.holdfast.internal`.
     static func of(_ id: NodeID, in cluster: ClusterID) -> String {

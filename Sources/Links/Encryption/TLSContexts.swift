@@ -17,6 +17,7 @@
 import ClusterConfig
 import Foundation
 import Glibc
+import HoldfastTLS
 import LogStore
 import NIOCore
 import NIOSSL
@@ -50,6 +51,7 @@ struct TLSContexts: Sendable {
         of node: NodeConfiguration,
         in cluster: ClusterID,
         _ keys: KeyRing,
+        names: [String],
         at now: Date
     ) throws(Encryption.Failure) {
         let authorities = try keys.authorities(of: cluster)
@@ -58,7 +60,7 @@ struct TLSContexts: Sendable {
             let nodeCertificate = try activeAuthority.issue(
                 to: node.id,
                 of: cluster,
-                hosts: Self.hosts(of: node),
+                hosts: Self.hosts(of: node, names),
                 at: now
             )
 
@@ -83,10 +85,10 @@ struct TLSContexts: Sendable {
     // MARK: The node's certificate
 
     /// Returns the names and addresses for which the node's certificate is valid.
-    private static func hosts(of node: NodeConfiguration) -> [String] {
+    private static func hosts(of node: NodeConfiguration, _ further: [String]) -> [String] {
         let names = [node.host, node.listen, "localhost", "127.0.0.1", "::1"]
             .compactMap(\.self).filter { !HostName.isWildcard($0) }
-        return names + interfaceAddresses.filter { !names.contains($0) }
+        return names + (further + interfaceAddresses).filter { !names.contains($0) }
     }
 
     /// The addresses of this host's network interfaces. The certificate needs them because other
@@ -168,7 +170,7 @@ struct TLSContexts: Sendable {
             certificateChain: chain,
             privateKey: .privateKey(key)
         )
-        settings.minimumTLSVersion = .tlsv12
+        settings.allowOnlyModernCiphers()
         settings.curves = curves
         // Give a client time to complete the TLS shutdown, but do not wait long for a silent one.
         settings.shutdownTimeout = .seconds(1)
@@ -208,14 +210,13 @@ struct TLSContexts: Sendable {
     /// Creates an outbound context that trusts the certificates in a PEM file.
     static func makeOutbound(trusting file: String) throws(Encryption.Failure) -> NIOSSLContext {
         var settings = TLSConfiguration.makeClientConfiguration()
-        settings.minimumTLSVersion = .tlsv12
+        settings.allowOnlyModernCiphers()
         settings.shutdownTimeout = nodeShutdownTimeout
         do {
-            settings.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(file))
+            settings.trustRoots = .certificates(try PEMText(file: file).certificates())
             return try NIOSSLContext(configuration: settings)
         } catch {
-            try Encryption.checkReadable(file)
-            throw .init(description: "\(file) has no certificates in PEM form: \(error)")
+            throw .init(description: "\(error)")
         }
     }
 }

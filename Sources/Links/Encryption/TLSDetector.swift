@@ -5,6 +5,7 @@
 // of its first frame's length, so that byte must not become 0x16.
 
 import ClusterConfig
+import HoldfastTLS
 import NIOCore
 import NIOSSL
 import RaftCore
@@ -20,8 +21,6 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     typealias OutboundOut = ByteBuffer
 
     private static let tlsHandshakeRecordType: UInt8 = 0x16
-    private static let retainedWriteBufferBytesMax = 32_768
-    private static let tlsRequiredMessage = "this port accepts TLS connections only"
     /// The TLS record that refuses a handshake.
     private static let handshakeFailureAlert: [UInt8] = [
         0x15,  // record type: alert
@@ -88,12 +87,8 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
             throw Encryption.Failure(description: "this node has no certificate")
         }
         let watcher = HandshakeWatcher(encryption, portKind, accepting: context.remoteAddress)
-        // NIOSSL keeps its write buffer for reuse. Limit it, or each of thousands of connections
-        // would keep a buffer as large as its largest reply.
-        var configuration = NIOSSLHandler.Configuration()
-        configuration.maximumPreservedOutboundBufferCapacity = Self.retainedWriteBufferBytesMax
         try context.pipeline.syncOperations.addHandlers(
-            [NIOSSLServerHandler(context: sslContext, configuration: configuration), watcher],
+            [NIOSSLServerHandler(context: sslContext), RecordWriter(), watcher],
             position: .after(self)
         )
     }
@@ -108,11 +103,11 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
         )
         let reply =
             switch portKind {
-            case .clients: "-ERR \(Self.tlsRequiredMessage)\r\n"
+            case .clients: "-ERR \(TLSProblem.requiredMessage)\r\n"
             case .peers: ""  // The peer protocol is binary, so close without a message.
             case .http:
                 "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n"
-                    + "\r\n\(Self.tlsRequiredMessage): use https\r\n"
+                    + "\r\n\(TLSProblem.requiredMessage): use https\r\n"
             }
         refuse(Array(reply.utf8), context)
     }
