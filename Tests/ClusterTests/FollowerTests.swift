@@ -30,10 +30,13 @@ struct FollowerTests {
 
     @Test(
         "exits if a login or a certificate stays refused, at once if it never worked",
-        arguments: ["the server refused HELLO: WRONGPASS", "NOAUTH", "TLS failed"]
+        arguments: [
+            HoldfastError(.tlsFailed, outcome: .notDone, message: "unknown authority"),
+            HoldfastError(.refused, outcome: .notDone, message: "no", refusal: .notPermitted),
+            HoldfastError(.deadlineExceeded, outcome: .notDone, message: "refused: WRONGPASS"),
+        ]
     )
-    func refusal(message: String) {
-        let error = HoldfastError(.deadlineExceeded, outcome: .notDone, message: message)
+    func refusal(error: HoldfastError) {
         var outage = Outage()
         let first = reactions(&outage, to: error, at: [0])
         #expect(first == [.exit])

@@ -223,8 +223,8 @@ struct TransportTests {
         ) { client in try await body(client) }
     }
 
-    /// Writes a self-signed certificate for 127.0.0.1 and its key. Returns the certificate.
-    private static func writeCertificate(_ directory: String, days: Double) throws -> String {
+    /// Writes a self-signed certificate for this host and its key. Returns the certificate.
+    static func writeCertificate(_ directory: String, days: Double) throws -> String {
         let key = P256.Signing.PrivateKey()
         let name = try DistinguishedName { CommonName("own \(days)") }
         let certificate = try Certificate(
@@ -239,7 +239,8 @@ struct TransportTests {
             extensions: Certificate.Extensions {
                 Critical(BasicConstraints.isCertificateAuthority(maxPathLength: nil))
                 SubjectAlternativeNames([
-                    .ipAddress(ASN1OctetString(contentBytes: [127, 0, 0, 1]))
+                    .ipAddress(ASN1OctetString(contentBytes: [127, 0, 0, 1])),
+                    .dnsName("localhost"),
                 ])
             },
             issuerPrivateKey: Certificate.PrivateKey(key)
