@@ -103,6 +103,10 @@ struct ProxyTests {
                     #expect(try await verdict(proxy, path, headers).status == loginStatus, name)
                 }
             }
+            // The application gets the path as it is, so it must not pass for another page.
+            for path in ["/admin/../login", "/admin/%2E%2e%2flogin"] where proxy.name != "Traefik" {
+                #expect(try await verdict(proxy, path, []).status != 200, name)
+            }
             // Only the proxy's configuration chooses the level.
             #expect(try await verdict(proxy, "/?aal=2", [cookie]).status == 200, name)
             #expect(try await verdict(proxy, "/admin?aal=0", [cookie]).status == 403, name)

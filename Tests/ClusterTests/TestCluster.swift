@@ -260,7 +260,9 @@ final class TestCluster {
         or complaint: @autoclosure () throws -> String,
         _ ask: () async throws -> Answer?
     ) async throws -> Answer {
-        for _ in 0..<600 {
+        // Each question may take seconds, too.
+        let end = ContinuousClock.now + .seconds(300)
+        for _ in 0..<600 where ContinuousClock.now < end {
             if let answer = try await ask() { return answer }
             // Processes give no signal at this point, so ask again.
             try await Task.sleep(for: .milliseconds(100))

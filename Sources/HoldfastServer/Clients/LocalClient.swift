@@ -104,7 +104,7 @@ extension Reactor {
         connections[id] = connection
         connection.pipeline.append(request, request.operation.rule, byteCount: 0)
         let timeout = loop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: limit) {
-            connection.failCall(request, "no reply in time")
+            connection.failCall(request, .failure(ProbeError(description: "no reply in time")))
         }
         connection.call = LocalCall(result: result, timeout: timeout)
         // Waiting bridges an election. A node that is cut off must fail at once instead, so that a
@@ -112,7 +112,8 @@ extension Reactor {
         if let group, let since = node.board.leaderlessSince(group),
             MonotonicClock.now().milliseconds(since: since) > node.configuration.timing.electionMax
         {
-            return connection.failCall(request, "this node knows no leader for the request's group")
+            let error = "-UNAVAILABLE this node knows no leader; nothing was done\r\n"
+            return connection.failCall(request, .success(ByteBuffer(string: error)))
         }
         connection.serveLater()
     }
@@ -128,12 +129,12 @@ extension ClientConnection {
         reactor.connections[id] = nil
     }
 
-    /// Ends a call without a reply, and counts it as a request that failed.
-    fileprivate func failCall(_ request: Received, _ reason: String) {
+    /// Ends a call that no group has answered, and counts it as a request that failed.
+    fileprivate func failCall(_ request: Received, _ outcome: LocalCall.Outcome) {
         // The reply may be written, and wait for the end of the turn.
         guard !pipeline.isEmpty else { return flush() }
         measure(request, ByteBuffer(string: "-UNAVAILABLE"), from: 0)
-        endCall(.failure(ProbeError(description: reason)))
+        endCall(outcome)
     }
 }
 

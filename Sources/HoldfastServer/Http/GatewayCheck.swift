@@ -80,7 +80,7 @@ struct GatewayCheck {
     }
 
     /// Adds a cookie with a new id to `reply`. If that is lost, the browser keeps its old id: that
-    /// stays valid for ten minutes, and the next request gets the same new one.
+    /// stays valid as long as the policy allows, and the next request gets the same new one.
     private func rotate(
         _ id: ArraySlice<UInt8>,
         in reply: HttpReply,

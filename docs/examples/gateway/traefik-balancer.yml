@@ -15,7 +15,7 @@ http:
       service: holdfast
   middlewares:
     holdfast-retry:
-      retry: {attempts: 3, status: ["503"]}
+      retry: {attempts: 3, status: ["502-504"]}
   services:
     holdfast:
       loadBalancer:

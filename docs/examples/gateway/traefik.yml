@@ -1,5 +1,7 @@
 # Dynamic configuration of Traefik, for its file provider. Give each router one of the middlewares
 # 'holdfast', 'holdfast-aal2' (pages that need a second factor) and 'no-session' (pages without a login).
+# Without a session the browser gets 401. Traefik takes /login/..%2fadmin for a page under /login: if your
+# application does not, set 'http.encodedCharacters.allowEncodedSlash: false' on the entry point.
 
 http:
   middlewares:
@@ -21,9 +23,13 @@ http:
         <<: *check
         address: https://localhost:7401/auth/forward?wait=2000&aal=2
     private:
-      # A reply with a new id must not be shared: a cache would give the id to other visitors.
+      # A reply with a new id must not be stored: a cache would give the id to other visitors.
+      # Traefik cannot tell which replies have one, so this applies to all.
       headers:
-        customResponseHeaders: {Cache-Control: private, CDN-Cache-Control: "", Surrogate-Control: ""}
+        customResponseHeaders:
+          Cache-Control: private, no-store
+          CDN-Cache-Control: ""
+          Surrogate-Control: ""
     no-session:
       headers:
         # Drops the same names. This middleware has no patterns, so a template lists them all.
