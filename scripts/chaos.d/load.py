@@ -15,6 +15,17 @@ GROWTH_MAX = 64 << 20
 GETS_PER_BATCH = 100
 # The replies to so many batches exceed the buffers of the node and the kernel.
 BATCHES = 30
+# A node runs 128 writes of a connection at a time, so only larger values add load. With the largest, 60 connections
+# have 960 MiB in progress, of which a group accepts 64 MiB however fast the machine is.
+FLOOD_BYTES_FIRST = 1 << 10
+FLOOD_BYTES_MAX = 1 << 17
+FLOOD_BATCH = 256
+# Long enough for a node to notice a backlog, which takes a quarter of `timing.commit`.
+FLOOD_STEP_SECONDS = 1.5
+
+
+def flood_batch(size: int) -> bytes:
+    return Connection.encode(("SET", "flood", "x" * size)) * FLOOD_BATCH
 
 
 class Pipeline:
@@ -55,26 +66,42 @@ class Pipeline:
 
 class Load(Part):
     def flood(self, seconds):
-        """Writes on many connections without waiting for replies."""
+        """Writes on many connections without waiting for replies. The values grow until a node reports overload."""
         cluster = self.cluster
-        end = time.monotonic() + seconds
-        counts = {"OK": 0, "refused": 0}
+        counts = {"OK": 0, "overloaded": 0, "failed": 0}
+        size = FLOOD_BYTES_FIRST
+        batch = flood_batch(size)
+        stopping = threading.Event()
 
         def write(number):
-            words = f"*3\r\n$3\r\nSET\r\n$5\r\nflood\r\n$1000\r\n{'x' * 1000}\r\n".encode()
             with contextlib.suppress(OSError):
                 connection = Connection(STANDALONE_PORT, cluster.members[number % len(cluster.members)].host, 30)
-                while time.monotonic() < end:
-                    connection.socket.sendall(words * 500)
-                    for _ in range(500):
-                        counts["OK" if connection.file.readline() == b"+OK\r\n" else "refused"] += 1
+                while not stopping.is_set():
+                    connection.socket.sendall(batch)
+                    for _ in range(FLOOD_BATCH):
+                        if not (reply := connection.file.readline()):
+                            return
+                        is_overloaded = reply.startswith(b"-OVERLOADED")
+                        counts["OK" if reply == b"+OK\r\n" else "overloaded" if is_overloaded else "failed"] += 1
 
         threads = [threading.Thread(target=write, args=(number,), daemon=True) for number in range(60)]
         for thread in threads:
             thread.start()
+        end = time.monotonic() + seconds
+        # A short run on a fast machine continues until the load is large enough.
+        while time.monotonic() < end + (0 if counts["overloaded"] else START_SECONDS):
+            time.sleep(FLOOD_STEP_SECONDS)
+            if not counts["overloaded"] and size < FLOOD_BYTES_MAX:
+                size *= 2
+                batch = flood_batch(size)
+        stopping.set()
         for thread in threads:
-            thread.join(seconds + 60)
-        cluster.note(f"overload: {counts['OK']} writes, {counts['refused']} refused", counts["refused"] > 0)
+            thread.join(60)
+        cluster.note(
+            f"overload: {counts['OK']} writes of up to {size} bytes, {counts['overloaded']} refused as overload, "
+            f"{counts['failed']} other errors",
+            counts["overloaded"] > 0,
+        )
 
     def send_without_reading(self, seconds):
         """Sends deep pipelines to all members. Each node must stop reading, bound its memory, and keep the replies."""
