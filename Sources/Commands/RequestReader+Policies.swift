@@ -26,7 +26,7 @@
 //
 // Each group stores a copy of every policy, so the receiving node sends the command to all groups.
 // It appends `SLOT n` to each copy of the command, which limits that copy to the slot's group.
-// A logged-in user may not send SET or END with `SLOT`, because that could bypass the audit trail.
+// A client may not send SET or END with `SLOT`, because that could bypass the audit trail.
 
 import HoldfastWire
 package import SessionMachine

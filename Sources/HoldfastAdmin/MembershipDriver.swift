@@ -111,6 +111,11 @@ package struct MembershipDriver {
         problems = view.nodes.compactMap { node in
             view.problems[node.id].map { "\(node.name): \($0)" }
         }
+        if view.reports.isEmpty,
+            let denial = view.problems.values.first(where: { ProbeError(description: $0).isDenial })
+        {
+            return view.groups.map { _ in .refused(denial) }
+        }
         var progress: [GroupProgress] = []
         for (number, group) in view.groups.enumerated() {
             guard let group else {

@@ -45,20 +45,20 @@ package struct UpgradeStatus: Sendable {
     package static func fetch(from cluster: KnownCluster) async -> UpgradeStatus {
         let nodes = await withTaskGroup { group in
             for (index, node) in cluster.nodes.enumerated() {
-                group.addTask { (index, await fetch(from: node, using: cluster.encryption)) }
+                group.addTask { (index, await fetch(from: node, in: cluster)) }
             }
             return await group.reduce(into: []) { $0.append($1) }
         }
         return UpgradeStatus(nodes: nodes.sorted { $0.0 < $1.0 }.map(\.1))
     }
 
-    private static func fetch(from node: NodeConfiguration, using encryption: Encryption) async
-        -> Node
+    private static func fetch(from node: NodeConfiguration, in cluster: KnownCluster) async -> Node
     {
         var status = Node(name: node.name)
         do throws(ProbeError) {
+            try await cluster.identify(node)
             let arguments = ["HOLDFAST", "UPGRADE", "STATUS"]
-            let reply = try await NodeProbe.send(node, arguments, using: encryption)
+            let reply = try await NodeProbe.send(node, arguments, using: cluster.encryption)
             switch reply {
             case .error(let text) where text.hasPrefix("ERR unknown subcommand"):
                 // The first release does not have this command.

@@ -56,13 +56,13 @@ package struct Users: Sendable {
         try await send(["REMOVE", name]) != .null
     }
 
-    /// Sends the command to the first node that answers a PING. Tries the next node only if the
-    /// reply says that nothing was done: otherwise a change could be applied twice.
+    /// Sends the command to the first node of this cluster that answers. Tries the next node only
+    /// if the reply says that nothing was done: otherwise a change could be applied twice.
     private func send(_ arguments: [String]) async throws(Failure) -> RESPValue {
         var problems: [String] = []
         for node in cluster.nodes {
             do {
-                _ = try await NodeProbe.send(node, ["PING"], using: cluster.encryption)
+                try await cluster.identify(node)
             } catch {
                 problems.append("\(node.name): \(error)")
                 continue

@@ -29,8 +29,9 @@ extension HoldfastClient.Configuration {
     /// Seconds may have a fraction. With a reader of the environment that is scoped to `holdfast`,
     /// set `nodes` as `HOLDFAST_NODES=10.0.0.1:7101,10.0.0.2:7101`.
     ///
-    /// - Parameter reader: The source of the settings. Use a scoped reader if these keys clash with
-    ///   other settings, such as `USER` in the environment.
+    /// - Parameter reader: The source of the settings. Scope a reader of the environment:
+    ///   otherwise `user` is the shell's `USER`, and `password` may be another program's
+    ///   `PASSWORD`.
     /// - Throws: ``HoldfastError`` with code `invalidArgument` if a required setting is missing, or
     ///   a value has the wrong type or is out of range.
     public init(reader: ConfigReader) throws(HoldfastError) {
@@ -80,14 +81,17 @@ extension HoldfastClient.Configuration {
         // reader of the environment finds the shell's USER.
         guard reader.hasValue(ConfigKey("password")) || reader.hasValue(ConfigKey("passwordFile"))
         else { return nil }
-        guard let user = try reader.checkedString("user") else { return nil }
-        if let file = try reader.checkedString("passwordFile") {
-            return HoldfastClient.Credentials(user: user, passwordFile: file)
+        typealias Credentials = HoldfastClient.Credentials
+        // Templates leave a variable empty instead of unset.
+        guard let user = try reader.checkedString("user").map(Credentials.firstLine), !user.isEmpty
+        else { return nil }
+        if let file = try reader.checkedString("passwordFile"), !file.isEmpty {
+            return Credentials(user: user, passwordFile: file)
         }
         guard let password = try reader.checkedString("password", isSecret: true) else {
             return nil
         }
-        return HoldfastClient.Credentials(user: user, password: password)
+        return Credentials(user: user, password: Credentials.firstLine(of: password))
     }
 }
 

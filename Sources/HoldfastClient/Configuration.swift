@@ -56,6 +56,10 @@ extension HoldfastClient {
         /// A redirection or a lost connection also triggers a fetch.
         public var mapRefreshInterval: Duration = .seconds(10)
 
+        /// The cluster's id, 32 hexadecimal digits. If it is set, nodes of other clusters get no
+        /// request. The `holdfast` command sets it.
+        package var clusterID: String?
+
         /// See `Limits.idleMax`. Only tests set it.
         var idleMax = Limits.idleMax
 

@@ -13,6 +13,9 @@ enum ConnectionEvent: Sendable {
     case ready
     /// A reply is outstanding and the connection has been silent for too long.
     case suspect
+    /// The connection ends before it was ready, with the error if the node refuses this client.
+    /// `closed` follows.
+    case failed(refusal: HoldfastError?)
     /// The connection ended, with the reason. Sent once.
     case closed(String)
 }
@@ -57,6 +60,7 @@ final class Connection: Sendable {
         timeout: TimeAmount,
         tls: SharedTLS? = nil,
         credentials: HoldfastClient.Credentials? = nil,
+        clusterID: String? = nil,
         resolver: (any Resolver & Sendable)? = nil
     ) {
         let core = core
@@ -71,6 +75,7 @@ final class Connection: Sendable {
             .flatMap { helloCommand, context in
                 self.connect(timeout, resolver).flatMapThrowing { channel in
                     core.value.helloCommand = helloCommand
+                    core.value.uncheckedClusterID = clusterID
                     let pipeline = channel.pipeline.syncOperations
                     if let context { try pipeline.addTLSClient(context, host: host) }
                     try pipeline.addHandler(core.value)

@@ -20,6 +20,9 @@ final class ConnectionCore: ChannelInboundHandler {
     private var context: ChannelHandlerContext?
     /// The HELLO command, with the credentials if there are any.
     var helloCommand = ["HELLO", "3"]
+    /// The id that the node must report before it gets a request; `nil` once it has.
+    var uncheckedClusterID: String?
+    private var isAwaitingInfo = false
     private var timer: Scheduled<Void>?
     private var timerDeadline: NIODeadline?
     private var isFlushScheduled = false
@@ -70,7 +73,7 @@ final class ConnectionCore: ChannelInboundHandler {
             return refusedCaller.complete(.failure(.notSent(reason)))
         }
         if let context, machine.restartHandshakeIfIdle(now: .now()) {
-            writeHello(context)
+            write(helloCommand, context)
             context.flush()
         }
         writeQueuedRequests()
@@ -95,8 +98,9 @@ final class ConnectionCore: ChannelInboundHandler {
     }
 
     /// Closes the sockets and fails all pending requests.
-    func close(_ reason: String) {
+    func close(_ reason: String, refusal: HoldfastError? = nil) {
         guard machine.phase != .closed else { return }
+        if machine.phase != .ready { onEvent(.failed(refusal: refusal)) }
         let unanswered = machine.close()
         timer?.cancel()
         timer = nil
@@ -115,7 +119,7 @@ final class ConnectionCore: ChannelInboundHandler {
         guard machine.phase == .connecting else { return context.close(promise: nil) }
         self.context = context
         machine.connected()
-        writeHello(context)
+        write(helloCommand, context)
         context.flush()
     }
 
@@ -160,24 +164,46 @@ final class ConnectionCore: ChannelInboundHandler {
             return close(ConnectFailures.tlsPrefix + TLSProblem.requiredMessage)
         }
         if case .push = reply { return close("the server sent a push message") }
+        if machine.phase == .handshaking, !completesHandshake(reply) { return }
         switch machine.matchReply() {
-        case .handshakeCompleted:
-            if case .error(let text) = reply {
-                return close("the server refused HELLO: \(text)")
-            }
-            onEvent(.ready)
+        case .handshakeCompleted: onEvent(.ready)
         case .deliver(let caller): caller.complete(.success(reply))
         case .drop: break
         case .close(let reason): close(reason)
         }
     }
 
+    /// Returns whether requests may follow. Otherwise closes the connection, or asks the node for
+    /// its cluster id.
+    private func completesHandshake(_ reply: RESPValue) -> Bool {
+        if case .error(let text) = reply {
+            let refusal = Handshake.loginError(text, after: helloCommand)
+            close(refusal?.message ?? "the server refused HELLO: \(text)", refusal: refusal)
+            return false
+        }
+        guard let expected = uncheckedClusterID, let context else { return true }
+        guard isAwaitingInfo else {
+            isAwaitingInfo = true
+            write(Handshake.infoCommand, context)
+            context.flush()
+            return false
+        }
+        if case .bulk(let info) = reply,
+            let refusal = Handshake.clusterError(info, expected: expected)
+        {
+            close(refusal.message, refusal: refusal)
+            return false
+        }
+        uncheckedClusterID = nil
+        return true
+    }
+
     // MARK: To the socket
 
-    private func writeHello(_ context: ChannelHandlerContext) {
-        var hello = ByteBuffer()
-        RequestEncoder.encode(helloCommand.map { Array($0.utf8) }, into: &hello)
-        context.write(wrapOutboundOut(hello), promise: nil)
+    private func write(_ command: [String], _ context: ChannelHandlerContext) {
+        var bytes = ByteBuffer()
+        RequestEncoder.encode(command.map { Array($0.utf8) }, into: &bytes)
+        context.write(wrapOutboundOut(bytes), promise: nil)
     }
 
     private func writeQueuedRequests() {

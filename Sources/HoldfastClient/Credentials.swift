@@ -36,7 +36,9 @@ extension HoldfastClient {
         ///
         /// The password is the first line, without trailing spaces and tabs. The file is UTF-8, or
         /// UTF-16 with a byte order mark, and has at most 4,096 bytes. The client reads the file
-        /// for each new connection, so you can change the password while the program runs.
+        /// for each new connection, so you can change the password while the program runs: if the
+        /// cluster has accepted this client before, calls wait for the new file until their
+        /// deadline.
         ///
         /// - Parameters:
         ///   - user: The user's name.
@@ -51,6 +53,16 @@ extension HoldfastClient {
 
         /// A mirror without the password, for `dump` and the like.
         public var customMirror: Mirror { Mirror(self, children: ["user": user]) }
+
+        var passwordFile: String? { if case .file(let path) = source { path } else { nil } }
+
+        /// Returns a name or password from a variable as if it were in a file. A variable that was
+        /// filled from a file may still have its byte order mark or its line end.
+        package static func firstLine(of text: String) -> String {
+            guard let normalized = try? UserText.string(Array(text.utf8)) else { return text }
+            let line = normalized.utf8.prefix { $0 != UInt8(ascii: "\n") }
+            return String(decoding: line, as: UTF8.self)
+        }
 
         /// Returns the HELLO command that opens a connection.
         func helloCommand(on loop: any EventLoop) -> EventLoopFuture<[String]> {

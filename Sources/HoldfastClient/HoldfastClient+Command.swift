@@ -44,6 +44,7 @@ extension HoldfastClient {
         _ deadline: NIODeadline
     ) async throws(HoldfastError) -> RESPValue {
         var progress = initialProgress
+        let start = NIODeadline.now()
         var target: NodeAddress?
         var avoided: NodeAddress?
         var failures = ConnectFailures()
@@ -78,6 +79,10 @@ extension HoldfastClient {
             case .finish(let reply): return reply
             case .fail(let error): throw error
             case .retry(let retry):
+                if var refusal = router.refusal(since: start) {
+                    refusal.outcome = progress.outcome
+                    throw refusal
+                }
                 router.requestMapRefresh()
                 (target, avoided) = (retry.target, retry.avoided)
                 guard await waitBeforeRetry(for: retry.pause) else { throw progress.cancelled() }

@@ -69,6 +69,10 @@ public struct HoldfastError: Error, Hashable, Sendable {
         public static let full = Refusal(rawValue: "OOM")
         /// The user lacks the permission for this call.
         public static let notPermitted = Refusal(rawValue: "NOPERM")
+        /// The user's name or password is wrong, or the user is disabled.
+        public static let wrongPassword = Refusal(rawValue: "WRONGPASS")
+        /// The cluster serves only clients that log in, and this one has no credentials.
+        public static let loginRequired = Refusal(rawValue: "NOAUTH")
         /// The call is invalid; the message says why.
         public static let error = Refusal(rawValue: "ERR")
 

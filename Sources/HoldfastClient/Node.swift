@@ -22,6 +22,17 @@ final class Node: Sendable {
     private let connectionEnded: @Sendable () -> Void
     private let state: NIOLockedValueBox<State>
 
+    /// How the node has treated this client's attempts to connect.
+    struct Admission {
+        var wasEverAccepted = false
+        /// When an attempt last failed; `nil` if a later one succeeded.
+        var failedAt: NIODeadline?
+        /// The error of that attempt, if the node refused the client.
+        var refusal: HoldfastError?
+    }
+
+    var admission: Admission { state.withLockedValue { $0.admission } }
+
     private struct State {
         /// The pool. An element is `nil` before its first use and after its connection has ended.
         var connections: [Connection?]
@@ -33,6 +44,7 @@ final class Node: Sendable {
         var backOffEnd: NIODeadline?
         /// The reason why the last connection ended.
         var closeReason = ""
+        var admission = Admission()
         /// Indexes of the connections for which a probe is running.
         var activeProbes: Set<Int> = []
         /// Whether the pool is permanently closed: by the client's shutdown, or by `retire`.
@@ -114,6 +126,7 @@ final class Node: Sendable {
             switch event {
             case .ready: self?.resetBackoff()
             case .suspect: self?.probe(index)
+            case .failed(let refusal): self?.recordFailure(refusal)
             case .closed(let reason): self?.handleClose(index, reason)
             }
         }
@@ -123,6 +136,14 @@ final class Node: Sendable {
         state.withLockedValue { state in
             state.failures = 0
             state.backOffEnd = nil
+            state.admission = Admission(wasEverAccepted: true)
+        }
+    }
+
+    private func recordFailure(_ refusal: HoldfastError?) {
+        state.withLockedValue { state in
+            state.admission.failedAt = .now()
+            state.admission.refusal = refusal
         }
     }
 
@@ -188,14 +209,26 @@ final class Node: Sendable {
     }
 
     private func open(_ connection: Connection, _ timeout: TimeAmount) {
-        connection.open(timeout: timeout, tls: tls, credentials: configuration.credentials)
+        connection.open(
+            timeout: timeout,
+            tls: tls,
+            credentials: configuration.credentials,
+            clusterID: configuration.clusterID
+        )
     }
 
     /// Creates a connection outside the pool. The caller opens it.
     private func makeSeparateConnection(timeout: Duration) -> Connection {
         var bounds = ConnectionMachine<RequestCompletion>.Bounds(configuration)
         bounds.connect = TimeAmount(timeout)
-        return Connection(to: address, on: group.next(), bounds: bounds) { _ in }
+        return Connection(to: address, on: group.next(), bounds: bounds) { [weak self] event in
+            switch event {
+            case .ready: self?.state.withLockedValue { $0.admission = .init(wasEverAccepted: true) }
+            // Other failures may be due to this connection's short timeout.
+            case .failed(let refusal?): self?.recordFailure(refusal)
+            case .failed, .suspect, .closed: break
+            }
+        }
     }
 
     private static func encode(_ arguments: [String]) -> ByteBuffer {

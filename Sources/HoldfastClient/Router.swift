@@ -78,6 +78,30 @@ final class Router: Sendable {
         }
     }
 
+    /// Returns the error for a call that began at `start`, if since then a node has refused this
+    /// client and all others have failed too. One refusal is not enough: that node may not know a
+    /// new user yet.
+    func refusal(since start: NIODeadline) -> HoldfastError? {
+        let admissions = admissions
+        guard admissions.allSatisfy({ $0.failedAt.map { $0 >= start } ?? false }),
+            var error = admissions.lazy.compactMap(\.refusal).first
+        else { return nil }
+        guard error.refusal == .wrongPassword, let path = configuration.credentials?.passwordFile
+        else { return error }
+        // The password was changed while the program runs, so the file may change in a moment.
+        if admissions.contains(where: \.wasEverAccepted) { return nil }
+        error.message += " The password is from \(path)."
+        return error
+    }
+
+    private var admissions: [Node.Admission] {
+        state.withLockedValue { state in knownAddresses(state).map { node(at: $0, &state) } }
+            .map(\.admission)
+    }
+
+    /// Whether a node refuses this client. Each further attempt counts as a denial on that node.
+    private var isRefused: Bool { admissions.contains { $0.refusal != nil } }
+
     /// Whether a map was fetched or a redirection learned.
     var hasMap: Bool { state.withLockedValue { !$0.map.nodes.isEmpty } }
 
@@ -134,7 +158,7 @@ final class Router: Sendable {
                 fetchTask.cancel()
             }
             // After a failure, the fetch task has already waited for the retry interval.
-            guard state.withLockedValue({ $0.isMapFresh }) else { continue }
+            guard state.withLockedValue({ $0.isMapFresh }) || isRefused else { continue }
             guard await Self.sleepUnlessCancelled(for: configuration.mapRefreshInterval) else {
                 return
             }
@@ -158,9 +182,9 @@ final class Router: Sendable {
         while takeFetchRequest() {
             let isFetched = await fetchMap()
             state.withLockedValue { $0.isMapFresh = isFetched }
-            _ = await Self.sleepUnlessCancelled(
-                for: isFetched ? Limits.mapIntervalMin : Limits.mapRetryInterval
-            )
+            let retryInterval = isRefused ? Limits.reconnectMax : Limits.mapRetryInterval
+            let pause = isFetched ? Limits.mapIntervalMin : retryInterval
+            _ = await Self.sleepUnlessCancelled(for: pause)
         }
     }
 

@@ -76,6 +76,8 @@ final class StoreAccess: Sendable {
             case .invalidArgument:
                 // The client raised this error itself, so the store may still be down.
                 throw error
+            // A refused login is no fault of this request: the store is out of reach for all.
+            case .refused where error.refusal?.isAboutLogin == true: break
             case .refused, .undecodable:
                 recordResult(isAnswered: true)
                 throw error

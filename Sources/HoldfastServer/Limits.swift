@@ -155,6 +155,9 @@ enum Limits {
     static let refusalSourcesReported = 16
     /// Maximum other events, such as key changes, that are queued for the node's next report.
     static let queuedEventsMax = 16
+    /// How long group 0 may lag behind another group with a change of members before that change
+    /// gets an event of its own. `holdfast members` asks each group again five times a second.
+    static let loneChangeDelay = TimeAmount.seconds(2)
 
     // MARK: Statistics
 

@@ -57,7 +57,7 @@ struct Backup: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let knownCluster = await cluster.discover()
+        let knownCluster = await from == nil ? cluster.connect() : cluster.discover()
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         let signalHandler = Task { [file] in
             for await signal in signals {

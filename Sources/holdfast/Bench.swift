@@ -81,7 +81,7 @@ struct Bench: AsyncParsableCommand {
         plan.isStandalone = standalone
         let result: LoadResult
         do throws(ProbeError) {
-            let test = try await LoadTest(plan, of: cluster.discover())
+            let test = try await LoadTest(plan, of: cluster.connect())
             let progress = Task { await showProgress() }
             defer { progress.cancel() }
             result = try await test.run()

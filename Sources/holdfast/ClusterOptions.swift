@@ -56,7 +56,10 @@ struct LoginOptions: ParsableArguments {
         guard let name = user ?? environment("HOLDFAST_USER") else { return nil }
         guard let passwordFile else {
             guard let password = environment("HOLDFAST_PASSWORD") else {
-                fail(.usage("no password for '\(name)': set HOLDFAST_PASSWORD or --password-file"))
+                let advice =
+                    getenv("HOLDFAST_PASSWORD") == nil
+                    ? "set HOLDFAST_PASSWORD or --password-file" : "HOLDFAST_PASSWORD is empty"
+                fail(.usage("no password for '\(name)': \(advice)"))
             }
             return (name, password)
         }
@@ -74,13 +77,39 @@ struct LoginOptions: ParsableArguments {
     }
 
     private func environment(_ name: String) -> String? {
-        getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
+        getenv(name).map { HoldfastClient.Credentials.firstLine(of: String(cString: $0)) }
+            .flatMap { $0.isEmpty ? nil : $0 }
     }
 
     func validate() throws {
         guard passwordFile == nil || user != nil || environment("HOLDFAST_USER") != nil else {
             throw ValidationError("--password-file needs --user")
         }
+    }
+}
+
+/// The options of every command that connects to nodes.
+struct ConnectionOptions: ParsableArguments {
+    @Option(
+        help: """
+            A PEM file with the certificate authorities of the nodes, for TLS connections. Not \
+            needed if you use --config and can read the cluster's encryption keys. Exception: \
+            with 'clients: both', the commands 'session', 'policy', 'audit' and 'tour' use TLS \
+            only if --ca is given.
+            """,
+        completion: .file()
+    )
+    var ca: String?
+
+    @OptionGroup var login: LoginOptions
+
+    /// Returns the nodes of the configuration, without contacting them.
+    func cluster(of configuration: ClusterConfiguration) -> KnownCluster {
+        var encryption = login.encryption(of: configuration)
+        if let ca, !encryption.login.hasKeys {
+            encryption = Encryption(trusting: ca, as: login.credentials)
+        }
+        return KnownCluster(configuration, encryption)
     }
 }
 
@@ -97,18 +126,10 @@ struct ClusterOptions: ParsableArguments {
     )
     var nodes: [NodeAddress] = []
 
-    @Option(
-        help: """
-            A PEM file with the certificate authorities of the nodes, for TLS connections. Not \
-            needed if you use --config and can read the cluster's encryption keys. Exception: \
-            with 'clients: both', the commands 'session', 'policy', 'audit' and 'tour' use TLS \
-            only if --ca is given.
-            """,
-        completion: .file()
-    )
-    var ca: String?
+    @OptionGroup var connection: ConnectionOptions
 
-    @OptionGroup var login: LoginOptions
+    var ca: String? { connection.ca }
+    var login: LoginOptions { connection.login }
 
     func validate() throws {
         guard nodes.isEmpty || file.config == nil else {
@@ -126,15 +147,18 @@ struct ClusterOptions: ParsableArguments {
                     using: Encryption(trusting: ca, as: login.credentials)
                 )
             } catch {
+                if error.isDenial { failForDenial(error) }
                 fail(.unavailable("cannot connect to any --node address: \(error)"))
             }
         }
-        let configuration = load()
-        var encryption = login.encryption(of: configuration)
-        if let ca, !encryption.login.hasKeys {
-            encryption = Encryption(trusting: ca, as: login.credentials)
-        }
-        return KnownCluster(configuration, encryption)
+        return connection.cluster(of: load())
+    }
+
+    /// Does the same as `discover`, and ends the process if the nodes refuse this command.
+    func connect() async -> KnownCluster {
+        let cluster = await discover()
+        await cluster.requireAccess()
+        return cluster
     }
 
     /// Returns the settings for the client library. With `clients: both` they use TLS only if
@@ -143,6 +167,7 @@ struct ClusterOptions: ParsableArguments {
         let configuration = nodes.isEmpty ? load() : nil
         let seeds = configuration?.nodes.map { NodeAddress(host: $0.host, port: $0.clusterPort) }
         var settings = HoldfastClient.Configuration(seeds: seeds ?? nodes)
+        settings.clusterID = configuration?.cluster.text
         settings.credentials = login.credentials.map { .init(user: $0.name, password: $0.password) }
         if let ca {
             settings.tls = .authority(file: ca)
@@ -192,10 +217,13 @@ extension NodeAddress: ExpressibleByArgument {
     public init?(argument: String) { self.init(argument) }
 }
 
-/// Returns the first line of a file. Ends the process if the file cannot be read.
+/// Returns the first line of a file. Ends the process if it cannot be read or is empty.
 func readPassword(_ path: String) -> String {
     do {
-        return String(try FileText.read(path, bytesMax: 4_096).prefix { !$0.isNewline })
+        let text = try FileText.read(path, bytesMax: 4_096)
+        let password = HoldfastClient.Credentials.firstLine(of: text)
+        guard password.isEmpty else { return password }
+        fail(.usage("\(path) has no password: \(text.isEmpty ? "it" : "its first line") is empty"))
     } catch {
         fail(.usage("\(path) cannot be read: \(error.reason)"))
     }

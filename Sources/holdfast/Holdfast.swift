@@ -76,7 +76,7 @@ struct Leader: AsyncParsableCommand {
     var key: String
 
     func run() async throws {
-        let status = await ClusterStatus.fetch(cluster.discover())
+        let status = await cluster.discover().requireAccess()
         let group = status.group(of: key)
         guard let leader = status.leader(of: group) else {
             reportError("group \(group) has no reachable leader; check 'holdfast status'")

@@ -118,7 +118,7 @@ private func find(_ name: String, in configuration: ClusterConfiguration) -> Nod
 /// The options and polling loop shared by all membership changes.
 struct ChangeOptions: ParsableArguments {
     @OptionGroup var cluster: ConfigurationOptions
-    @OptionGroup var login: LoginOptions
+    @OptionGroup var connection: ConnectionOptions
 
     @Flag(inversion: .prefixedNo, help: "Wait until the change is done.")
     var wait = true
@@ -145,7 +145,8 @@ struct ChangeOptions: ParsableArguments {
         // The configuration may lack members, so any id may be in use until all leaders answer.
         var argument = NodeArgument(text, among: configuration.nodes, highestID: .max)
         if case .ambiguous = argument {
-            let known = KnownCluster(configuration, login.encryption(of: configuration))
+            let known = connection.cluster(of: configuration)
+            await known.requireAccess()
             let view = await MembershipView.fetch(known)
             if view.groups.allSatisfy({ $0 != nil }) {
                 argument = NodeArgument(text, among: configuration.nodes, highestID: view.highestID)
@@ -165,11 +166,15 @@ struct ChangeOptions: ParsableArguments {
         to goal: MembershipGoal,
         _ result: String
     ) async throws {
-        var driver = MembershipDriver(
-            KnownCluster(configuration, login.encryption(of: configuration)),
-            goal: goal,
-            safety: force ? .forced : .checked
-        )
+        let known = connection.cluster(of: configuration)
+        let problems = await known.requireAccess().nodes.map { $0.problem ?? "" }
+        if let first = problems.first,
+            problems.allSatisfy({ ProbeError(description: $0).isDistrust })
+        {
+            reportError("nothing was done: \(first). Without the keys, pass --ca and --user")
+            throw ExitCode(1)
+        }
+        var driver = MembershipDriver(known, goal: goal, safety: force ? .forced : .checked)
         var watch = MembershipWatch(
             wait ? .untilIdle(Self.idleMax) : .checks(Self.checksWithoutWait),
             at: .now

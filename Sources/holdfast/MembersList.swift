@@ -20,7 +20,7 @@ struct MembersList: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let view = await MembershipView.fetch(cluster.discover())
+        let view = await MembershipView.fetch(cluster.connect())
         printOutput(json ? [view.json] : view.lines)
         if view.groups.contains(where: { $0 == nil }) { throw ExitCode(1) }
     }

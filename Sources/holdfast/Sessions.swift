@@ -18,7 +18,8 @@ struct SessionCommand: AsyncParsableCommand {
         discussion: """
             ID is a session's id, or - to read it from standard input, which does not appear in \
             process lists. Exit codes: 0 done, 1 the session is not valid or the call was refused, \
-            64 wrong arguments, 69 the cluster could not be reached.
+            64 wrong arguments, 69 the cluster could not be reached, 78 the configuration is \
+            invalid or another cluster's.
             """,
         subcommands: [
             SessionCreate.self, SessionValidate.self, SessionRenew.self, SessionRotate.self,
@@ -56,6 +57,7 @@ struct SessionOptionsGroup: ParsableArguments {
             ) { try await body($0) }
         } catch let error as HoldfastError {
             reportError(error.explanation)
+            if error.refusal == .otherCluster { throw ExitCode(78) }
             throw ExitCode(error.code == .refused ? 1 : error.code == .invalidArgument ? 64 : 69)
         }
     }
@@ -76,11 +78,9 @@ extension HoldfastError {
     var explanation: String {
         let effect = outcome == .notDone ? "nothing was done" : "the outcome is unknown"
         switch code {
+        case .refused where refusal?.isAboutLogin == true:
+            return "\(message) (\(effect); check --user and the password)"
         case .refused, .invalidArgument: return message
-        // The client library retries a refused login until the deadline.
-        case .deadlineExceeded where message.contains("WRONGPASS") || message.contains("NOAUTH"):
-            return "the cluster refused the login; \(effect) (\(message)). Check --user and the "
-                + "password"
         case .deadlineExceeded:
             return "the cluster did not answer in time; \(effect) (\(message)). 'holdfast status' "
                 + "shows which nodes and groups are missing"

@@ -58,7 +58,7 @@ struct UpgradeStatusCommand: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let (status, target) = await options.fetchStatus(options.cluster.discover())
+        let (status, target) = await options.fetchStatus(options.cluster.connect())
         options.show(status, target)
     }
 }
@@ -76,7 +76,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let cluster = await options.cluster.discover()
+        let cluster = await options.cluster.connect()
         let (status, target) = await options.fetchStatus(cluster)
         if status.level != target {
             guard status.blockingNodes.isEmpty else {

@@ -17,7 +17,10 @@ struct UsersCommand: AsyncParsableCommand {
             Once there is a user, clients must log in. Roles: 'app' uses sessions and values, \
             'check' only validates sessions, 'monitor' reads the cluster's status, 'operator' may \
             do everything. This tool needs no user if it can read the cluster's keys. Exit codes: \
-            0 done, 1 refused, 69 no node answers.
+            0 done, 1 refused, 69 no node answers, 78 the configuration is another cluster's.
+
+            A change returns when every node that answers knows it. The others are named on \
+            standard error.
             """,
         subcommands: [
             UsersAdd.self, UsersPassword.self, UsersRole.self, UsersDisable.self, UsersEnable.self,
@@ -34,9 +37,12 @@ struct UserOptions: ParsableArguments {
 
     /// Runs `body`. Throws exit code 1 if the cluster refuses the request, and ends the process if
     /// it cannot be reached.
-    func run<Answer>(_ body: (Users) async throws(Users.Failure) -> Answer) async throws -> Answer {
+    func run<Answer>(
+        on cluster: KnownCluster,
+        _ body: (Users) async throws(Users.Failure) -> Answer
+    ) async throws -> Answer {
         do throws(Users.Failure) {
-            return try await body(Users(of: await cluster.discover()))
+            return try await body(Users(of: cluster))
         } catch {
             guard case .refused = error else { fail(.unavailable("\(error)")) }
             reportError("\(error)")
@@ -44,19 +50,41 @@ struct UserOptions: ParsableArguments {
         }
     }
 
-    /// Changes a user, which must exist.
-    func change(_ name: String, _ changes: [String], _ successText: String) async throws {
-        let userExists = try await run { users throws(Users.Failure) in
-            try await users.change(name, changes)
-        }
-        try reportResult(name, userExists, successText)
-    }
-
-    func reportResult(_ name: String, _ userExists: Bool, _ successText: String) throws {
-        guard userExists else {
-            reportError("no user '\(name)'; see 'holdfast users list'")
+    /// Makes a change, calls `show`, and waits until the nodes know the change. If `change` returns
+    /// `false`, reports `problem` instead.
+    func apply(
+        _ change: (Users) async throws(Users.Failure) -> Bool,
+        orReport problem: String,
+        show: () -> Void
+    ) async throws {
+        let known = await cluster.discover()
+        var watch = UserChangeWatch(before: await known.requireAccess())
+        guard try await run(on: known, change) else {
+            reportError(problem)
             throw ExitCode(1)
         }
+        // Before the wait: an interruption must not lose a new password.
+        show()
+        await watch.wait(for: known)
+        guard !watch.unconfirmed.isEmpty else { return }
+        reportError(
+            "the change is stored, but these nodes may use the previous users until they catch up: "
+                + watch.unconfirmed.joined(separator: "; ")
+        )
+    }
+
+    /// Changes a user, which must exist.
+    func change(_ name: String, _ changes: [String], show: () -> Void) async throws {
+        try await apply(
+            { users throws(Users.Failure) in try await users.change(name, changes) },
+            orReport: Self.unknown(name),
+            show: show
+        )
+    }
+
+    static func unknown(_ name: String) -> String { "no user '\(name)'; see 'holdfast users list'" }
+
+    func show(_ name: String, _ successText: String) {
         printOutput(json ? "{\"name\":\(name.quoted)}" : "\(name) \(successText)")
     }
 }
@@ -116,16 +144,19 @@ struct UsersAdd: AsyncParsableCommand {
     func run() async throws {
         let secret = password.resolve()
         let role = role.name
-        let isNew = try await options.run { users throws(Users.Failure) in
-            try await users.add(name, role: role, verifier: secret.verifier)
-        }
-        guard isNew else {
-            reportError(
-                "the user '\(name)' exists already; 'holdfast users password' sets a new password"
-            )
-            throw ExitCode(1)
-        }
-        PasswordOptions.show(name, secret.password, json: options.json)
+        try await options.apply(
+            { users throws(Users.Failure) in
+                try await users.add(name, role: role, verifier: secret.verifier)
+            },
+            orReport: "the user '\(name)' exists already; 'holdfast users password' sets a new "
+                + "password",
+            show: { PasswordOptions.show(name, secret.password, json: options.json) }
+        )
+        guard name.utf8.contains(UInt8(ascii: ":")) else { return }
+        reportError(
+            "the name has a colon, which ends the name in HTTP basic authentication and in URLs: "
+                + "some programs cannot send it"
+        )
     }
 }
 
@@ -143,11 +174,9 @@ struct UsersPassword: AsyncParsableCommand {
 
     func run() async throws {
         let secret = password.resolve()
-        let userExists = try await options.run { users throws(Users.Failure) in
-            try await users.change(name, ["VERIFIER", secret.verifier])
+        try await options.change(name, ["VERIFIER", secret.verifier]) {
+            PasswordOptions.show(name, secret.password, json: options.json)
         }
-        guard userExists else { return try options.reportResult(name, false, "") }
-        PasswordOptions.show(name, secret.password, json: options.json)
     }
 }
 
@@ -166,14 +195,16 @@ struct UsersRole: AsyncParsableCommand {
     var role: UserRole
 
     func run() async throws {
-        try await options.change(name, ["ROLE", role.name], "has the role \(role.name)")
+        try await options.change(name, ["ROLE", role.name]) {
+            options.show(name, "has the role \(role.name)")
+        }
     }
 }
 
 struct UsersDisable: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "disable",
-        abstract: "Disables a user, and closes the user's connections within a second."
+        abstract: "Disables a user, and closes the user's connections."
     )
 
     @OptionGroup var options: UserOptions
@@ -181,7 +212,9 @@ struct UsersDisable: AsyncParsableCommand {
     @Argument(help: "The user's name.")
     var name: String
 
-    func run() async throws { try await options.change(name, ["STATE", "OFF"], "is disabled") }
+    func run() async throws {
+        try await options.change(name, ["STATE", "OFF"]) { options.show(name, "is disabled") }
+    }
 }
 
 struct UsersEnable: AsyncParsableCommand {
@@ -195,7 +228,9 @@ struct UsersEnable: AsyncParsableCommand {
     @Argument(help: "The user's name.")
     var name: String
 
-    func run() async throws { try await options.change(name, ["STATE", "ON"], "is enabled") }
+    func run() async throws {
+        try await options.change(name, ["STATE", "ON"]) { options.show(name, "is enabled") }
+    }
 }
 
 struct UsersRemove: AsyncParsableCommand {
@@ -210,10 +245,11 @@ struct UsersRemove: AsyncParsableCommand {
     var name: String
 
     func run() async throws {
-        let userExists = try await options.run { users throws(Users.Failure) in
-            try await users.remove(name)
-        }
-        try options.reportResult(name, userExists, "is removed")
+        try await options.apply(
+            { users throws(Users.Failure) in try await users.remove(name) },
+            orReport: UserOptions.unknown(name),
+            show: { options.show(name, "is removed") }
+        )
     }
 }
 
@@ -226,7 +262,10 @@ struct UsersList: AsyncParsableCommand {
     @OptionGroup var options: UserOptions
 
     func run() async throws {
-        let users = try await options.run { users throws(Users.Failure) in try await users.list() }
+        let cluster = await options.cluster.connect()
+        let users = try await options.run(on: cluster) { users throws(Users.Failure) in
+            try await users.list()
+        }
         guard !options.json else {
             let items = users.map { user in
                 "{\"name\":\(user.name.quoted),\"role\":\(user.role.quoted)"

@@ -153,6 +153,7 @@ struct SnapshotTests {
                 #expect(try cluster.wait("n3") == 65)
                 let words = try cluster.words("n3").split(separator: "\n")
                 #expect(words.last?.contains("has met this node with another disk") == true)
+                #expect(words.last?.contains("is not in \(cluster.data("n3")).") == true)
                 try FileManager.default.removeItem(atPath: cluster.data("n3"))
             }
             let complaints = try (cluster.words("n1") + cluster.words("n2"))

@@ -35,12 +35,7 @@ struct UserTests {
             let app = try Self.add("app", "app", cluster)
             let check = try Self.add("check", "check", cluster)
             for name in cluster.names {
-                try await cluster.wait(or: "\(name) does not know the users") {
-                    let client = try RawClient(port: cluster.port(of: name))
-                    // A node that knows no users accepts any password.
-                    return Self.ask(client, ["GET", "a"])?.hasPrefix("-NOAUTH") == true
-                        && Self.ask(client, ["AUTH", "check", check]) == "+OK"
-                }
+                // `users add` has returned, so every node knows both users.
                 let client = try RawClient(port: cluster.port(of: name))
                 #expect(Self.ask(client, ["GET", "a"]) == "-NOAUTH Authentication required.")
                 #expect(Self.ask(client, ["AUTH", "app", check])?.hasPrefix("-WRONGPASS") == true)

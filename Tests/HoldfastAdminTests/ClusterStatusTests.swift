@@ -1,10 +1,10 @@
 // Tests the status that operators see, from the INFO replies of nodes.
 
 import ClusterConfig
-import HoldfastAdmin
 import RaftCore
 import Testing
 
+@testable import HoldfastAdmin
 @testable import Links
 
 @Suite("The status of a cluster")
@@ -104,6 +104,58 @@ struct ClusterStatusTests {
         #expect(obstacles(leader: 2, unchecked).isEmpty)
         #expect(obstacles(leader: 2, status).first?.contains("no majority: n1 is down") == true)
         #expect(obstacles(leader: 1, status) == ["no leader answers (groups 0)"])
+    }
+
+    @Test("a node that no group lists is not shown as up")
+    func notMembers() {
+        let joining = "role=follower,term=0,leader=0,commit=0,applied=0,members="
+        // Node 4 has not learned of its removal.
+        let nodes = [
+            node(1, [leading]), node(2, [], problem: "not reachable"),
+            node(4, [following(applied: 50) + "/4"]), node(5, [joining]),
+            node(6, [], problem: "not reachable"),
+        ]
+        #expect(
+            ClusterStatus(nodes: nodes, groupCount: 1).nodes.map(\.condition)
+                == [
+                    "up", "not reachable", "removed", "not added yet",
+                    "not a member (not reachable)",
+                ]
+        )
+        let leaderless = [node(4, [following(applied: 50)]), nodes[4]]
+        #expect(
+            ClusterStatus(nodes: leaderless, groupCount: 1).nodes.map(\.condition)
+                == ["removed", "not reachable"]
+        )
+    }
+
+    @Test("a change of users waits for the nodes that answer, and names the others")
+    func userChange() {
+        func status(_ nodes: NodeReport...) -> ClusterStatus {
+            ClusterStatus(nodes: nodes, groupCount: 1)
+        }
+        func leader(_ index: Int) -> NodeReport {
+            node(1, ["role=leader,commit=\(index),applied=\(index),last=\(index),members=1/2/3/4"])
+        }
+        func follower(_ applied: Int) -> NodeReport { node(2, [following(applied: applied)]) }
+        let down = node(3, [], problem: "not reachable")
+        let removed = node(9, [following(applied: 5)])
+        let before = status(leader(90), follower(90), down, removed)
+        var watch = UserChangeWatch(before: before)
+        // The leader does not report the change yet.
+        watch.record(before)
+        #expect(watch.finished == [3, 9])
+        watch.record(status(leader(91), node(2, [], problem: "no reply in time")))
+        watch.record(status(follower(90)))
+        #expect(watch.finished == [1, 3, 9])
+        #expect(watch.unconfirmed.first == "n2: has not applied it yet")
+        watch.record(status(follower(91)))
+        #expect(watch.unconfirmed == ["n3: not reachable", "node 4: not in the configuration"])
+
+        // An operator has changed their own password.
+        watch = UserChangeWatch(before: before)
+        watch.record(status(node(1, [], problem: "WRONGPASS invalid"), follower(90)))
+        #expect(watch.unconfirmed == ["n2: has not applied it yet"])
     }
 
     @Test("a cluster that is not ready has reasons")

@@ -2,6 +2,8 @@
 // environment has only text.
 
 import Configuration
+import NIOCore
+import NIOPosix
 import Testing
 
 @testable import HoldfastClient
@@ -93,6 +95,17 @@ struct ConfigurationReaderTests {
         #expect(found.credentials?.user == nil)
         let numeric = try settings(["user": 17])
         #expect(numeric.credentials?.user == nil)
+    }
+
+    @Test("empty variables count as unset, and the marks and line ends of a file are removed")
+    func untidyVariables() async throws {
+        let found = try settings([
+            "user": "web\r", "password": "\u{feff}pw\r\n", "passwordFile": "",
+        ])
+        let loop = MultiThreadedEventLoopGroup.singleton.any()
+        let hello = try await found.credentials?.helloCommand(on: loop).get()
+        #expect(hello == ["HELLO", "3", "AUTH", "web", "pw"])
+        #expect(try settings(["user": "", "password": "pw"]).credentials?.user == nil)
     }
 
     @Test(

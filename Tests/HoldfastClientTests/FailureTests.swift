@@ -270,7 +270,7 @@ import Testing
                 let error = await failure { () throws(HoldfastError) in
                     try await client.set("k", [1])
                 }
-                #expect(error?.message.contains("refused HELLO: WRONGPASS") == true)
+                #expect(error?.message.contains("WRONGPASS invalid password") == true)
             }
         }
     }

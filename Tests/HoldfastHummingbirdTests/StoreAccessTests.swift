@@ -86,5 +86,9 @@ struct StoreAccessTests {
             }
         }
         try await access.perform { deadline in #expect(deadline == .milliseconds(700)) }
+        let login = HoldfastError(.refused, outcome: .notDone, message: "", refusal: .wrongPassword)
+        await #expect(throws: HTTPError.self) {
+            try await access.perform { _ -> Void in throw login }
+        }
     }
 }

@@ -40,14 +40,11 @@ extension ClientConnection {
 
     private func begin(_ change: MembershipChange, of group: UInt16) -> Bool {
         guard let group = validatedGroup(group) else { return false }
-        // The operator sends the same change to each group. Only group 0 records an event, so that
-        // the change appears once.
-        let event = group.rawValue == 0 ? event(of: change) : nil
         reactor.submit(
             ChangeRequest(
                 group: group,
                 change: change,
-                event: event,
+                event: event(of: change),
                 target: target(of: pipeline.front)
             )
         )

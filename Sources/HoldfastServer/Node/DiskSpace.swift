@@ -37,7 +37,7 @@ final class DiskSpace: Sendable {
         case ballastNotRemoved
     }
 
-    private let directory: String
+    let directory: String
     private let ballastPath: String
     /// In bytes: below `low` no new data is accepted, below `reserve` nothing is written, and
     /// `ballast` is the size of the ballast.

@@ -55,7 +55,7 @@ package struct HoldfastNode: Service {
             configuration.limits.clientsMax,
             logger
         )
-        let directory = dataDirectory ?? localNode.defaultDirectory
+        let directory = DataPath.resolve(dataDirectory ?? localNode.defaultDirectory, logger)
         let keys = try NodeKeys.read(configuration.atRest)
         keys.keepOutOfSwap(logger)
         if !configuration.atRest.seals {

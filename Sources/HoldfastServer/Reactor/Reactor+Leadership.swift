@@ -68,8 +68,9 @@ extension Reactor {
         status.sessions = gauges.sessions
         status.memoryBytes = gauges.memoryBytes
         status.counters = group.replica.machine.counters
-        node.board.update(group.id, status)
+        // Users first: `holdfast users` concludes from the board that logins use the new list.
         publishUsers(of: group)
+        node.board.update(group.id, status)
     }
 
     /// Logs that a group which had lost a part of its log is complete again.

@@ -21,8 +21,8 @@ import SessionMachine
 struct ChangeRequest: Sendable {
     var group: GroupID
     var change: MembershipChange
-    /// The event that the log records.
-    var event: SessionEvent?
+    /// The event for the audit trail.
+    var event: SessionEvent
     var target: ReplyTarget
 }
 
@@ -135,8 +135,9 @@ extension Reactor {
         fatal(
             .damage(
                 "this directory is new, but node \(peer.rawValue) has met this node with another "
-                    + "disk: the data on that disk is lost here. Put the old directory back, or "
-                    + "replace this node by one with a new id ('holdfast members replace')."
+                    + "disk: its data is not in \(node.space.directory). If the data is elsewhere, "
+                    + "mount its disk, or name its directory with --data or 'data'. Only if it is "
+                    + "lost, replace this node by one with a new id ('holdfast members replace')."
             )
         )
     }
@@ -232,17 +233,21 @@ extension Reactor {
         let group = localGroup(request.group)
         group.lastChangeToken += 1
         let token = ChangeToken(rawValue: group.lastChangeToken)
-        group.changes[token] = request.target
-        group.replica.changeMembership(request.change, token, reporting: request.event)
+        group.changes[token] = request
+        // Only group 0 stores administrative events; see `reportIfAlone` for the others.
+        let event = request.group.rawValue == 0 ? request.event : nil
+        group.replica.changeMembership(request.change, token, reporting: event)
         markDirty(group)
     }
 
     /// Replies to the changes that the group has started or refused.
     func answerChanges(_ group: LocalGroup) {
         for (token, answer) in group.effects.changes {
-            guard let target = group.changes.removeValue(forKey: token) else { continue }
+            guard let request = group.changes.removeValue(forKey: token) else { continue }
+            let target = request.target
             switch answer {
             case .begun(let position):
+                reportIfAlone(request)
                 node.logger.notice(
                     "change of members started",
                     metadata: [

@@ -106,6 +106,10 @@ extension Reactor {
             answers.append(PendingAnswer(group: group, token: token, answer: answer))
         }
         if let membership = group.effects.membership { membershipChanged(membership, group) }
+        // A change of the users must take effect on this node before its reply is sent.
+        if group.id.rawValue == 0, group.replica.machine.userList != node.users.all {
+            publish(group)
+        }
         group.redirectTarget = group.effects.redirect
         if group.replica.isLeader || group.redirectTarget != nil { group.lastLedTick = ticks }
         checkRemoval(from: group)

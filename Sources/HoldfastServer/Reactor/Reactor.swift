@@ -40,7 +40,7 @@ final class LocalGroup {
     /// The last tick at which the group had a leader that took requests; `nil` before the first.
     var lastLedTick: Int?
     /// The reply targets of pending membership changes.
-    var changes: [ChangeToken: ReplyTarget] = [:]
+    var changes: [ChangeToken: ChangeRequest] = [:]
     var lastChangeToken: UInt64 = 0
     var memberState = MemberState.unknown
     /// Whether the replica was fetching lost log entries from other nodes at the last check.

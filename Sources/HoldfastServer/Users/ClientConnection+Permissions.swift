@@ -5,6 +5,7 @@
 // "The cluster's keys" are the secret keys that all nodes share. A client that has proven that it
 // has them, such as a node or the operator's tool, passes all checks here.
 
+import Bytes
 import ClusterConfig
 import Commands
 import HoldfastWire
@@ -17,7 +18,8 @@ extension ClientConnection {
     func authorize(_ request: Received) -> String? {
         if request.access == .anyone || hasClusterKeys { return nil }
         let error =
-            requiresClusterKeys(request) ? nodesOnlyError : authorizeByLoginRule(request)
+            requiresClusterKeys(request)
+            ? nodesOnlyError : authorizeByLoginRule(request) ?? authorizeForOneGroup(request)
         // Nodes and operators may connect beyond the client limit (`ConnectionReserve`). A refused
         // request forfeits that reservation.
         if error != nil { withdrawReservation() }
@@ -65,16 +67,33 @@ extension ClientConnection {
             refusedAddress = address
             return Self.loginRequiredError
         }
-        let isAllowed = user.role.allows(request.access)
-        if isAllowed, !request.changesPolicyOfOneGroup { return nil }
+        if user.role.allows(request.access) { return nil }
         reactor.node.recordDenial(.commandRefused, by: user.name, from: address)
-        // Only group 0 records audit events, so a change of another group alone would leave none.
-        if isAllowed {
-            return "NOPERM only nodes may change a policy in one group; leave SLOT out"
-        }
         let name = String(decoding: user.name, as: UTF8.self)
         let command = CommandTable.names[request.command]
         return "NOPERM User \(name) has no permissions to run the '\(command)' command"
+    }
+
+    /// Refuses a client's change of one group's copy of a policy or of the cluster level. Only
+    /// group 0 records audit events, so a change of another group alone would leave none.
+    private func authorizeForOneGroup(_ request: Received) -> String? {
+        guard case .keyed(let keyed) = request.operation, case .write(let change, _) = keyed.action
+        else { return nil }
+        let object: String
+        switch change {
+        case .setPolicy, .endPolicy:
+            // Nodes of the first release forward these without a login or a name. While the cluster
+            // is at their level, it records no administrative events.
+            if isAnonymous, reactor.node.board.snapshot()[0].level == .first { return nil }
+            object = "a policy"
+        case .raiseLevel: object = "the cluster level"
+        default: return nil
+        }
+        // Without keys, a node can recognize another only by its client name.
+        let isNamedAsNode = name.elementsEqual(Forwarder.clientName.utf8)
+        if isAnonymous, isNamedAsNode, !reactor.node.encryption.login.hasKeys { return nil }
+        reactor.node.recordDenial(.commandRefused, by: requester().user, from: address)
+        return "NOPERM only nodes may change \(object) in one group; leave SLOT out"
     }
 
     /// Checks a request to a removed node, whose list of users may be outdated. Allows only:
@@ -121,16 +140,6 @@ extension ClientConnection.Received {
     fileprivate var changesUsers: Bool {
         guard case .keyed(let keyed) = operation else { return false }
         return if case .write(.audited(.user, by: _), _) = keyed.action { true } else { false }
-    }
-
-    /// Whether the request is `HOLDFAST POLICY SET` or `END` with `SLOT`, as nodes forward it.
-    fileprivate var changesPolicyOfOneGroup: Bool {
-        guard case .keyed(let keyed) = operation, case .write(let change, _) = keyed.action
-        else { return false }
-        switch change {
-        case .setPolicy, .endPolicy: return true
-        default: return false
-        }
     }
 
     /// Whether the request must wait while the list of users may be outdated. Most commands that

@@ -9,12 +9,25 @@ import RaftCore
 
 /// The reports of all nodes, and the cluster state derived from them.
 package struct ClusterStatus: Sendable {
-    package let nodes: [NodeReport]
+    package private(set) var nodes: [NodeReport]
     package let groupCount: Int
 
     package init(nodes: [NodeReport], groupCount: Int) {
         self.nodes = nodes.sorted { $0.id < $1.id }
         self.groupCount = groupCount
+        for (index, node) in self.nodes.enumerated() {
+            let isMember = mayBeMember(node)
+            self.nodes[index].isMember = isMember
+        }
+    }
+
+    /// Returns `false` if the node is known to be a member of no group. For a group without a
+    /// leader, the node's own list of members counts.
+    private func mayBeMember(_ node: NodeReport) -> Bool {
+        (0..<groupCount).contains { group in
+            let witness = leader(of: group) ?? node
+            return group >= witness.groups.count || witness.groups[group].members.contains(node.id)
+        }
     }
 
     /// Queries the nodes. If the caller is a node, `localReport` is its report. `timeout` applies
@@ -53,16 +66,15 @@ package struct ClusterStatus: Sendable {
     /// Returns the status with a problem instead of the report of each node whose cluster id is not
     /// `id`. A node of the first release reports no id, and keeps its report.
     func checkingClusterID(_ id: ClusterID?) -> ClusterStatus {
-        guard let expected = id?.text else { return self }
         let checked = nodes.map { node -> NodeReport in
-            guard !node.clusterID.isEmpty, node.clusterID != expected else { return node }
+            guard let error = ProbeError(clusterID: node.clusterID, expected: id?.text) else {
+                return node
+            }
             var report = NodeReport()
             report.name = node.name
             report.id = node.id
             report.address = node.address
-            report.problem =
-                "belongs to cluster \(node.clusterID), not to \(expected): "
-                + "check its address and 'cluster-id'"
+            report.problem = error.description
             return report
         }
         return ClusterStatus(nodes: checked, groupCount: groupCount)
@@ -155,7 +167,11 @@ extension NodeReport {
 
     /// A short description of the node's state for operators.
     package var condition: String {
-        if let problem { return problem }
+        if let problem { return isMember ? problem : "not a member (\(problem))" }
+        guard isMember else {
+            // Only a node that was a member has applied entries.
+            return groups.contains { $0.applied > 0 } ? "removed" : "not added yet"
+        }
         var parts: [String] = []
         if !waitsFor.isEmpty {
             parts.append("new: waits for \(waitsFor.joined(separator: ", "))")

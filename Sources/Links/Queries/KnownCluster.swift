@@ -21,12 +21,13 @@ package struct KnownCluster: Sendable {
     }
 
     /// Asks the cluster ports at `addresses` for the members, one after the other. Throws if none
-    /// answers.
+    /// answers, with the denial if a node refused the login.
     package init(
         seeds addresses: [(host: String, port: Int)],
         using encryption: Encryption = .none
     ) async throws(ProbeError) {
         var problems: [String] = []
+        var denial: ProbeError?
         for (host, port) in addresses {
             let seed = NodeConfiguration(
                 name: "\(host):\(port)",
@@ -41,9 +42,17 @@ package struct KnownCluster: Sendable {
                 return
             } catch {
                 problems.append("\(seed.name): \(error)")
+                if error.isDenial { denial = error }
             }
         }
-        throw ProbeError(description: problems.joined(separator: "; "))
+        throw denial ?? ProbeError(description: problems.joined(separator: "; "))
+    }
+
+    /// Throws unless the node answers and belongs to this cluster. Call this before a node's other
+    /// replies are used: they have no cluster id, and without TLS nothing else identifies a node.
+    package func identify(_ node: NodeConfiguration) async throws(ProbeError) {
+        let found = try await InfoReply.fetch(node, using: encryption)["cluster_id"] ?? ""
+        if let error = ProbeError(clusterID: found, expected: id?.text) { throw error }
     }
 
     private static func discover(

@@ -1,6 +1,7 @@
 // Asks all nodes for the members of each group, and combines their reports: for each group, the
 // leader's report is authoritative. Nodes are found through the configuration and the members'
-// addresses, so the configuration may lack nodes or have obsolete ones.
+// addresses, so the configuration may lack nodes or have obsolete ones. A node of another cluster
+// gives no report.
 
 package import ClusterConfig
 import HoldfastWire
@@ -23,18 +24,17 @@ package struct MembershipView: Sendable {
         known: [NodeConfiguration] = []
     ) async -> MembershipView {
         var view = MembershipView(groups: Array(repeating: nil, count: cluster.groupCount))
-        let encryption = cluster.encryption
-        await view.collectReports(cluster.nodes, encryption)
-        await view.collectReports(known, encryption)
+        await view.collectReports(cluster.nodes, cluster)
+        await view.collectReports(known, cluster)
         let members = view.groups.compactMap(\.self).flatMap(\.members)
-        await view.collectReports(members.compactMap(\.node), encryption)
+        await view.collectReports(members.compactMap(\.node), cluster)
         return view
     }
 
     /// Asks all nodes that were not asked before.
     private mutating func collectReports(
         _ candidates: [NodeConfiguration],
-        _ encryption: Encryption
+        _ cluster: KnownCluster
     ) async {
         var nodes: [NodeConfiguration] = []
         for node in candidates where !(self.nodes + nodes).contains(where: { $0.id == node.id }) {
@@ -42,7 +42,7 @@ package struct MembershipView: Sendable {
         }
         let answers = await withTaskGroup { group in
             for node in nodes {
-                group.addTask { (node, await Self.fetchReport(of: node, using: encryption)) }
+                group.addTask { (node, await Self.fetchReport(of: node, in: cluster)) }
             }
             return await group.reduce(into: []) { $0.append($1) }
         }
@@ -57,10 +57,11 @@ package struct MembershipView: Sendable {
 
     private static func fetchReport(
         of node: NodeConfiguration,
-        using encryption: Encryption
+        in cluster: KnownCluster
     ) async -> Result<[GroupMembers], ProbeError> {
         do {
-            return .success(try await list(of: node, using: encryption))
+            try await cluster.identify(node)
+            return .success(try await list(of: node, using: cluster.encryption))
         } catch {
             return .failure(error)
         }
@@ -93,8 +94,7 @@ package struct MembershipView: Sendable {
         }
     }
 
-    /// Returns the view without the reports of the nodes that have a problem in `status`. A list of
-    /// members has no cluster id, so only `status` identifies a node of another cluster.
+    /// Returns the view without the reports of the nodes that have a problem in `status`.
     package func ignoringNodes(withProblemsIn status: ClusterStatus) -> MembershipView {
         var view = self
         view.reports = [:]

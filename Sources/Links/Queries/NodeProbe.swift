@@ -12,6 +12,29 @@ package struct ProbeError: Error, CustomStringConvertible {
     package var description: String
 
     package init(description: String) { self.description = description }
+
+    /// Creates the error for a node that reports the cluster id `found`; `nil` if that is the
+    /// expected one, or either is unknown. A node of the first release reports no id.
+    init?(clusterID found: String, expected: String?) {
+        guard let expected, !found.isEmpty, found != expected else { return nil }
+        description =
+            "\(Self.otherCluster) \(found), not to \(expected): check its address and 'cluster-id'"
+    }
+
+    private static let otherCluster = "belongs to cluster"
+
+    /// Whether the node belongs to another cluster.
+    package var isOtherCluster: Bool { description.utf8.starts(with: Self.otherCluster.utf8) }
+
+    /// Whether this process lacks what it needs to verify the node, or does not trust it.
+    package var isDistrust: Bool {
+        ["TLS cannot be used", "the node's certificate"].contains { description.contains($0) }
+    }
+
+    /// Whether the node refused the login, or the command for this user. A retry does not help.
+    package var isDenial: Bool {
+        ["WRONGPASS", "NOAUTH", "NOPERM"].contains { description.utf8.starts(with: $0.utf8) }
+    }
 }
 
 package enum NodeProbe {

@@ -12,6 +12,8 @@ package struct NodeReport: Sendable {
     package var address = ""
     /// The reason why the node did not answer; `nil` if it did.
     package var problem: String?
+    /// `false` if the node was removed, or not added yet. Only `ClusterStatus` can know that.
+    package var isMember = true
     package var version = ""
     package var clusterID = ""
     package var uptimeSeconds: Int64 = 0

@@ -67,6 +67,7 @@ extension ClusterStatus {
             return .object(
                 fields + [
                     ("leads", .number(leaderCount(of: node))), ("behind", .number(lag(of: node))),
+                    ("member", .flag(node.isMember)),
                 ]
             )
         }

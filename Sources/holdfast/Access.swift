@@ -1,0 +1,35 @@
+// Ends a command at once if waiting cannot help: the nodes refuse its login, or belong to another
+// cluster. This only gives the clear error. `KnownCluster.identify` and the client library keep
+// each request away from other clusters.
+
+import Glibc
+import Links
+import LogStore
+
+extension KnownCluster {
+    /// Returns the status of the nodes. Ends the process if none accepts this command and any
+    /// refuses it. A single node may refuse: it may lack a new user, or its machine may serve
+    /// another cluster by now.
+    @discardableResult
+    func requireAccess() async -> ClusterStatus {
+        let status = await ClusterStatus.fetch(self)
+        let errors = status.nodes.compactMap { node in
+            node.problem.map { (name: node.name, error: ProbeError(description: $0)) }
+        }
+        guard errors.count == status.nodes.count else { return status }
+        if let other = errors.first(where: \.error.isOtherCluster) {
+            fail(.configuration("\(other.name) \(other.error); nothing was done"))
+        }
+        if let denial = errors.first(where: \.error.isDenial) { failForDenial(denial.error) }
+        return status
+    }
+}
+
+/// Reports that the cluster refused the login, and ends the process with exit code 1.
+func failForDenial(_ error: ProbeError) -> Never {
+    reportError(
+        "the cluster refused the login; nothing was done (\(error)). Check --user and the "
+            + "password, or the keys and 'cluster-id' of the configuration"
+    )
+    exit(1)
+}
