@@ -15,10 +15,24 @@ import NIOPosix
 import RaftCore
 
 final class LocalClient: Sendable {
+    fileprivate struct Call: Sendable {
+        let operation: Operation
+        let frame: RequestFrame
+        let command: CommandSpec
+        let group: Int?
+        let limit: TimeAmount
+        let result: EventLoopPromise<LocalCall.Outcome>
+    }
+
     private let reactors: [Reactor]
+    /// By reactor, the calls that are not handed over yet.
+    private let waiting: [NIOLockedValueBox<[Call]>]
     private let isOpen = NIOLockedValueBox(true)
 
-    init(_ reactors: [Reactor]) { self.reactors = reactors }
+    init(_ reactors: [Reactor]) {
+        self.reactors = reactors
+        waiting = reactors.map { _ in NIOLockedValueBox([]) }
+    }
 
     /// Runs a command, and returns its reply in RESP2, or the reason why there is none within
     /// `limit`. A write without a reply may still take effect. The future never fails.
@@ -39,24 +53,43 @@ final class LocalClient: Sendable {
         let group = operation.slot.map {
             HashSlot.group(of: $0, groupCount: reactors[0].node.configuration.groupCount)
         }
-        let reactor = reactors[(group ?? 0) % reactors.count]
-        let result = loop.makePromise(of: LocalCall.Outcome.self)
-        // Under the lock, so that no task reaches a reactor's loop after `close`.
-        let isSent = isOpen.withLockedValue { isOpen in
-            guard isOpen else { return false }
-            reactor.loop.execute {
-                let request = ClientConnection.Received(
-                    operation,
-                    frame,
-                    command,
-                    tick: reactor.ticks
-                )
-                reactor.start(request, in: group, within: TimeAmount(limit), result)
-            }
-            return true
+        let index = (group ?? 0) % reactors.count
+        let call = Call(
+            operation: operation,
+            frame: frame,
+            command: command,
+            group: group,
+            limit: TimeAmount(limit),
+            result: loop.makePromise()
+        )
+        let isFirst = waiting[index].withLockedValue { calls in
+            calls.append(call)
+            return calls.count == 1
         }
-        if !isSent { result.succeed(.failure(LocalCall.stopping)) }
-        return result.futureResult.map { $0.map(RESPValue.init(encoded:)) }
+        // Tasks run after the loop has read all sockets that are ready. So the reactor gets their
+        // calls together, and they share one turn and one round to the other nodes.
+        if isFirst { loop.execute { self.handOver(to: index) } }
+        return call.result.futureResult.map { $0.map(RESPValue.init(encoded:)) }
+    }
+
+    private func handOver(to index: Int) {
+        let calls = waiting[index].withLockedValue { calls in
+            defer { calls = [] }
+            return calls
+        }
+        let reactor = reactors[index]
+        guard !execute(on: reactor, { for call in calls { reactor.start(call) } }) else { return }
+        for call in calls { call.result.succeed(.failure(LocalCall.stopping)) }
+    }
+
+    /// Runs `task` on the reactor's loop. Returns `false` if the node is stopping.
+    @discardableResult
+    private func execute(on reactor: Reactor, _ task: @escaping @Sendable () -> Void) -> Bool {
+        // Under the lock, so that no task reaches the loop after `close`.
+        isOpen.withLockedValue { isOpen in
+            if isOpen { reactor.loop.execute(task) }
+            return isOpen
+        }
     }
 
     /// Runs a command, and returns its reply; throws if there is none within `limit`.
@@ -70,10 +103,7 @@ final class LocalClient: Sendable {
     /// Runs `body` on the reactor that owns a group, unless the node is stopping.
     func withGroup(_ number: Int, _ body: @escaping @Sendable (LocalGroup) -> Void) {
         let reactor = reactors[number % reactors.count]
-        isOpen.withLockedValue { isOpen in
-            guard isOpen else { return }
-            reactor.loop.execute { body(reactor.localGroup(GroupID(UInt16(number)))) }
-        }
+        execute(on: reactor) { body(reactor.localGroup(GroupID(UInt16(number)))) }
     }
 
     /// Refuses further calls. Call this before the reactors stop.
@@ -91,25 +121,26 @@ struct LocalCall {
 }
 
 extension Reactor {
-    fileprivate func start(
-        _ request: ClientConnection.Received,
-        in group: Int?,
-        within limit: TimeAmount,
-        _ result: EventLoopPromise<LocalCall.Outcome>
-    ) {
+    fileprivate func start(_ call: LocalClient.Call) {
+        let request = ClientConnection.Received(
+            call.operation,
+            call.frame,
+            call.command,
+            tick: ticks
+        )
         lastConnectionID += 1
         let id = lastConnectionID
         let connection = ClientConnection(id: id, port: .standalone, reactor: self, channel: nil)
         connection.identity = .cluster
         connections[id] = connection
         connection.pipeline.append(request, request.operation.rule, byteCount: 0)
-        let timeout = loop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: limit) {
+        let timeout = loop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: call.limit) {
             connection.failCall(request, .failure(ProbeError(description: "no reply in time")))
         }
-        connection.call = LocalCall(result: result, timeout: timeout)
+        connection.call = LocalCall(result: call.result, timeout: timeout)
         // Waiting bridges an election. A node that is cut off must fail at once instead, so that a
         // proxy asks another one without delay.
-        if let group, let since = node.board.leaderlessSince(group),
+        if let group = call.group, let since = node.board.leaderlessSince(group),
             MonotonicClock.now().milliseconds(since: since) > node.configuration.timing.electionMax
         {
             let error = "-UNAVAILABLE this node knows no leader; nothing was done\r\n"

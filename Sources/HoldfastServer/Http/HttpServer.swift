@@ -38,9 +38,11 @@ final class HttpServer: Sendable {
         self.logger = logger
     }
 
-    /// Listens if the node has an HTTP port.
-    func listen(_ ports: inout Ports, _ encryption: Encryption) async throws(StartError) {
-        let loops = MultiThreadedEventLoopGroup.singleton
+    func listen(
+        _ ports: inout Ports,
+        _ encryption: Encryption,
+        on loops: MultiThreadedEventLoopGroup
+    ) async throws(StartError) {
         let listeners = try await ports.listenForHTTP(loops, encryption) { channel in
             // An idle connection keeps its last buffer for reading.
             let buffers = AdaptiveRecvByteBufferAllocator(
@@ -51,7 +53,6 @@ final class HttpServer: Sendable {
             try channel.syncOptions?.setOption(.recvAllocator, value: buffers)
             try channel.pipeline.syncOperations.addHandler(HttpHandler(self, channel))
         }
-        guard !listeners.isEmpty else { return }
         let sweep = loops.next().scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) {
             _ in
             self.sweep()

@@ -70,7 +70,12 @@ package struct HoldfastNode: Service {
         )
         var ports = try await Ports.bind(localNode, logger)
         let http = HttpServer(connectionsMax: configuration.limits.httpConnectionsMax, logger)
-        try await http.listen(&ports, encryption)
+        if localNode.httpPort != nil {
+            // One loop for each reactor: more would hand their calls over in smaller batches. They
+            // end with the process.
+            let count = configuration.reactors ?? System.coreCount
+            try await http.listen(&ports, encryption, on: .init(numberOfThreads: count))
+        }
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
         await space.waitForSpace()
         do {
