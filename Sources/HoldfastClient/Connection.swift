@@ -81,13 +81,15 @@ final class Connection: Sendable {
                     try pipeline.addHandler(core.value)
                 }
             }
-            .whenFailure { error in core.value.close(Self.closeReason(for: error)) }
+            .whenFailure { error in
+                if let problem = error as? TLSProblem { return core.value.close(because: problem) }
+                core.value.close(Self.closeReason(for: error))
+            }
     }
 
     /// Describes a failure of `open`. A password file fails before the client tries to connect.
     static func closeReason(for error: any Error) -> String {
-        if error is TLSProblem { return ConnectFailures.tlsPrefix + "\(error)" }
-        return error is PasswordFileError ? "\(error)" : "cannot connect: \(error)"
+        error is PasswordFileError ? "\(error)" : "cannot connect: \(error)"
     }
 
     private func connect(

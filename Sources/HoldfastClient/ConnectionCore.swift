@@ -97,6 +97,12 @@ final class ConnectionCore: ChannelInboundHandler {
         return EventLoopFuture.andAllComplete(sockets.map(\.closeFuture), on: loop)
     }
 
+    /// Closes the connection for a reason that another attempt would meet again.
+    func close(because problem: TLSProblem) {
+        let error = HoldfastError(.tlsFailed, outcome: .notDone, message: "TLS failed: \(problem)")
+        close(error.message, refusal: error)
+    }
+
     /// Closes the sockets and fails all pending requests.
     func close(_ reason: String, refusal: HoldfastError? = nil) {
         guard machine.phase != .closed else { return }
@@ -134,8 +140,10 @@ final class ConnectionCore: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        let problem = TLSProblem(error, in: context.pipeline.syncOperations)
-        close(problem.map(Connection.closeReason) ?? "the connection failed: \(error)")
+        guard let problem = TLSProblem(error, in: context.pipeline.syncOperations) else {
+            return close("the connection failed: \(error)")
+        }
+        close(because: problem)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -161,7 +169,7 @@ final class ConnectionCore: ChannelInboundHandler {
 
     private func handleReply(_ reply: RESPValue) {
         if case .error("ERR " + TLSProblem.requiredMessage) = reply {
-            return close(ConnectFailures.tlsPrefix + TLSProblem.requiredMessage)
+            return close(because: TLSProblem(TLSProblem.requiredMessage))
         }
         if case .push = reply { return close("the server sent a push message") }
         if machine.phase == .handshaking, !completesHandshake(reply) { return }

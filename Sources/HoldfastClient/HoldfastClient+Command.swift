@@ -47,18 +47,12 @@ extension HoldfastClient {
         let start = NIODeadline.now()
         var target: NodeAddress?
         var avoided: NodeAddress?
-        var failures = ConnectFailures()
         router.requestMapUnlessFresh()
         while true {
             let candidate = router.node(for: slot, target: target, avoided: avoided, now: .now())
             guard let node = candidate else { throw progress.shutDown() }
             let action: CallProgress.Action
-            let result = await sendToNode(node, bytes, deadline)
-            failures.record(result, at: node.address)
-            if let problem = failures.tlsProblem(among: router.addresses) {
-                throw HoldfastError(.tlsFailed, outcome: progress.outcome, message: problem)
-            }
-            switch result {
+            switch await sendToNode(node, bytes, deadline) {
             case .success(let reply):
                 recordRedirection(from: reply, by: node.address)
                 action = progress.handleReply(

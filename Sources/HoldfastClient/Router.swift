@@ -79,8 +79,8 @@ final class Router: Sendable {
     }
 
     /// Returns the error for a call that began at `start`, if since then a node has refused this
-    /// client and all others have failed too. One refusal is not enough: that node may not know a
-    /// new user yet.
+    /// client or failed its TLS checks, and all others have failed too. One refusal is not enough:
+    /// that node may not know a new user yet, or be the only one with a wrong certificate.
     func refusal(since start: NIODeadline) -> HoldfastError? {
         let admissions = admissions
         guard admissions.allSatisfy({ $0.failedAt.map { $0 >= start } ?? false }),
@@ -107,9 +107,6 @@ final class Router: Sendable {
 
     /// The nodes of the slot map.
     var leaders: [NodeAddress] { state.withLockedValue { $0.map.nodes } }
-
-    /// The addresses of the map's nodes and of the seeds.
-    var addresses: [NodeAddress] { state.withLockedValue { knownAddresses($0) } }
 
     /// Records the leader that a server named for a slot.
     func learn(leader: NodeAddress, of slot: UInt16) {

@@ -124,4 +124,18 @@ struct HandshakeTests {
             #expect(nodes[0].requests.allSatisfy { $0[0] == "INFO" })
         }
     }
+
+    @Test func `A missing file of authorities is reported by its cause`() async throws {
+        try await withNodes(1) { nodes in
+            var settings = configuration(nodes)
+            settings.tls = .authority(file: "/nonexistent/ca.pem")
+            try await withClient(settings) { client in
+                let error = await failure { () throws(HoldfastError) in
+                    _ = try await client.get("k")
+                }
+                #expect(error?.code == .tlsFailed)
+                #expect(error?.message.contains("cannot read /nonexistent/ca.pem") == true)
+            }
+        }
+    }
 }
