@@ -165,10 +165,11 @@ extension Admission.Refusal {
             """
         case .otherOrigin(let id, _, _):
             """
-            node \(id.rawValue) was restored from a backup, and this node was not. If this node is \
-            new, stop it, move its data directory away, and run 'holdfast restore' for it with the \
-            same backup and flags as for node \(id.rawValue), or start it with --join. If this \
-            node is in use, node \(id.rawValue) needs another 'cluster-id'
+            node \(id.rawValue) was restored from a backup, and this node was not. If this node's \
+            data is in another directory, start it with that. If this node is new, stop it, move \
+            its data directory away, and run 'holdfast restore' for it with the same backup and \
+            flags as for node \(id.rawValue), or start it with --join. If this node is in use, \
+            node \(id.rawValue) needs another 'cluster-id'
             """
         case .firstLevelOnly(let id, let groups):
             """

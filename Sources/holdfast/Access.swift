@@ -21,7 +21,19 @@ extension KnownCluster {
             fail(.configuration("\(other.name) \(other.error); nothing was done"))
         }
         if let denial = errors.first(where: \.error.isDenial) { failForDenial(denial.error) }
+        if let advice = status.accessAdvice { reportError(advice) }
         return status
+    }
+}
+
+extension ClusterStatus {
+    /// What to check if TLS fails with all nodes.
+    var accessAdvice: String? {
+        guard nodes.allSatisfy({ ProbeError(description: $0.problem ?? "").isDistrust }) else {
+            return nil
+        }
+        return "TLS fails with every node: check --ca, or the keys and 'cluster-id' of the "
+            + "configuration"
     }
 }
 

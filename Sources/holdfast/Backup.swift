@@ -195,6 +195,9 @@ struct RestoreCommand: ParsableCommand {
                     + "Restore into an empty directory with a newer list, or with --end-all"
             )
         }
+        if let transport = configuration.transport, transport.files == nil {
+            reportError("clients with TLS need the new cluster's authority: 'holdfast certs ca'")
+        }
         printOutput(json ? [summary.json(completeUntil)] : summary.lines(directory, ending))
     }
 

@@ -24,6 +24,8 @@ struct Outage {
     private var firstRefusal: ContinuousClock.Instant?
     private var lastReport: ContinuousClock.Instant?
 
+    var isRefused: Bool { firstRefusal != nil }
+
     mutating func reaction(to error: HoldfastError, at now: ContinuousClock.Instant) -> Reaction {
         if error.isRefusal {
             let since = firstRefusal ?? now
@@ -86,7 +88,7 @@ extension SessionOptionsGroup {
             }
             if isDone { return }
             // A refusal may come at once, and each costs the node a password check.
-            try await Task.sleep(for: .seconds(1))
+            try await Task.sleep(for: .seconds(outage.isRefused ? 3 : 1))
             guard cluster.canBeReadAgain else { continue }
             let previousSeeds = configured.seeds
             configured = cluster.clientConfiguration()

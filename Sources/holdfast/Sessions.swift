@@ -86,7 +86,8 @@ extension HoldfastError {
                 + "shows which nodes and groups are missing"
         case .tlsFailed:
             return "\(message); \(effect). Check that --ca names the authority of the nodes' "
-                + "certificates ('holdfast certs ca'), and that they contain the host"
+                + "certificates ('holdfast certs ca'), and that they contain the host; without "
+                + "--ca, check the keys and 'cluster-id' of the configuration"
         case .outcomeUnknown:
             return "the connection was lost before the reply; \(effect) (\(message))"
         default: return "\(message); \(effect)"

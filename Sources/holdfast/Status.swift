@@ -34,7 +34,7 @@ extension ClusterStatus {
             lines.append(
                 [
                     node.name.padded(12), node.address.padded(24),
-                    "\(leaderCount(of: node))".padded(8),
+                    (node.problem == nil ? "\(leaderCount(of: node))" : "?").padded(8),
                     behind.padded(8), node.condition,
                 ].joined()
             )
@@ -45,10 +45,12 @@ extension ClusterStatus {
                     + "so they refuse it: its log says what to do"
             )
         }
+        if let advice = accessAdvice { lines.append(advice) }
+        let absent = nodes.allSatisfy { $0.problem != nil } ? "?" : "none"
         lines += ["", "group   leader      term    committed"]
         for group in 0..<groupCount {
             guard let leader = leader(of: group) else {
-                lines.append("\("\(group)".padded(8))none")
+                lines.append("\("\(group)".padded(8))\(absent)")
                 continue
             }
             let groupStatus = leader.groups[group]

@@ -14,8 +14,8 @@ enum DataPath {
         let absolute = workingDirectory.map { ($0 == "/" ? "" : $0) + "/" + path } ?? path
         logger.warning(
             """
-            the data directory depends on the working directory: set 'data' or --data to this \
-            absolute path
+            the data directory depends on the working directory: set 'data' or --data to the \
+            absolute path of this node's data
             """,
             metadata: ["directory": "\(absolute)"]
         )

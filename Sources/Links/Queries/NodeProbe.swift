@@ -28,7 +28,9 @@ package struct ProbeError: Error, CustomStringConvertible {
 
     /// Whether this process lacks what it needs to verify the node, or does not trust it.
     package var isDistrust: Bool {
-        ["TLS cannot be used", "the node's certificate"].contains { description.contains($0) }
+        ["TLS cannot be used", "the node's certificate", "accepts TLS connections only"].contains {
+            description.contains($0)
+        }
     }
 
     /// Whether the node refused the login, or the command for this user. A retry does not help.

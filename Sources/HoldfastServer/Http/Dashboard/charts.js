@@ -19,7 +19,7 @@ function drawCharts(names, end) {
     line("reads", series(0), max, "read"), line("writes", series(1), max, "write"),
   ]);
   drawChart("logins", times, [
-    line("logins", series(0), median, "logins"), line("logouts", series(1), median, "logouts"),
+    line("logins", series(0), foremost, "logins"), line("logouts", series(1), foremost, "logouts"),
   ]);
 }
 

@@ -83,7 +83,7 @@ function showTiles(cluster, all) {
   const answering = members.filter((node) => node.up).length;
   const part = answering < members.length ? `at ${answering} of ${members.length} nodes` : "";
   // A node that is cut off sees no events, although they may happen.
-  const events = (key) => compact(cluster.verdict?.level === "down" ? null : median(all, key));
+  const events = (key) => compact(cluster.verdict?.level === "down" ? null : foremost(all, key));
   const share = failedShare(all);
   const earlier = lastCount ? `${compact(lastCount.sessions)} at ${clock(lastCount.at)}` : "";
   const tiles = [

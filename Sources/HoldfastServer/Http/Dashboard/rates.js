@@ -39,7 +39,9 @@ function ratesBetween(earlier, later) {
   // The node's own clock is exact, however long its report was cached or under way.
   const seconds = (now.uptimeMilliseconds === null ? elapsed : uptime(now) - uptime(before)) / 1000;
   const rate = (count) => Math.max(0, count(now) - count(before)) / seconds;
-  const events = (kind) => rate((counters) => counters.events[kind] ?? 0);
+  // A node that has just started replays its log, and counts old events again.
+  const events = (kind) =>
+    uptime(before) < 10_000 ? null : rate((counters) => counters.events[kind] ?? 0);
   const errors = (isCounted) => rate((counters) =>
     total(Object.entries(counters.errors).filter(([word]) => isCounted(word))));
   return {
@@ -50,6 +52,7 @@ function ratesBetween(earlier, later) {
     read: percentile99(since(now.reads, before.reads)),
     write: percentile99(since(now.writes, before.writes)),
     sync: percentile99(since(now.syncs, before.syncs)),
+    eventsBefore: total(Object.entries(before.events)),
     logins: events("created"),
     logouts: events("revoked"),
     expired: events("expired"),
@@ -103,8 +106,10 @@ function sum(all, key) {
   return values.length > 0 ? values.reduce((sum, value) => sum + value, 0) : null;
 }
 
-/** For events: every node counts those of the whole cluster, and a new one counts old ones too. */
-function median(all, key) {
-  const values = known(all, key).sort((a, b) => a - b);
-  return values.length > 0 ? values[Math.floor((values.length - 1) / 2)] : null;
+/** For events: every node counts those of the whole cluster, but one that catches up counts old
+ * ones. So the node counts that was furthest ahead. */
+function foremost(all, key) {
+  const counting = all.filter((each) => (each?.[key] ?? null) !== null);
+  const most = max(counting, "eventsBefore");
+  return max(counting.filter((each) => each.eventsBefore === most), key);
 }
