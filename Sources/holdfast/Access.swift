@@ -18,7 +18,8 @@ extension KnownCluster {
         }
         guard errors.count == status.nodes.count else { return status }
         if let other = errors.first(where: \.error.isOtherCluster) {
-            fail(.configuration("\(other.name) \(other.error); nothing was done"))
+            let advice = "nothing was done: use the cluster's own configuration"
+            fail(.configuration("\(other.name) \(other.error); \(advice)"))
         }
         if let denial = errors.first(where: \.error.isDenial) { failForDenial(denial.error) }
         if let advice = status.accessAdvice { reportError(advice) }

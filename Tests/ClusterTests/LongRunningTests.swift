@@ -216,7 +216,11 @@ private final class Site {
 
     /// certificates.md, "Use your own certificate", with the restarts of upgrade.md.
     func restartWithOwnCertificate() async throws {
-        let authority = try TransportTests.writeCertificate(cluster.directory, days: 10)
+        let authority = try TransportTests.writeCertificate(
+            cluster.directory,
+            days: 10,
+            names: ["localhost"]
+        )
         try distributeAuthorities(and: authority)
         let files = "certificate: own.pem, private-key: own.key"
         try cluster.reconfigure("clients: tls", "clients: tls, " + files)

@@ -224,7 +224,9 @@ struct TransportTests {
     }
 
     /// Writes a self-signed certificate for this host and its key. Returns the certificate.
-    static func writeCertificate(_ directory: String, days: Double) throws -> String {
+    static func writeCertificate(_ directory: String, days: Double, names: [String] = []) throws
+        -> String
+    {
         let key = P256.Signing.PrivateKey()
         let name = try DistinguishedName { CommonName("own \(days)") }
         let certificate = try Certificate(
@@ -238,10 +240,11 @@ struct TransportTests {
             signatureAlgorithm: .ecdsaWithSHA256,
             extensions: Certificate.Extensions {
                 Critical(BasicConstraints.isCertificateAuthority(maxPathLength: nil))
-                SubjectAlternativeNames([
-                    .ipAddress(ASN1OctetString(contentBytes: [127, 0, 0, 1])),
-                    .dnsName("localhost"),
-                ])
+                SubjectAlternativeNames(
+                    names.map(GeneralName.dnsName) + [
+                        .ipAddress(ASN1OctetString(contentBytes: [127, 0, 0, 1]))
+                    ]
+                )
             },
             issuerPrivateKey: Certificate.PrivateKey(key)
         )
