@@ -84,7 +84,8 @@ def keep_idle(cluster: Cluster, session: str) -> dict[str, int]:
         growth = resident(cluster.processes[0]) - before
         rate, _ = wrk(f"http://127.0.0.1:{HTTP_PORT}/auth/nginx", 50, session)
         time.sleep(20 - SECONDS)
-        return {"kept": sum(map(is_served, idle)), "bytes-each": growth // IDLE_CONNECTIONS, "rate-beside": round(rate)}
+        kept = sum(map(is_served, idle))
+    return {"kept": kept, "bytes-each": growth // IDLE_CONNECTIONS, "rate-beside": round(rate)}
 
 
 def measure(options: argparse.Namespace) -> tuple[dict[str, object], list[str]]:
