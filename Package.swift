@@ -12,6 +12,8 @@ let settings: [SwiftSetting] = [
 
 let package = Package(
     name: "holdfast",
+    // For the libraries, which need `UInt128`. The programs build on Linux only.
+    platforms: [.macOS(.v15), .iOS(.v18), .tvOS(.v18), .watchOS(.v11), .visionOS(.v2)],
     products: [
         .library(name: "HoldfastClient", targets: ["HoldfastClient"]),
         .library(name: "HoldfastHummingbird", targets: ["HoldfastHummingbird"]),
@@ -46,10 +48,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.6"),
-        .package(url: "https://github.com/groue/GRDB.swift.git", from: "7.10.0"),
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1"),
-        // Version 5.0.1 accepts duplicate keys in a configuration. Only the server uses Yams.
-        .package(url: "https://github.com/jpsim/Yams.git", from: "6.2.2"),
         .package(
             url: "https://github.com/swift-server/swift-service-lifecycle.git",
             from: "2.13.0"
@@ -58,17 +57,21 @@ let package = Package(
     targets: [
         // Row 0: pure modules that import no other Holdfast module.
         .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
         .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
         .target(name: "CChecksum"),
         .target(name: "CAllocator"),
         .target(name: "Bytes", dependencies: ["CChecksum"], swiftSettings: settings),
+        .target(name: "Randomness", swiftSettings: settings),
         .target(name: "RaftCore", swiftSettings: settings),
         .target(name: "Checkers", swiftSettings: settings),
 
         // Row 1.
         .target(
             name: "Sealing",
-            dependencies: ["Bytes", .product(name: "Crypto", package: "swift-crypto")],
+            dependencies: [
+                "Bytes", "Randomness", .product(name: "Crypto", package: "swift-crypto"),
+            ],
             swiftSettings: settings
         ),
         .target(name: "SessionMachine", dependencies: ["Bytes"], swiftSettings: settings),
@@ -92,7 +95,6 @@ let package = Package(
             name: "LogStore",
             dependencies: [
                 "Bytes", "CLZ4", "CLogStore", "PeerWire", "RaftCore", "Sealing", "SessionMachine",
-                .product(name: "GRDB", package: "GRDB.swift"),
             ],
             swiftSettings: settings
         ),
@@ -104,7 +106,7 @@ let package = Package(
         .target(
             name: "Secrets",
             dependencies: [
-                "Bytes", "Commands", "HoldfastWire", "Sealing", "SessionMachine",
+                "Bytes", "Commands", "HoldfastWire", "Randomness", "SessionMachine",
                 .product(name: "Crypto", package: "swift-crypto"),
                 .product(name: "CryptoExtras", package: "swift-crypto"),
             ],
@@ -127,9 +129,8 @@ let package = Package(
         .target(
             name: "ClusterConfig",
             dependencies: [
-                "Bytes", "Commands", "RaftCore", "Sealing",
+                "Bytes", "CYAML", "Commands", "RaftCore", "Sealing",
                 .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "Yams", package: "Yams"),
             ],
             swiftSettings: settings
         ),
@@ -401,10 +402,7 @@ let package = Package(
         ),
         .testTarget(
             name: "LogStoreTests",
-            dependencies: [
-                "Bytes", "LogStore", "RaftCore", "Sealing", "TestKit",
-                .product(name: "GRDB", package: "GRDB.swift"),
-            ],
+            dependencies: ["Bytes", "LogStore", "RaftCore", "Sealing", "TestKit"],
             swiftSettings: settings
         ),
         .testTarget(
@@ -471,6 +469,20 @@ if Context.environment["HOLDFAST_PURE"] == "1" {
         let needed = ["swift-argument-parser.git", "swift-log.git", "swift-nio.git"]
         return !needed.contains { location.hasSuffix($0) }
     }
+}
+
+/// With HOLDFAST_PROGRAMS=1 the package contains only the two programs and what they import. So one
+/// `swift build` compiles both side by side: `--product` can name only one.
+if Context.environment["HOLDFAST_PROGRAMS"] == "1" {
+    var needed = ["holdfast", "holdfastd"]
+    var visited: Set<String> = []
+    while let name = needed.popLast() {
+        guard visited.insert(name).inserted else { continue }
+        let dependencies = package.targets.first { $0.name == name }?.dependencies ?? []
+        for case .byNameItem(let other, _) in dependencies { needed.append(other) }
+    }
+    package.products = []
+    package.targets.removeAll { !visited.contains($0.name) }
 }
 
 /// With HOLDFAST_TEST=1 (set by `scripts/test`) these modules are optimized in debug builds too,

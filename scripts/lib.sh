@@ -37,7 +37,7 @@ need() {
 need_toolchain() {
     command -v swift >/dev/null \
         || die "no swift in PATH: install Swift 6.2 or later from https://swift.org/install"
-    need liblz4-dev libsqlite3-dev
+    need liblz4-dev libsqlite3-dev libyaml-dev
 }
 
 # build ARGUMENTS OF swift build: builds into BUILD_DIR. SwiftPM before 6.4 gives a package's traits to the compiler in

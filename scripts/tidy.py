@@ -20,9 +20,10 @@ IMPORTS = {
     "Bytes": {"CChecksum"},
     "RaftCore": set(),
     "HoldfastWire": {"Bytes", "NIOCore"},
-    "HoldfastTLS": {"Bytes", "Glibc", "Musl", "NIOCore", "NIOSSL"},
+    "Randomness": {"Glibc"},
+    "HoldfastTLS": {"Bytes", "Darwin", "Glibc", "Musl", "NIOCore", "NIOSSL"},
     "SessionMachine": {"Bytes"},
-    "Sealing": {"Bytes", "Crypto", "Foundation", "Glibc", "Synchronization"},
+    "Sealing": {"Bytes", "Crypto", "FoundationEssentials", "Glibc", "Randomness", "Synchronization"},
     "Replica": {"Bytes", "RaftCore", "SessionMachine"},
     "PeerWire": {"Bytes", "RaftCore", "NIOCore"},
     "HoldfastServer": {
@@ -30,14 +31,14 @@ IMPORTS = {
         "Replica", "Sealing", "Secrets", "SessionMachine", "Glibc", "Logging", "Metrics",
         "NIOConcurrencyHelpers", "NIOCore", "NIOPosix", "ServiceLifecycle", "Synchronization",
     },
-    "ClusterConfig": {"Bytes", "Commands", "RaftCore", "Sealing", "Glibc", "NIOCore", "Yams"},
+    "ClusterConfig": {"Bytes", "Commands", "RaftCore", "Sealing", "Glibc", "NIOCore", "CYAML"},
     "Links": {
-        "Bytes", "ClusterConfig", "HoldfastWire", "LogStore", "RaftCore", "Sealing", "Crypto", "Foundation", "Glibc", "Logging",
+        "Bytes", "ClusterConfig", "HoldfastWire", "LogStore", "RaftCore", "Sealing", "Crypto", "FoundationEssentials", "Glibc", "Logging",
         "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "SwiftASN1", "Synchronization", "X509", "HoldfastTLS",
     },
     "HoldfastAdmin": {
         "Bytes", "ClusterConfig", "Commands", "HoldfastWire", "Links", "LogStore", "PeerWire", "RaftCore",
-        "Sealing", "SessionMachine", "Crypto", "Glibc", "NIOCore", "NIOPosix", "Synchronization",
+        "Sealing", "SessionMachine", "Crypto", "FoundationEssentials", "Glibc", "NIOCore", "NIOPosix", "Synchronization",
     },
     "Checkers": set(),
     "Simulation": {
@@ -47,18 +48,18 @@ IMPORTS = {
     "check-history": {"Checkers", "ArgumentParser", "FoundationEssentials"},
     "chaos-client": {"HoldfastClient", "FoundationEssentials", "Glibc", "Logging"},
     "LogStore": {
-        "Bytes", "CLZ4", "CLogStore", "PeerWire", "RaftCore", "Sealing", "SessionMachine", "GRDB", "Glibc", "Foundation",
+        "Bytes", "CLZ4", "CLogStore", "PeerWire", "RaftCore", "Sealing", "SessionMachine", "Glibc", "FoundationEssentials",
         "Synchronization",
     },
     "Commands": {"Bytes", "HoldfastWire", "SessionMachine"},
-    "Secrets": {"Bytes", "Commands", "HoldfastWire", "Sealing", "SessionMachine", "Crypto", "CryptoExtras"},
+    "Secrets": {"Bytes", "Commands", "HoldfastWire", "Randomness", "SessionMachine", "Crypto", "CryptoExtras"},
     "HoldfastClient": {
         "Bytes", "HoldfastWire", "Configuration", "FoundationEssentials", "Logging", "Metrics", "Tracing", "NIOConcurrencyHelpers", "NIOCore",
-        "NIOPosix", "NIOSSL", "ServiceLifecycle", "Synchronization", "Glibc", "Musl", "HoldfastTLS",
+        "NIOPosix", "NIOSSL", "ServiceLifecycle", "Synchronization", "Glibc", "Musl", "HoldfastTLS", "Darwin", "Foundation",
     },
     "HoldfastHummingbird": {
         "HoldfastClient", "HoldfastWire", "FoundationEssentials", "HTTPTypes", "Hummingbird",
-        "Logging", "NIOConcurrencyHelpers",
+        "Logging", "NIOConcurrencyHelpers", "Foundation",
     },
     "HoldfastTesting": {
         "Bytes", "Commands", "HoldfastClient", "HoldfastWire", "NIOConcurrencyHelpers", "NIOCore", "Secrets",
@@ -69,7 +70,7 @@ IMPORTS = {
     },
     "holdfast": {
         "Bytes", "ClusterConfig", "Commands", "HoldfastAdmin", "HoldfastClient", "Links", "LogStore", "RaftCore",
-        "Sealing", "Secrets", "SessionMachine", "ArgumentParser", "Glibc", "Logging", "UnixSignals",
+        "Sealing", "Secrets", "SessionMachine", "ArgumentParser", "Glibc", "Logging", "Synchronization", "UnixSignals",
     },
 }
 PURE = {"Bytes", "RaftCore", "SessionMachine", "Replica", "Checkers", "Simulation"}

@@ -5,12 +5,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sqlite3.h>
 #include <stddef.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-int log_store_keep_wal(void *connection) {
+int log_store_keep_wal(sqlite3 *connection) {
     return sqlite3_db_config(connection, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, (int *)NULL);
 }
 
@@ -21,7 +20,7 @@ static int note_pages(void *noted, sqlite3 *connection, const char *database, in
     return SQLITE_OK;
 }
 
-void log_store_count_wal_pages(void *connection, int *pages) {
+void log_store_count_wal_pages(sqlite3 *connection, int *pages) {
     sqlite3_wal_hook(connection, note_pages, pages);
 }
 

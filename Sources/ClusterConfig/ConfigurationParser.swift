@@ -5,7 +5,6 @@ import Bytes
 import Commands
 import RaftCore
 import Sealing
-import Yams
 
 extension ClusterConfiguration {
     /// Reads the file at `path`.
@@ -25,7 +24,7 @@ extension ClusterConfiguration {
 
     /// Parses the text of a configuration file; `file` is its name, for messages.
     package init(yaml: String, file: String) throws(ConfigurationError) {
-        var root = try YAMLMapping(Self.compose(yaml, file), file: file, path: "")
+        var root = try YAMLMapping(YAMLNode(parsing: yaml, file: file), file: file, path: "")
         cluster = try Self.clusterID(&root)
         groupCount = try root.number("groups", in: 1...1_024) ?? 12
         reactors = try root.number("reactors", in: 1...256)
@@ -39,38 +38,6 @@ extension ClusterConfiguration {
         gateway = try Self.gateway(&root)
         nodes = try Self.nodes(&root)
         try root.finish()
-    }
-
-    private static func compose(_ yaml: String, _ file: String) throws(ConfigurationError) -> Node {
-        do {
-            if let node = try Yams.compose(yaml: yaml) { return node }
-        } catch let error as YamlError {
-            throw ConfigurationError(file: file, line: line(of: error), problem: problem(of: error))
-        } catch {
-            throw ConfigurationError(file: file, problem: "is not YAML: \(error)")
-        }
-        throw ConfigurationError(file: file, problem: "is empty")
-    }
-
-    private static func line(of error: YamlError) -> Int? {
-        switch error {
-        case .scanner(_, _, let mark, _), .parser(_, _, let mark, _), .composer(_, _, let mark, _):
-            mark.line
-        case .duplicatedKeysInMapping(_, let context): context.mark.line
-        case .no, .memory, .reader, .writer, .emitter, .representer, .dataCouldNotBeDecoded: nil
-        }
-    }
-
-    private static func problem(of error: YamlError) -> String {
-        switch error {
-        case .scanner(_, let problem, _, _), .parser(_, let problem, _, _),
-            .composer(_, let problem, _, _), .reader(let problem, _, _, _), .writer(let problem),
-            .emitter(let problem), .representer(let problem):
-            "is not YAML: \(problem)"
-        case .duplicatedKeysInMapping(let duplicates, _):
-            "'\(duplicates.joined(separator: "', '"))' appears here more than once"
-        case .no, .memory, .dataCouldNotBeDecoded: "is not YAML"
-        }
     }
 
     /// Reads the cluster id: 32 hexadecimal digits with optional hyphens, such as a UUID.

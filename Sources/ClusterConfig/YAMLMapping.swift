@@ -2,41 +2,39 @@
 // invalid one with its line. `finish` rejects keys that were not read, so that a misspelled setting
 // is not silently ignored. A key whose value is null counts as absent.
 
-import Yams
-
 /// The keys and values of a YAML mapping.
 struct YAMLMapping {
     let file: String
     /// The path of this mapping, for messages: "timing", "nodes[2]"; empty for the whole file.
     let path: String
     let line: Int?
-    private let values: [String: Node]
+    private let values: [String: YAMLNode]
     private let keys: [(name: String, line: Int?)]
     private var consumedKeys: Set<String> = []
 
-    init(_ node: Node, file: String, path: String) throws(ConfigurationError) {
+    init(_ node: YAMLNode, file: String, path: String) throws(ConfigurationError) {
         self.file = file
         self.path = path
-        line = node.mark?.line
-        guard case .mapping(let mapping) = node else {
+        line = node.line
+        guard case .mapping(let mapping) = node.value else {
             throw ConfigurationError(
                 file: file,
-                line: node.mark?.line,
+                line: node.line,
                 problem: "\(path.isEmpty ? "the file" : "'\(path)'") must hold keys and values"
             )
         }
-        var values: [String: Node] = [:]
+        var values: [String: YAMLNode] = [:]
         var keys: [(name: String, line: Int?)] = []
         for (key, value) in mapping {
-            guard let name = key.string else {
+            guard let name = key.text else {
                 throw ConfigurationError(
                     file: file,
-                    line: key.mark?.line,
+                    line: key.line,
                     problem: "a key must be a string"
                 )
             }
             if !value.isNull { values[name] = value }
-            keys.append((name, key.mark?.line))
+            keys.append((name, key.line))
         }
         self.values = values
         self.keys = keys
@@ -44,7 +42,7 @@ struct YAMLMapping {
 
     /// Returns an error that names `key` and the line of its value.
     func error(_ key: String, _ problem: String) -> ConfigurationError {
-        let line = values[key]?.mark?.line ?? keys.first { $0.name == key }?.line ?? line
+        let line = values[key]?.line ?? keys.first { $0.name == key }?.line ?? line
         return ConfigurationError(file: file, line: line, problem: "'\(fullPath(key))' \(problem)")
     }
 
@@ -59,10 +57,10 @@ struct YAMLMapping {
     mutating func text(_ key: String) throws(ConfigurationError) -> String? {
         consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
-        guard case .scalar(let scalar) = node, !scalar.string.isEmpty else {
+        guard let text = node.text, !text.isEmpty else {
             throw error(key, "must be a non-empty string")
         }
-        return scalar.string
+        return text
     }
 
     /// Reads a list of strings, the first of which must not be empty; `nil` if the key is absent.
@@ -74,15 +72,15 @@ struct YAMLMapping {
     ) throws(ConfigurationError) -> [String]? {
         consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
-        if canBeEmpty, node.sequence?.isEmpty == true { return [] }
-        guard node.sequence?.contains(where: \.isNull) != true else {
+        if canBeEmpty, node.items?.isEmpty == true { return [] }
+        guard node.items?.contains(where: \.isNull) != true else {
             throw error(
                 key,
                 "has an item without a value: remove it, or put 'null' or '~' in quotes"
             )
         }
-        let texts = node.sequence?.compactMap(\.scalar?.string) ?? []
-        guard let first = texts.first, !first.isEmpty, texts.count == node.sequence?.count else {
+        let texts = node.items?.compactMap(\.text) ?? []
+        guard let first = texts.first, !first.isEmpty, texts.count == node.items?.count else {
             throw error(key, "must be a list of strings, such as '\(example)'")
         }
         return texts
@@ -244,7 +242,7 @@ struct YAMLMapping {
     /// Reads a list of mappings, which must not be empty.
     mutating func mappings(_ key: String) throws(ConfigurationError) -> [YAMLMapping] {
         consumedKeys.insert(key)
-        guard case .sequence(let sequence)? = values[key], !sequence.isEmpty else {
+        guard let sequence = values[key]?.items, !sequence.isEmpty else {
             let problem = "must be a list with an item for each node"
             throw values[key] == nil ? missing(key, problem) : error(key, problem)
         }
@@ -269,9 +267,4 @@ struct YAMLMapping {
             )
         }
     }
-}
-
-extension Node {
-    /// Whether the node is `null`, `~` or empty, and not in quotes; or has the tag `!!null`.
-    fileprivate var isNull: Bool { scalar != nil && tag == Tag(.null) }
 }

@@ -4,7 +4,9 @@ import Bytes
 import NIOCore
 import NIOPosix
 
-#if canImport(Musl)
+#if canImport(Darwin)
+import Darwin
+#elseif canImport(Musl)
 import Musl
 #else
 import Glibc

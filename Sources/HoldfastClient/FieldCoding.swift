@@ -18,7 +18,11 @@
 // collection is empty, and any other non-optional property fails to decode: Swift does not expose a
 // property's declared default, and 0 or "" may be wrong.
 
+#if canImport(FoundationEssentials)
 import FoundationEssentials
+#else
+import Foundation
+#endif
 
 enum FieldCoding {
     /// Returns one field for each property. Throws if the value is not a JSON object, such as an

@@ -2,10 +2,15 @@
 // stored as JSON. For sessions use `HoldfastSessionMiddleware`: with a plain key-value store, a
 // late request can write back a session that has ended.
 
-import FoundationEssentials
 public import HoldfastClient
 import HoldfastWire
 public import Hummingbird
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// A key-value store whose values survive node failures.
 ///

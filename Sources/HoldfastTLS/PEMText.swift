@@ -4,7 +4,9 @@
 import Bytes
 package import NIOSSL
 
-#if canImport(Musl)
+#if canImport(Darwin)
+import Darwin
+#elseif canImport(Musl)
 import Musl
 #else
 import Glibc

@@ -3,7 +3,9 @@
 package import NIOCore
 import NIOSSL
 
-#if canImport(Musl)
+#if canImport(Darwin)
+import Darwin
+#elseif canImport(Musl)
 import Musl
 #else
 import Glibc

@@ -1,6 +1,6 @@
 // Inspects data directories that no store has open.
 
-import Foundation
+import FoundationEssentials
 import Glibc
 
 extension LogStore {

@@ -17,7 +17,6 @@
 //   wrongly report success;
 // - open the directory of another node.
 
-import GRDB
 import Glibc
 package import RaftCore
 package import Sealing
@@ -385,17 +384,8 @@ package final class LogStore {
     /// Converts an error of SQLite or of the store.
     static func failure(_ call: String, _ error: any Error) -> LogStoreError {
         if let storeError = error as? LogStoreError { return storeError }
-        guard let error = error as? DatabaseError else {
-            return .io(call: call, reason: "\(error)")
-        }
-        return switch error.extendedResultCode {
-        // `SQLITE_ERROR` counts as damage, too, because every statement is correct for the store's
-        // own tables.
-        case .SQLITE_CORRUPT, .SQLITE_NOTADB, .SQLITE_ERROR,
-            // Unreadable data is treated like changed data.
-            .SQLITE_IOERR_READ, .SQLITE_IOERR_SHORT_READ, .SQLITE_IOERR_CORRUPTFS:
-            .damage(.database(reason: "\(error)"))
-        default: .io(call: call, reason: "\(error)")
-        }
+        let isDamage = (error as? DatabaseError)?.isDamage == true
+        return isDamage
+            ? .damage(.database(reason: "\(error)")) : .io(call: call, reason: "\(error)")
     }
 }

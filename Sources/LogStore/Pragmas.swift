@@ -1,8 +1,6 @@
 // The SQLite settings on which durability depends. Each is set and then read back, because SQLite
 // silently ignores settings that it cannot apply.
 
-import GRDB
-
 enum Pragmas {
     /// Each pragma with the value to set, and the value that SQLite must then report.
     private static let settings: [(name: String, value: String, expected: String)] = [
@@ -23,10 +21,10 @@ enum Pragmas {
 
     static func apply(to database: Database) throws {
         for pragma in settings {
-            try database.execute(sql: "PRAGMA \(pragma.name) = \(pragma.value)")
+            try database.executeScript("PRAGMA \(pragma.name) = \(pragma.value)")
         }
         for pragma in settings {
-            let found = try String.fetchOne(database, sql: "PRAGMA \(pragma.name)") ?? "nothing"
+            let found = try database.pragma(pragma.name) ?? "nothing"
             guard found == pragma.expected else {
                 throw LogStoreError.setting(
                     pragma: pragma.name,

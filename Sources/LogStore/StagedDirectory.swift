@@ -7,7 +7,7 @@
 // DIR itself is never renamed or replaced: it may be a mount point, or its parent may belong to
 // another user, as with systemd's `StateDirectory`.
 
-import Foundation
+import FoundationEssentials
 import Glibc
 
 package final class StagedDirectory {
@@ -76,7 +76,7 @@ package final class StagedDirectory {
         do {
             return try FileManager.default.contentsOfDirectory(atPath: directory)
         } catch {
-            throw .io(call: "listing of \(directory)", reason: error.localizedDescription)
+            throw .io(call: "listing of \(directory)", reason: error.systemReason)
         }
     }
 
@@ -84,7 +84,7 @@ package final class StagedDirectory {
         do {
             try FileManager.default.removeItem(atPath: path)
         } catch {
-            throw .io(call: "removal of \(path)", reason: error.localizedDescription)
+            throw .io(call: "removal of \(path)", reason: error.systemReason)
         }
     }
 }

@@ -6,7 +6,6 @@
 // only if it cannot be killed. It blocks its thread and polls the child every few milliseconds
 // instead of waiting for signals, which belong to the whole process.
 
-import Foundation
 import Glibc
 
 /// The result of a command.
@@ -32,64 +31,21 @@ enum CommandRun {
         defer { output.close() }
         var errorOutput = try PipeEnds(for: arguments[0])
         defer { errorOutput.close() }
-        let pid = try spawn(arguments, output: output.writeEnd, errorOutput: errorOutput.writeEnd)
+        let pid: pid_t
+        do {
+            pid = try Spawn.inBackground(
+                arguments,
+                output: output.writeEnd,
+                errorOutput: errorOutput.writeEnd
+            )
+        } catch {
+            throw .notStarted(command: arguments[0], reason: error.reason)
+        }
         // Close the parent's write ends; otherwise the pipes would never reach end of file.
         output.closeWriteEnd()
         errorOutput.closeWriteEnd()
         var child = Child(pid: pid, output: output.readEnd, errorOutput: errorOutput.readEnd)
         return child.watch(until: .now + limit)
-    }
-
-    /// Starts the child with no input, its own process group, default signal handling, and this
-    /// process's environment.
-    private static func spawn(
-        _ arguments: [String],
-        output: CInt,
-        errorOutput: CInt
-    ) throws(KeySourceError) -> pid_t {
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        let codes = [
-            posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0),
-            posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO),
-            posix_spawn_file_actions_adddup2(&actions, errorOutput, STDERR_FILENO),
-        ]
-        for code in codes where code != 0 { throw notStarted(arguments, code) }
-
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        configure(&attributes)
-
-        var argv = arguments.map { strdup($0) }
-        argv.append(nil)
-        defer { for argument in argv { free(argument) } }
-        // Uses Foundation, because Swift 6 does not allow access to C's `environ`.
-        var variables = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") }
-        variables.append(nil)
-        defer { for variable in variables { free(variable) } }
-
-        var pid: pid_t = 0
-        let code = posix_spawnp(&pid, arguments[0], &actions, &attributes, argv, variables)
-        guard code == 0 else { throw notStarted(arguments, code) }
-        return pid
-    }
-
-    private static func configure(_ attributes: inout posix_spawnattr_t) {
-        var signals = sigset_t()
-        sigfillset(&signals)
-        posix_spawnattr_setsigdefault(&attributes, &signals)
-        sigemptyset(&signals)
-        posix_spawnattr_setsigmask(&attributes, &signals)
-        // Use a new process group, so that the command's children are killed with it.
-        posix_spawnattr_setpgroup(&attributes, 0)
-        let flags = POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP
-        posix_spawnattr_setflags(&attributes, Int16(flags))
-    }
-
-    private static func notStarted(_ arguments: [String], _ code: CInt) -> KeySourceError {
-        .notStarted(command: arguments[0], reason: String(cString: strerror(code)))
     }
 }
 
@@ -195,14 +151,7 @@ private struct Child {
 
     /// Checks whether the child has ended, and reaps it.
     private mutating func reap() {
-        guard exitStatus == nil else { return }
-        var status: CInt = 0
-        let found = waitpid(pid, &status, WNOHANG)
-        if found == pid {
-            exitStatus = CommandExitStatus(status: status)
-        } else if found < 0, errno != EINTR {
-            exitStatus = .unknown
-        }
+        if exitStatus == nil { exitStatus = CommandExitStatus(reaping: pid) }
     }
 
     /// Kills the child if it is running. Until it is reaped, its PID and process group id cannot be

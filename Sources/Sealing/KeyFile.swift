@@ -87,6 +87,17 @@ package enum KeyFile {
         try syncDirectory(of: path)
     }
 
+    /// Writes the ring to a new file, which only its owner, and `group` if given, can read. Throws
+    /// if the file exists.
+    package static func create(
+        _ ring: KeyRing,
+        at path: String,
+        for group: UInt32?
+    ) throws(KeySourceError) {
+        try createFile(path, ring.encoded, for: group)
+        try syncDirectory(of: path)
+    }
+
     private static func checkTypeAndOwner(_ status: stat, _ path: String) throws(KeySourceError) {
         guard status.st_mode & S_IFMT == S_IFREG else { throw .notAFile(path) }
         guard status.st_uid == geteuid() || status.st_uid == 0 else {
@@ -118,7 +129,11 @@ package enum KeyFile {
         let flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW
         let file = Glibc.open(path, flags, 0o600)
         guard file >= 0 else { throw .systemError("open", path) }
-        defer { Glibc.close(file) }
+        var isComplete = false
+        defer {
+            Glibc.close(file)
+            if !isComplete { unlink(path) }
+        }
         if let group, fchown(file, uid_t.max, group) != 0 { throw .systemError("fchown", path) }
         // Overrides the umask.
         let mode = 0o600 | (group == nil ? 0 : KeyFileAccess.groupRead)
@@ -131,6 +146,7 @@ package enum KeyFile {
             rest = rest.dropFirst(count)
         }
         guard fsync(file) == 0 else { throw .systemError("fsync", path) }
+        isComplete = true
     }
 
     private static func syncDirectory(of path: String) throws(KeySourceError) {

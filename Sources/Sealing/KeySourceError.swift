@@ -11,10 +11,27 @@ package enum CommandExitStatus: Hashable, Sendable {
     /// Other code in this process has reaped the child.
     case unknown
 
-    /// Decodes the status that `waitpid` returns for an ended process.
-    init(status: CInt) {
-        let signal = status & 0x7f
-        self = signal == 0 ? .exitCode((status >> 8) & 0xff) : .signal(signal)
+    /// Reaps a child process. Returns `nil` while it runs.
+    package init?(reaping pid: CInt) {
+        var status: CInt = 0
+        let found = waitpid(pid, &status, WNOHANG)
+        if found == pid {
+            let signal = status & 0x7f
+            self = signal == 0 ? .exitCode((status >> 8) & 0xff) : .signal(signal)
+        } else if found < 0, errno != EINTR {
+            self = .unknown
+        } else {
+            return nil
+        }
+    }
+
+    /// The exit code that a shell would report.
+    package var shellCode: CInt {
+        switch self {
+        case .exitCode(let code): code
+        case .signal(let number): 128 + number
+        case .unknown: 1
+        }
     }
 }
 

@@ -22,6 +22,7 @@
 // Opened data is returned as a whole, and only if it is authentic. Lengths are not hidden.
 
 import Crypto
+import Randomness
 
 /// Creates contexts for new objects, and restores those of existing objects.
 package enum Sealer {

@@ -10,7 +10,7 @@ import Bytes
 import Crypto
 import CryptoExtras
 import HoldfastWire
-import Sealing
+import Randomness
 
 /// A password hash with its scheme and, for scrypt, its salt.
 package struct PasswordVerifier: Hashable, Sendable {

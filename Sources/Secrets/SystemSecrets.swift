@@ -15,7 +15,7 @@ package import Bytes
 import Commands
 import Crypto
 package import HoldfastWire
-import Sealing
+import Randomness
 package import SessionMachine
 
 package struct SystemSecrets: SessionSecrets {

@@ -24,7 +24,10 @@ enum DigestFunction {
 
     /// Returns what one record adds to the sum. `deadline` is `nil` for a record without expiry.
     static func contribution(_ payload: [UInt8], deadline: MachineTime?) -> UInt64 {
-        let span = payload.span.bytes
+        payload.withUnsafeBytes { contribution($0.bytes, deadline: deadline) }
+    }
+
+    private static func contribution(_ span: RawSpan, deadline: MachineTime?) -> UInt64 {
         var state = UInt64(truncatingIfNeeded: span.byteCount) ^ salt0
         var offset = 0
         while offset + 16 <= span.byteCount {

@@ -28,8 +28,12 @@ enum ValueLayout {
     static func hasKey(_ payload: [UInt8], _ key: Key) -> Bool {
         let start = valueStart(payload)
         guard start - headerBytes == key.bytes.count else { return false }
-        let stored = payload.span.bytes.extracting(headerBytes..<start)
-        return stored.isEqual(to: key.bytes.span.bytes)
+        return payload.withUnsafeBytes { payload in
+            key.bytes.withUnsafeBytes { key in
+                let all = payload.bytes
+                return all.extracting(headerBytes..<start).isEqual(to: key.bytes)
+            }
+        }
     }
 
     /// Whether untrusted bytes are a valid value record.

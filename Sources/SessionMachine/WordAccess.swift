@@ -1,5 +1,7 @@
 // Loads, stores and compares eight bytes at a time, for the hash functions and the record layouts.
 // All accesses are bounds-checked and little-endian, like everything that Holdfast writes.
+//
+// An array's `RawSpan` comes from `withUnsafeBytes`: `Array.span` would need macOS 26.
 
 extension RawSpan {
     /// The little-endian word at `offset`.
@@ -40,7 +42,7 @@ extension RawSpan {
 extension [UInt8] {
     @inline(__always)
     func word(at offset: Int) -> UInt64 {
-        span.bytes.word(at: offset)
+        withUnsafeBytes { $0.bytes.word(at: offset) }
     }
 
     @inline(__always)

@@ -3,7 +3,6 @@
 
 import Bytes
 import Foundation
-import GRDB
 import RaftCore
 import TestKit
 import Testing
@@ -342,13 +341,10 @@ struct CleaningTests {
     }
 
     private func edit(_ directory: TemporaryDirectory, _ sql: String) throws {
-        let queue = try DatabaseQueue(path: directory.file("log.db").path)
-        let changes = try queue.write { database in
-            try database.execute(sql: sql)
-            return database.changesCount
-        }
-        #expect(changes == 1)
-        try queue.close()
+        let database = try Database(path: directory.file("log.db").path)
+        try database.executeScript(sql)
+        #expect(try database.integer("SELECT changes()") == 1)
+        try database.close()
     }
 
     private func damage(_ directory: TemporaryDirectory) throws -> Damage? {

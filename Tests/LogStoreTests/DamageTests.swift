@@ -3,7 +3,6 @@
 
 import Bytes
 import Foundation
-import GRDB
 import RaftCore
 import TestKit
 import Testing
@@ -202,7 +201,7 @@ struct DamageTests {
         // A database in memory has no write-ahead log.
         let error = LogStoreError.setting(pragma: "journal_mode", wanted: "wal", found: "memory")
         #expect(throws: error) {
-            try DatabaseQueue().writeWithoutTransaction { try Pragmas.apply(to: $0) }
+            try Pragmas.apply(to: Database(path: ":memory:"))
         }
     }
 

@@ -2,15 +2,16 @@
 
 #pragma once
 
+#include <sqlite3.h>
 #include <stdint.h>
 
-/// Disables the checkpoint of the write-ahead log when `connection`, a `sqlite3 *`, closes. Returns
-/// SQLite's result code.
-int log_store_keep_wal(void *connection);
+/// Disables the checkpoint of the write-ahead log when `connection` closes. Returns SQLite's result
+/// code.
+int log_store_keep_wal(sqlite3 *connection);
 
 /// Makes each commit store in `*pages` the number of pages in the write-ahead log since its last
-/// reset. `pages` must live as long as `connection`, a `sqlite3 *`.
-void log_store_count_wal_pages(void *connection, int *pages);
+/// reset. `pages` must live as long as `connection`.
+void log_store_count_wal_pages(sqlite3 *connection, int *pages);
 
 /// Writes back a range of a file and waits, without flushing metadata or the disk's cache. This
 /// makes nothing durable, but shortens the next sync. Returns 0, or -1 with `errno`. Also returns 0

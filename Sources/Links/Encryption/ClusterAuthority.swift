@@ -4,7 +4,7 @@
 
 import ClusterConfig
 import Crypto
-import Foundation
+import FoundationEssentials
 import LogStore
 import NIOSSL
 import RaftCore

@@ -6,7 +6,7 @@
 // keeps its previous value.
 
 package import ClusterConfig
-import Foundation
+import FoundationEssentials
 package import LogStore
 package import Logging
 import NIOCore

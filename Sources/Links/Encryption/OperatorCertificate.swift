@@ -1,7 +1,7 @@
 // Loads the operator's certificate and its private key from PEM files.
 
 import ClusterConfig
-import Foundation
+import FoundationEssentials
 import HoldfastTLS
 import NIOSSL
 

@@ -15,7 +15,7 @@
 // client libraries.
 
 import ClusterConfig
-import Foundation
+import FoundationEssentials
 import Glibc
 import HoldfastTLS
 import LogStore

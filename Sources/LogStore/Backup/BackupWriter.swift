@@ -8,7 +8,7 @@
 // is unfinished. A killed process leaves that file behind, and perhaps the scratch directory
 // `PATH.unfinished-PID.group`. Both contain session data.
 
-import Foundation
+import FoundationEssentials
 import Glibc
 package import RaftCore
 package import Sealing

@@ -2,7 +2,7 @@
 // committed under its final name. A `ReadableFile` supports random access from several threads.
 
 import CLogStore
-import Foundation
+import FoundationEssentials
 import Glibc
 
 /// A file that does not have its final name yet.
@@ -53,7 +53,7 @@ final class UnfinishedFile {
             min(ContinuousClock.now - startTime, Limits.snapshotPauseMax)
         )
         // Without the pause commits would wait for these writes one after another.
-        Thread.sleep(forTimeInterval: pause / .seconds(1))
+        usleep(useconds_t(pause / .microseconds(1)))
     }
 
     /// Opens the data written so far.

@@ -8,7 +8,7 @@
 // it was removed.
 
 package import Bytes
-import Foundation
+import FoundationEssentials
 import Glibc
 package import RaftCore
 import Sealing
