@@ -4,7 +4,7 @@
 import Glibc
 
 package enum HostName {
-    package struct Invalid: Error { var problem: String }
+    package struct Invalid: Error { package var problem: String }
 
     /// Returns the host in `text`. An IPv6 address may be in brackets, as it is before a port.
     package static func parse(_ text: String) throws(Invalid) -> String {
@@ -27,7 +27,7 @@ package enum HostName {
 
     /// Returns the address or name in `text`, as a certificate contains it. A name may begin with
     /// `*.`.
-    static func parseForCertificate(_ text: String) throws(Invalid) -> String {
+    package static func parseForCertificate(_ text: String) throws(Invalid) -> String {
         let host = try parse(text)
         let isVisible = host.utf8.allSatisfy { (0x21...0x7e).contains($0) }
         if isVisible, isAddress(host), !isWildcard(host) { return host }

@@ -12,16 +12,20 @@ import LogStore
 /// The configuration file.
 struct ConfigurationOptions: ParsableArguments {
     @Option(
-        help: "The cluster's configuration file (default: $HOLDFAST_CONFIG).",
+        help: """
+            The cluster's configuration file (default: $HOLDFAST_CONFIG, else \
+            \(ClusterConfiguration.packagePath)).
+            """,
         completion: .file()
     )
     var config: String?
 
-    /// The file's path; `nil` if none is given.
+    /// The file's path; `nil` if none is given, and this machine has none.
     var path: String? {
         if let config { return config }
-        let path = getenv("HOLDFAST_CONFIG").map { String(cString: $0) }
-        return path == "" ? nil : path
+        let path = ClusterConfiguration.defaultPath
+        let isAbsent = access(path, F_OK) != 0 && errno == ENOENT
+        return path == ClusterConfiguration.packagePath && isAbsent ? nil : path
     }
 
     func load() -> ClusterConfiguration {

@@ -19,10 +19,13 @@ struct Holdfast: AsyncParsableCommand {
             run the command again ('members'), 78 an error in the configuration, 130 interrupted.
 
             Commands for a running cluster take --config FILE or --node HOST:PORT. Without either, \
-            they use the configuration file that the environment variable HOLDFAST_CONFIG names.
+            they use the configuration file that the environment variable HOLDFAST_CONFIG names, \
+            or else /etc/holdfast/holdfast.yaml.
             """,
+        version: Release.version,
         subcommands: [
-            Status.self, Top.self, Bench.self, CanStop.self, Ready.self, Leader.self, Nodes.self,
+            Dev.self, Init.self, Status.self, Top.self, Bench.self, CanStop.self, Ready.self,
+            Leader.self, Nodes.self,
             Members.self,
             Keys.self, Verify.self,
             Certs.self, Backup.self, RestoreCommand.self, Upgrade.self, SessionCommand.self,

@@ -22,7 +22,8 @@ struct Holdfastd: AsyncParsableCommand {
             in use or the host is another machine, 70 a safety rule was broken, 73 the data \
             directory is another node's, another version's or in use, 74 the disk failed, 76 this \
             node's state differs from that of the other nodes, 78 an error in the configuration.
-            """
+            """,
+        version: Release.version
     )
 
     @Option(help: "The cluster's configuration file.")
@@ -45,8 +46,13 @@ struct Holdfastd: AsyncParsableCommand {
     @Option(help: "The lowest log level: trace, debug, info, notice, warning, error or critical.")
     var logLevel = "info"
 
+    /// For `holdfast dev`.
+    @Flag(help: .private)
+    var stopWithInput = false
+
     func run() async throws {
         CoreFiles.excludeMemory()
+        if stopWithInput { ParentWatch.start() }
         guard let level = Logger.Level(rawValue: logLevel) else {
             fatal(.usage("--log-level \(logLevel) is not one of \(levels)"))
         }

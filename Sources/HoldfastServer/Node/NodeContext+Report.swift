@@ -10,7 +10,7 @@ import Sealing
 import SessionMachine
 
 extension NodeContext {
-    static let version = "0.1.0"
+    static let version = Release.version
 
     func report() -> NodeReport {
         let now = MonotonicClock.now()

@@ -1,0 +1,176 @@
+// Prepares the directory of `holdfast dev`: a configuration, keys, and for each node a data
+// directory and a log. A directory that an earlier run has left is used as it is.
+
+package import ClusterConfig
+import FoundationEssentials
+import Glibc
+import LogStore
+
+package final class DevDirectory {
+    /// The choices of the command line; `nil` for the default, or for what the directory has.
+    package struct Options {
+        var nodeCount: Int?
+        var host: String?
+        /// The first cluster port; 0 for any that is free.
+        var port: Int?
+
+        package init(nodeCount: Int?, host: String?, port: Int?) {
+            (self.nodeCount, self.host, self.port) = (nodeCount, host, port)
+        }
+    }
+
+    /// Not the name that `holdfast init` uses, so that no real cluster's directory is taken.
+    private static let configurationName = "dev.yaml"
+    /// Linux takes the ports of outgoing connections from 32,768 on.
+    private static let anyPorts = 10_000..<32_000
+
+    package let path: String
+    package let configuration: ClusterConfiguration
+    package let isTemporary: Bool
+    package var configurationPath: String { "\(path)/\(Self.configurationName)" }
+
+    package func log(of node: NodeConfiguration) -> String { "\(path)/\(node.name).log" }
+    func data(of node: NodeConfiguration) -> String { "\(path)/\(node.name)" }
+
+    /// Opens or creates the absolute path `kept`, or else a temporary directory. It stays locked
+    /// until the process ends.
+    package init(_ kept: String?, _ options: Options) throws(SetupError) {
+        isTemporary = kept == nil
+        if let kept, access("\(kept)/\(Self.configurationName)", F_OK) == 0 {
+            path = kept
+            try Self.lock(kept)
+            configuration = try Self.read("\(kept)/\(Self.configurationName)", options)
+            return
+        }
+        let cluster = try Self.newCluster(options)
+        let path = if let kept { kept } else { try Self.createTemporary() }
+        self.path = path
+        do {
+            configuration = try cluster.write(to: path, as: Self.configurationName)
+        } catch {
+            if kept == nil { rmdir(path) }
+            throw error
+        }
+        try Self.lock(path)
+    }
+
+    /// Removes the directory if it is temporary. No node may run.
+    package func removeIfTemporary() throws(SetupError) {
+        guard isTemporary else { return }
+        do {
+            try FileManager.default.removeItem(atPath: path)
+        } catch {
+            throw SetupError(.disk("\(path) cannot be removed: \(error.systemReason)"))
+        }
+    }
+
+    private static func newCluster(_ options: Options) throws(SetupError) -> NewCluster {
+        let host: String
+        do {
+            host = try HostName.parse(options.host ?? "127.0.0.1")
+        } catch {
+            throw SetupError(.usage("--host \(error.problem)"))
+        }
+        let count = options.nodeCount ?? 3
+        let ports = { (first: Int) in
+            (0..<4).flatMap { kind in
+                (0..<count).map { first + kind * NewCluster.portDistance + $0 }
+            }
+        }
+        var port = options.port ?? NewCluster.defaultPort
+        if port == 0 {
+            let candidates = (0..<100).map { _ in Int.random(in: anyPorts) }
+            port = candidates.first { !ports($0).contains(where: isInUse) } ?? candidates[0]
+        }
+        try requireFree(ports(port), advice: "pass --port N, or --port 0 for any free ports")
+        var settings = """
+            # For nodes that share a developer's machine, and stop together.
+            reactors: 1
+            timing: {handover: 300ms}
+            disk: {low: 32MiB, ballast: 0}
+            """
+        // With `transport`, a cluster without users would refuse clients on other machines.
+        if HostName.isLoopback(host) { settings += "\ntransport: {peers: tls}" }
+        let hosts = Array(repeating: host, count: count)
+        return NewCluster(settings: settings, hosts: hosts, port: port, data: nil)
+    }
+
+    private static func read(
+        _ path: String,
+        _ options: Options
+    ) throws(SetupError) -> ClusterConfiguration {
+        let configuration: ClusterConfiguration
+        do {
+            configuration = try ClusterConfiguration(path: path)
+        } catch {
+            throw SetupError(.configuration("\(error)"))
+        }
+        let nodes = configuration.nodes
+        let choices = [
+            ("--nodes", options.nodeCount.map(String.init), "\(nodes.count)"),
+            ("--host", options.host.map { (try? HostName.parse($0)) ?? $0 }, nodes[0].host),
+            (
+                "--port", options.port == 0 ? nil : options.port.map(String.init),
+                "\(nodes[0].clusterPort)"
+            ),
+        ]
+        for case (let flag, let wanted?, let stored) in choices where wanted != stored {
+            throw SetupError(
+                .usage(
+                    "\(path) was created with \(flag) \(stored): omit \(flag), or name another "
+                        + "directory"
+                )
+            )
+        }
+        try requireFree(
+            nodes.flatMap { [$0.clusterPort, $0.standalonePort, $0.peerPort] }
+                + nodes.compactMap(\.httpPort),
+            advice: "change the port in \(path)"
+        )
+        return configuration
+    }
+
+    private static func requireFree(_ ports: [Int], advice: String) throws(SetupError) {
+        guard let port = ports.first(where: isInUse) else { return }
+        throw SetupError(
+            .unavailable("port \(port) is in use: stop the program that uses it, or \(advice)")
+        )
+    }
+
+    /// Whether a program listens on the port, at any IPv4 address. A node reports other conflicts.
+    private static func isInUse(_ port: Int) -> Bool {
+        let handle = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        defer { close(handle) }
+        var one: CInt = 1
+        setsockopt(handle, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<CInt>.size))
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_port = UInt16(truncatingIfNeeded: port).bigEndian
+        return withUnsafeBytes(of: &address) { bytes in
+            let generic = bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self)
+            return bind(handle, generic, socklen_t(bytes.count)) != 0 && errno == EADDRINUSE
+        }
+    }
+
+    private static func createTemporary() throws(SetupError) -> String {
+        let variable = getenv("TMPDIR").map { String(cString: $0) } ?? ""
+        let parent = variable.hasPrefix("/") ? variable : "/tmp"
+        var template = Array("\(parent)/holdfast-dev-XXXXXX".utf8CString)
+        guard mkdtemp(&template) != nil else {
+            let reason = String(cString: strerror(errno))
+            throw SetupError(
+                .disk("no directory can be created in \(parent): \(reason). Pass --data DIR")
+            )
+        }
+        return String(decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+
+    private static func lock(_ path: String) throws(SetupError) {
+        let directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        // Other failures are left to the nodes, which lock their own directories.
+        guard flock(directory, LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK else { return }
+        throw SetupError(
+            .refused("another 'holdfast dev' uses \(path): stop it, or name another directory")
+        )
+    }
+}

@@ -1,0 +1,194 @@
+// Creates the two files of a new cluster: its configuration and its keys.
+//
+// It must never overwrite a file: lost keys make all data unreadable, and a new cluster id makes
+// the nodes refuse their data.
+
+import Bytes
+package import ClusterConfig
+import FoundationEssentials
+import Glibc
+package import LogStore
+import RaftCore
+import Sealing
+
+/// The reason why a cluster was not set up.
+package struct SetupError: Error {
+    package let reason: FatalReason
+
+    init(_ reason: FatalReason) { self.reason = reason }
+}
+
+package struct NewCluster {
+    /// A node's standalone, peer and HTTP port follow its cluster port at this distance.
+    package static let portDistance = 100
+    package static let defaultPort = 7101
+    package static let defaultData = "/var/lib/holdfast"
+    static let keysName = "keys"
+
+    /// The text of the configuration file.
+    let yaml: String
+
+    /// Creates a configuration with TLS, for a node on each host.
+    package init(
+        hosts: [String],
+        names: [String] = [],
+        listen: String? = nil,
+        data: String = defaultData
+    ) throws(SetupError) {
+        guard (1...7).contains(hosts.count) else {
+            throw SetupError(.usage("a cluster has 1 to 7 nodes, not \(hosts.count): name 3 or 5"))
+        }
+        guard names.isEmpty || names.count == hosts.count else {
+            throw SetupError(.usage("--names has \(names.count) names for \(hosts.count) hosts"))
+        }
+        let hosts = try hosts.map(Self.parseHost)
+        guard hosts.allSatisfy(HostName.isLoopback) || !hosts.contains(where: HostName.isLoopback)
+        else {
+            throw SetupError(
+                .usage("other machines cannot reach a loopback address: name this machine instead")
+            )
+        }
+        let settings = """
+            # Connections are encrypted, with certificates that the nodes derive from the keys.
+            transport:
+              peers: tls
+              clients: tls
+            """
+        self.init(settings: settings, hosts: hosts, names: names, listen: listen, data: data)
+    }
+
+    /// Nodes that share a host get consecutive ports, and a subdirectory of `data` each.
+    init(
+        settings: String,
+        hosts: [String],
+        names: [String] = [],
+        listen: String? = nil,
+        port: Int = defaultPort,
+        data: String?
+    ) {
+        let id = ClusterID(high: .random(in: 0 ... .max), low: .random(in: 0 ... .max))
+        var yaml = """
+            # A Holdfast cluster. All its nodes use this file. CONFIGURATION.md lists the settings.
+
+            # Never change the id: the nodes would refuse their data.
+            cluster-id: \(id.text)
+
+            # Data on disk is encrypted with the keys in the file next to this one.
+            at-rest:
+              keys-file: \(Self.keysName)
+
+            \(settings)
+
+            nodes:
+
+            """
+        for (index, host) in hosts.enumerated() {
+            let name = names.isEmpty ? "n\(index + 1)" : names[index]
+            let first = port + hosts[..<index].count { $0 == host }
+            let isShared = hosts.count { $0 == host } > 1
+            let fields: [(String, String?)] = [
+                ("id", "\(index + 1)"), ("host", host), ("listen", listen),
+                ("cluster-port", "\(first)"), ("standalone-port", "\(first + Self.portDistance)"),
+                ("peer-port", "\(first + 2 * Self.portDistance)"),
+                ("http-port", "\(first + 3 * Self.portDistance)"),
+                ("data", data.map { isShared ? "\($0)/\(name)" : $0 }),
+            ]
+            yaml += "  - name: \(Self.scalar(name))\n"
+            for case (let key, let value?) in fields {
+                yaml += "    \(key): \(Self.scalar(value))\n"
+            }
+        }
+        self.yaml = yaml
+    }
+
+    private static func parseHost(_ text: String) throws(SetupError) -> String {
+        do {
+            let host = try HostName.parseForCertificate(text)
+            if !host.hasPrefix("*") { return host }
+        } catch {
+            if (try? HostName.parse(text)) == nil {
+                throw SetupError(.usage("a host \(error.problem)"))
+            }
+        }
+        throw SetupError(
+            .usage(
+                "'\(text)' is not the name or address of one machine: give what clients and the "
+                    + "other nodes connect to, in ASCII, such as db1.example.com or 10.0.0.5"
+            )
+        )
+    }
+
+    /// Returns the text as YAML, in quotes unless it is safe without.
+    private static func scalar(_ text: String) -> String {
+        let safe = "abcdefghijklmnopqrstuvwxyz0123456789./_-".utf8
+        let isSafe =
+            text.utf8.allSatisfy { safe.contains($0) } && !["", "-", "null"].contains(text)
+        return isSafe ? text : JSON.quote(text)
+    }
+
+    /// Writes the configuration as `name` and the keys into `directory`, which is created if it is
+    /// missing. If that fails, neither file is left.
+    package func write(
+        to directory: String,
+        as name: String = ClusterConfiguration.fileName
+    ) throws(SetupError) -> ClusterConfiguration {
+        let path = "\(directory)/\(name)"
+        let keys = "\(directory)/\(Self.keysName)"
+        let configuration: ClusterConfiguration
+        do {
+            configuration = try ClusterConfiguration(yaml: yaml, file: path)
+        } catch {
+            throw SetupError(.usage("the configuration would be invalid: \(error.problem)"))
+        }
+        var status = stat()
+        for file in [keys, path] where lstat(file, &status) == 0 {
+            throw SetupError(
+                .refused(
+                    "\(file) exists, and nothing was changed: a cluster may depend on it. For "
+                        + "another cluster, name another directory. To start over, delete \(name), "
+                        + "\(Self.keysName) and the data of all nodes first"
+                )
+            )
+        }
+        try Self.createDirectory(directory)
+        // A directory with the set-group-id bit, such as the package's, belongs to a service.
+        let isShared = stat(directory, &status) == 0 && status.st_mode & S_ISGID != 0
+        try createConfiguration(path)
+        do {
+            try KeyFile.create(KeyRing(active: .now), at: keys, for: isShared ? status.st_gid : nil)
+        } catch {
+            unlink(path)
+            throw SetupError(.disk("\(error)"))
+        }
+        return configuration
+    }
+
+    static func createDirectory(_ path: String) throws(SetupError) {
+        do {
+            try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+        } catch {
+            throw cannotCreate(path, error.systemReason)
+        }
+    }
+
+    private func createConfiguration(_ path: String) throws(SetupError) {
+        let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o644)
+        guard file >= 0 else { throw Self.cannotCreate(path, String(cString: strerror(errno))) }
+        defer { close(file) }
+        var code = writeAll(Array(yaml.utf8)[...], to: file)
+        // Overrides the umask: the file has no secret, and the service's user must read it.
+        if code == 0, fchmod(file, 0o644) != 0 || fsync(file) != 0 { code = errno }
+        guard code != 0 else { return }
+        unlink(path)
+        throw Self.cannotCreate(path, String(cString: strerror(code)))
+    }
+
+    private static func cannotCreate(_ path: String, _ reason: String) -> SetupError {
+        SetupError(
+            .disk(
+                "\(path) cannot be created: \(reason). Run this as a user who may write there "
+                    + "(sudo), or name another directory"
+            )
+        )
+    }
+}

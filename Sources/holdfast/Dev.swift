@@ -1,0 +1,232 @@
+// Implements `holdfast dev`: a cluster on this machine, for development and for tests.
+
+import ArgumentParser
+import Bytes
+import ClusterConfig
+import Glibc
+import HoldfastAdmin
+import Links
+import LogStore
+import Sealing
+import Synchronization
+import UnixSignals
+
+struct Dev: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Runs a cluster on this machine until Ctrl-C, or while a command runs.",
+        discussion: """
+            Prints how to connect when the cluster is ready. A node that is killed is started \
+            again after five seconds, so you can watch a failover.
+
+            In CI, put your tests after '--':
+
+              holdfast dev --port 0 -- make test
+
+            The command gets HOLDFAST_REDIS_URL, HOLDFAST_HTTP_URL, HOLDFAST_NODES and \
+            HOLDFAST_CONFIG in its environment, and its exit code becomes that of 'dev'.
+
+            Exit codes: 0 stopped as requested, 64 wrong arguments, 69 a port is in use or the \
+            cluster did not become ready, 73 the directory is in use, 74 it cannot be written, \
+            127 the command cannot be started; or the exit code of a node that failed.
+            """
+    )
+
+    @Option(help: "The number of nodes: 1, 3 or 5 (default: 3).")
+    var nodes: Int?
+
+    @Option(
+        help: "A directory that keeps the data for the next run. Without it, the data is deleted.",
+        completion: .directory
+    )
+    var data: String?
+
+    @Option(
+        help: """
+            The first node's cluster port; 0 for any free ports (default: \
+            \(NewCluster.defaultPort)). Its standalone, peer and HTTP ports are 100, 200 and 300 \
+            higher, and each further node's ports one higher.
+            """
+    )
+    var port: Int?
+
+    @Option(
+        help: """
+            The address to listen on (default: 127.0.0.1). In a container, 0.0.0.0 lets in \
+            everyone who reaches the ports, without encryption.
+            """
+    )
+    var host: String?
+
+    @Flag(help: "Print one JSON object instead of text, when the cluster is ready.")
+    var json = false
+
+    @Argument(parsing: .postTerminator, help: "A command to run while the cluster is up.")
+    var command: [String] = []
+
+    func validate() throws {
+        guard [1, 3, 5].contains(nodes ?? 3) else {
+            throw ValidationError("--nodes must be 1, 3 or 5")
+        }
+        guard (0...65_000).contains(port ?? 0) else {
+            throw ValidationError("--port must be from 0 to 65000")
+        }
+        guard data != "" else { throw ValidationError("--data is empty") }
+    }
+
+    func run() async throws {
+        let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
+        let received = ReceivedSignals()
+        let handler = Task {
+            for await signal in signals { received.all.withLock { $0.append(signal.rawValue) } }
+        }
+        defer { handler.cancel() }
+        let code: CInt
+        do {
+            let options = DevDirectory.Options(nodeCount: nodes, host: host, port: port)
+            let directory = try DevDirectory(data.map(absolutePath), options)
+            var run = DevRun(self, directory, received)
+            code = try await run.untilStopped()
+        } catch {
+            fail(error.reason)
+        }
+        if code != 0 { throw ExitCode(code) }
+    }
+}
+
+private final class ReceivedSignals: Sendable {
+    let all = Mutex<[CInt]>([])
+
+    func take() -> CInt? { all.withLock { $0.isEmpty ? nil : $0.removeFirst() } }
+}
+
+/// Watches the nodes and the command, by polling.
+private struct DevRun {
+    private static let pollInterval = Duration.milliseconds(50)
+    /// Enough for a slow machine, and for reading kept data.
+    private static let readyTimeout = Duration.seconds(120)
+    private static let restartDelay = Duration.seconds(5)
+
+    private let options: Dev
+    private let directory: DevDirectory
+    private let nodes: DevNodes
+    private let signals: ReceivedSignals
+    private var restarts: [(node: NodeConfiguration, at: ContinuousClock.Instant)] = []
+
+    init(_ options: Dev, _ directory: DevDirectory, _ signals: ReceivedSignals) {
+        self.options = options
+        self.directory = directory
+        self.signals = signals
+        nodes = DevNodes(directory)
+    }
+
+    /// Returns the exit code, after the nodes have ended and temporary files are gone.
+    mutating func untilStopped() async throws(SetupError) -> CInt {
+        let outcome: Result<CInt, SetupError>
+        do {
+            outcome = .success(try await run())
+        } catch {
+            outcome = .failure(error)
+        }
+        nodes.stop()
+        try directory.removeIfTemporary()
+        return try outcome.get()
+    }
+
+    private mutating func run() async throws(SetupError) -> CInt {
+        for node in directory.configuration.nodes { try nodes.start(node) }
+        if let code = await waitUntilReady() { return code }
+        let addresses = DevAddresses(directory, pids: nodes.pids)
+        if !HostName.isLoopback(directory.configuration.nodes[0].host) {
+            reportError("warning: everyone who reaches the ports can read and end all sessions")
+        }
+        guard options.command.isEmpty else { return try await runCommand(addresses) }
+        printOutput(options.json ? [addresses.json.encoded] : addresses.lines)
+        while signals.take() == nil {
+            if let code = try restartKilledNodes() { return code }
+            await pause()
+        }
+        return 0
+    }
+
+    /// Returns an exit code if the cluster does not become ready.
+    private func waitUntilReady() async -> CInt? {
+        let started = ContinuousClock.now
+        let cluster = KnownCluster(directory.configuration)
+        var nextReport = Duration.seconds(3)
+        while true {
+            // A command that never ran has not succeeded.
+            if let signal = signals.take() { return options.command.isEmpty ? 0 : 128 + signal }
+            if let (node, status) = nodes.reap().first { return reportFailure(of: node, status) }
+            guard let reason = await ClusterStatus.fetch(cluster).notReadyReasons.first else {
+                return nil
+            }
+            guard .now < started + Self.readyTimeout else {
+                reportError("the cluster is not ready after \(Self.readyTimeout): \(reason)")
+                return 69
+            }
+            if .now >= started + nextReport {
+                reportError("starting: \(reason)")
+                nextReport += .seconds(10)
+            }
+            await pause()
+        }
+    }
+
+    private mutating func runCommand(_ addresses: DevAddresses) async throws(SetupError) -> CInt {
+        if options.json { printOutput(addresses.json.encoded) }
+        let pid: CInt
+        do {
+            pid = try Spawn.inForeground(options.command, environment: addresses.environment)
+        } catch {
+            reportError("\(options.command[0]) cannot be started: \(error.reason)")
+            return 127
+        }
+        var nodeFailure: CInt?
+        while true {
+            if let status = CommandExitStatus(reaping: pid) {
+                return nodeFailure ?? status.shellCode
+            }
+            // The command decides when to end: it may need the cluster to clean up. A terminal
+            // sends it SIGINT too, and a second one makes many programs skip their cleanup.
+            if let signal = signals.take(), signal != SIGINT || !isInTerminalForeground {
+                kill(pid, signal)
+            }
+            if nodeFailure == nil, let code = try restartKilledNodes() {
+                nodeFailure = code
+                kill(pid, SIGTERM)
+            }
+            await pause()
+        }
+    }
+
+    private var isInTerminalForeground: Bool {
+        [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO].contains { tcgetpgrp($0) == getpgrp() }
+    }
+
+    /// Returns an exit code if a node has failed by itself: a restart would not help.
+    private mutating func restartKilledNodes() throws(SetupError) -> CInt? {
+        for (node, status) in nodes.reap() {
+            guard [.exitCode(0), .signal(SIGKILL), .signal(SIGTERM)].contains(status) else {
+                return reportFailure(of: node, status)
+            }
+            reportError("\(node.name) ended with \(status); it starts again in five seconds")
+            restarts.append((node, .now + Self.restartDelay))
+        }
+        while let (node, time) = restarts.first, time <= .now {
+            restarts.removeFirst()
+            try nodes.start(node)
+            reportError("\(node.name) runs again, as process \(nodes.pids[node.name] ?? 0)")
+        }
+        return nil
+    }
+
+    private func reportFailure(of node: NodeConfiguration, _ status: CommandExitStatus) -> CInt {
+        reportError("\(node.name) ended with \(status): \(nodes.lastLine(of: node))")
+        return status == .exitCode(0) ? 69 : status.shellCode
+    }
+
+    private func pause() async {
+        // The main task is never cancelled.
+        try? await Task.sleep(for: Self.pollInterval)
+    }
+}

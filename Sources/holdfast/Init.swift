@@ -1,0 +1,176 @@
+// Implements `holdfast init`: writes the files of a new cluster, and prints the next steps.
+
+import ArgumentParser
+import Bytes
+import ClusterConfig
+import Glibc
+import HoldfastAdmin
+import LogStore
+import Sealing
+
+struct Init: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Writes the configuration and the keys of a new cluster.",
+        discussion: """
+            Run it once, on one machine, and copy both files to the others:
+
+              sudo holdfast init db1.example.com db2.example.com db3.example.com
+
+            The cluster uses TLS and encrypts its data. No file is ever overwritten.
+
+            Exit codes: 0 done, 64 wrong arguments, 73 a file exists already, 74 a file cannot be \
+            written.
+            """
+    )
+
+    @Argument(help: "For each node, the name or address that clients and other nodes connect to.")
+    var hosts: [String]
+
+    @Option(
+        help: """
+            Where to write \(ClusterConfiguration.fileName) and keys (default: \
+            \(ClusterConfiguration.packageDirectory) if it is writable, else the working directory).
+            """,
+        completion: .directory
+    )
+    var directory: String?
+
+    @Option(help: "The data directory on each machine.", completion: .directory)
+    var data = NewCluster.defaultData
+
+    @Option(help: "The names of the nodes, separated by commas (default: n1,n2,...).")
+    var names: String?
+
+    @Option(help: "The address to listen on, such as 0.0.0.0 (default: each node's host).")
+    var listen: String?
+
+    @Flag(help: "Print one JSON object instead of text.")
+    var json = false
+
+    func validate() throws {
+        guard directory != "", data != "" else {
+            throw ValidationError("\(data == "" ? "--data" : "--directory") is empty")
+        }
+    }
+
+    func run() {
+        let packageDirectory = ClusterConfiguration.packageDirectory
+        let isWritable = access(packageDirectory, W_OK) == 0
+        let directory = absolutePath(directory ?? (isWritable ? packageDirectory : "."))
+        let cluster: ClusterConfiguration
+        do {
+            cluster = try NewCluster(
+                hosts: hosts.flatMap(Self.items),
+                names: names.map(Self.items) ?? [],
+                listen: listen,
+                data: absolutePath(data)
+            ).write(to: directory)
+        } catch {
+            fail(error.reason)
+        }
+        if cluster.nodes.count.isMultiple(of: 2) {
+            reportError(
+                "warning: \(cluster.nodes.count) nodes survive no more failures than "
+                    + "\(cluster.nodes.count - 1), because a majority must run"
+            )
+        }
+        let steps = NextSteps(cluster: cluster, directory: directory)
+        printOutput(json ? [steps.json.encoded] : steps.lines)
+    }
+
+    /// Splits a list at commas and spaces.
+    private static func items(_ list: String) -> [String] {
+        list.utf8.split { ", ".utf8.contains($0) }.map { String(decoding: $0, as: UTF8.self) }
+    }
+}
+
+private struct NextSteps {
+    let cluster: ClusterConfiguration
+    let directory: String
+
+    private var config: String { "\(directory)/\(ClusterConfiguration.fileName)" }
+    private var keys: String { "\(directory)/keys" }
+    private var hostCount: Int { Set(cluster.nodes.map(\.host)).count }
+    /// Whether the package's service can run the nodes: it runs one on each machine.
+    private var isForService: Bool {
+        directory == ClusterConfiguration.packageDirectory && hostCount == cluster.nodes.count
+    }
+
+    var json: JSON {
+        let nodes = cluster.nodes.map { node -> JSON in
+            [
+                "name": .text(node.name), "host": .text(node.host),
+                "clusterPort": .number(node.clusterPort),
+                "standalonePort": .number(node.standalonePort),
+                "peerPort": .number(node.peerPort),
+                "httpPort": node.httpPort.map { .number($0) } ?? .null,
+                "data": .text(node.dataDirectory),
+            ]
+        }
+        return [
+            "clusterId": .text(cluster.cluster.text), "config": .text(config), "keys": .text(keys),
+            "nodes": .list(nodes),
+        ]
+    }
+
+    var lines: [String] {
+        let tool = isForService ? "sudo holdfast" : "holdfast"
+        let option = isForService ? "" : " --config \(config.shellWord)"
+        let first = cluster.nodes[0]
+        var steps = [["Keep a copy of the keys apart from the data: nothing else can decrypt it."]]
+        if hostCount > 1 { steps.append(copyStep) }
+        steps += [
+            startStep,
+            [
+                "When all nodes run, add users. Each password is printed once:",
+                "\(tool) status\(option)", "\(tool) users add ops --role operator\(option)",
+                "\(tool) users add web --role app\(option)",
+                "\(tool) certs ca\(option) > ca.pem",
+            ],
+            [
+                "Connect from any machine that has ca.pem:",
+                "redis-cli --tls --cacert ca.pem -h \(first.host) -p \(first.standalonePort) "
+                    + "--user web --askpass SESSION CREATE alice",
+            ],
+        ]
+        var lines = ["Wrote \(config) and \(keys)."]
+        for (number, step) in zip(1..., steps) {
+            lines += ["", "\(number). \(step[0])"] + step.dropFirst().map { "     " + $0 }
+        }
+        return lines
+    }
+
+    private var copyStep: [String] {
+        let target = ClusterConfiguration.packageDirectory
+        guard isForService else { return ["Copy both files to each machine, with their modes."] }
+        return [
+            "Copy both files to the other machines, and install them there:",
+            "sudo install -g holdfast -m 640 \(ClusterConfiguration.fileName) keys \(target)",
+        ]
+    }
+
+    private var startStep: [String] {
+        guard !isForService else {
+            return ["Start the node on each machine:", "sudo systemctl enable --now holdfast"]
+        }
+        return ["Start each node on its machine, as a user who may write to its data directory:"]
+            + cluster.nodes.map {
+                "holdfastd --config \(config.shellWord) --node \($0.name.shellWord)"
+            }
+    }
+}
+
+/// Returns the path from the root, without `.` and repeated slashes. The file need not exist.
+func absolutePath(_ path: String) -> String {
+    var bytes = Array(path.utf8)
+    let slash = UInt8(ascii: "/")
+    if bytes.first != slash {
+        guard let working = getcwd(nil, 0) else {
+            fail(.usage("the working directory is gone: name \(path) by its absolute path"))
+        }
+        defer { free(working) }
+        bytes = Array(String(cString: working).utf8) + [slash] + bytes
+    }
+    let names = bytes.split(separator: slash).filter { $0 != [UInt8(ascii: ".")] }
+    return "/" + String(decoding: Array(names.joined(separator: [slash])), as: UTF8.self)
+}
