@@ -52,16 +52,60 @@ build() {
 # They do not check whether accesses to a variable overlap, which tests do: that saves 5 % of the processor time.
 # Generic code is specialized across modules, which saves about a tenth under load.
 # They also contain jemalloc, which is faster than the C library's allocator and returns the memory of compacted logs.
+# The client's traits are off: no program uses them.
 build_release() {
-    local allocator
+    local parts
     need libjemalloc-dev
-    mkdir -p "$BUILD_DIR"
-    allocator=$(realpath "$BUILD_DIR")/jemalloc.o
+    mkdir -p "$BUILD_DIR/parts"
+    parts=$(realpath "$BUILD_DIR/parts")
     # As an object file, because Swift hides the symbols of archives. Shared libraries would then keep the C library's
     # malloc, and our free would crash on their pointers.
-    ld -r --whole-archive "$(clang -print-file-name=libjemalloc_pic.a)" -o "$allocator" || return
-    build -Xswiftc -cross-module-optimization -c release --static-swift-stdlib \
-        -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$allocator" "$@"
+    ld -r --whole-archive "$(clang -print-file-name=libjemalloc_pic.a)" -o "$parts/jemalloc.o" || return
+    # The linker finds this before the shared library, which the machines of a cluster may not have.
+    ln -sf "$(clang -print-file-name=libyaml.a)" "$parts/" || return
+    precompile_headers "$parts" || return
+    build -Xswiftc -cross-module-optimization -c release --static-swift-stdlib --disable-default-traits \
+        -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$parts/jemalloc.o" -Xswiftc "-L$parts" \
+        -Xcxx -include-pch -Xcxx "$parts/standard.pch" "$@"
+}
+
+# precompile_headers DIR: writes DIR/standard.pch. Each of BoringSSL's 500 files would otherwise parse these headers,
+# which takes a third of their time. The file is replaced only if it differs, since that recompiles them all.
+precompile_headers() {
+    printf '#include <%s>\n' algorithm array atomic iterator limits memory new optional string string_view \
+        type_traits utility variant >"$1/standard.h"
+    clang -x c++-header -std=c++17 -O2 -fblocks -fPIC -fpch-instantiate-templates -Xclang -fno-pch-timestamp \
+        "$1/standard.h" -o "$1/standard.new" || return
+    cmp -s "$1/standard.new" "$1/standard.pch" || mv "$1/standard.new" "$1/standard.pch"
+}
+
+# quietly LOG COMMAND...: runs a build with its output in LOG. Shows one line of progress on a terminal, and the errors
+# if the build fails.
+quietly() {
+    local log=$1 started=$SECONDS ticker='' status=0
+    shift
+    : >"$log"
+    if [ -t 2 ]; then
+        # Also ends if this script is killed.
+        while kill -0 $$ 2>/dev/null; do
+            printf '\r%d:%02d  %.60s\033[K' $(((SECONDS - started) / 60)) $(((SECONDS - started) % 60)) \
+                "$(grep -E '^(\[.*\] (Compiling|Linking)|Fetching|Computing)' "$log" | tail -n 1)"
+            sleep 1
+        done >&2 &
+        ticker=$!
+    fi
+    "$@" >>"$log" 2>&1 || status=$?
+    if [ -n "$ticker" ]; then
+        kill "$ticker" && wait "$ticker" || true
+        printf '\r\033[K' >&2
+    fi
+    if [ "$status" -eq 0 ]; then
+        say "built in $(((SECONDS - started) / 60)) min $(((SECONDS - started) % 60)) s"
+    else
+        { grep -E '(^|: )(fatal )?error' "$log" || tail -n 5 "$log"; } | awk '!seen[$0]++ && ++count <= 20' >&2
+        say "error: the build failed; its log: $log"
+    fi
+    return "$status"
 }
 
 # Names the checkout that the programs in BUILD_DIR were built from, and is as old as that build's start.
@@ -84,11 +128,11 @@ need_current_binaries() {
 build_binaries() {
     [ -z "${HOLDFAST_BIN:-}" ] || die "HOLDFAST_BIN=$BIN has no holdfastd and holdfast"
     need_toolchain
-    say "building holdfastd and holdfast (the first release build takes about ten minutes) ..."
+    need libjemalloc-dev
+    say "building holdfastd and holdfast (from nothing, about nine minutes on two cores); log: $BUILD_DIR/build.log"
     mkdir -p "$BUILD_DIR"
     echo "$ROOT" >"$BUILT.new"
-    (cd "$ROOT" && build_release --product holdfastd && build_release --product holdfast) >&2 \
-        && mv "$BUILT.new" "$BUILT"
+    (cd "$ROOT" && HOLDFAST_PROGRAMS=1 quietly "$BUILD_DIR/build.log" build_release) && mv "$BUILT.new" "$BUILT"
 }
 
 # released_programs: prints the directory with the holdfastd of the last release: HOLDFAST_RELEASED_BIN, or one in

@@ -162,7 +162,8 @@ def check_functions(lines):
             start = None
 
 
-# Each Swift block of these pages must also be in PAGE_TESTS, so that it is compiled.
+# Each Swift block of these pages must also be in PAGE_TESTS, so that it is compiled. scripts/package.d/test-library
+# builds the manifest.
 PAGES = ("README.md", "Sources/*/*.docc/*.md")
 PAGE_TESTS = "Tests/HoldfastClientTests/PageTests.swift"
 
@@ -171,7 +172,8 @@ def check_page(text, tests):
     """Yields (line number, message) for each block of Swift that is not in the tests."""
     squeezed = re.sub(r"\s+", " ", tests)
     for block in re.finditer(r"```swift\n(.*?)```", text, re.DOTALL):
-        if re.sub(r"\s+", " ", block[1]).strip() not in squeezed:
+        is_manifest = block[1].startswith("// swift-tools-version")
+        if not is_manifest and re.sub(r"\s+", " ", block[1]).strip() not in squeezed:
             yield text.count("\n", 0, block.start()) + 1, f"this code is not in {PAGE_TESTS}"
 
 

@@ -49,7 +49,9 @@ package struct Ports {
         var attempts = 0
         while true {
             do throws(BindError) {
-                return try bindAll(node, on: host, lookup)
+                let ports = try bindAll(node, on: host, lookup)
+                if node.listen == nil { warnIfOnlyLoopback(host, lookup, logger) }
+                return ports
             } catch {
                 attempts += 1
                 guard error.isTemporary, !HostName.isAddress(host), attempts < lookupsMax else {
@@ -65,6 +67,20 @@ package struct Ports {
             // DNS does not notify about changes, so this polls. Startup is never cancelled.
             try? await Task.sleep(for: lookup.pause)
         }
+    }
+
+    /// Debian's /etc/hosts gives a machine's own name the address 127.0.1.1.
+    private static func warnIfOnlyLoopback(_ host: String, _ lookup: HostLookup, _ logger: Logger) {
+        guard !HostName.isLoopback(host), let addresses = try? lookup.addresses(host, 0),
+            addresses.allSatisfy({ HostName.isLoopback($0.ipAddress ?? "") })
+        else { return }
+        logger.warning(
+            """
+            the host name has only loopback addresses here, so other machines cannot connect: \
+            set 'listen' to 0.0.0.0, or correct /etc/hosts
+            """,
+            metadata: ["host": "\(host)"]
+        )
     }
 
     /// Makes one attempt to bind all ports. If one fails, closes the others.

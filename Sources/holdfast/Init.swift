@@ -41,7 +41,12 @@ struct Init: ParsableCommand {
     @Option(help: "The names of the nodes, separated by commas (default: n1,n2,...).")
     var names: String?
 
-    @Option(help: "The address to listen on, such as 0.0.0.0 (default: each node's host).")
+    @Option(
+        help: """
+            The address to listen on; '::' includes IPv6 (default: a node's host if that is an \
+            address, else 0.0.0.0).
+            """
+    )
     var listen: String?
 
     @Flag(help: "Print one JSON object instead of text.")

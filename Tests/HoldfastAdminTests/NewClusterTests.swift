@@ -24,6 +24,7 @@ final class NewClusterTests {
             .write(to: directory + "/new")
         #expect(try ClusterConfiguration(path: directory + "/new/holdfast.yaml") == written)
         #expect(written.nodes.map(\.host) == ["db1.example.com", "10.0.0.2", "fd00::3"])
+        #expect(written.nodes.map(\.listen) == ["0.0.0.0", nil, nil])
         #expect(written.nodes.map(\.name) == ["n1", "n2", "n3"])
         #expect(written.nodes.allSatisfy { $0.httpPort == 7401 && $0.clusterPort == 7101 })
         #expect(written.nodes.allSatisfy { $0.dataDirectory == "/var/lib/holdfast" })

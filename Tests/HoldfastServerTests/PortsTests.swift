@@ -101,6 +101,18 @@ struct PortsTests {
         #expect(words.first?.contains("'n1.sessions' has no address: unknown name") == true)
     }
 
+    @Test("warn of a name that leads only to loopback, unless that is meant")
+    func onlyLoopback() async throws {
+        var listening = node("db1")
+        listening.listen = "db1"
+        for meant in [node("localhost"), listening] {
+            #expect(await complaint(meant, lookup([["127.0.1.1"]])) == nil)
+        }
+        #expect(log.all(with: "only loopback addresses").isEmpty)
+        #expect(await complaint(node("db1"), lookup([["127.0.1.1"]])) == nil)
+        #expect(log.all(with: "only loopback addresses").count == 1)
+    }
+
     @Test("are refused with the true reason if the host is another machine")
     func elsewhere() async throws {
         let count = Counter()

@@ -86,6 +86,9 @@ package struct NewCluster {
             let name = names.isEmpty ? "n\(index + 1)" : names[index]
             let first = port + hosts[..<index].count { $0 == host }
             let isShared = hosts.count { $0 == host } > 1
+            // Debian resolves a machine's own name to 127.0.1.1, which no other machine reaches.
+            let isName = !HostName.isAddress(host) && !HostName.isLoopback(host)
+            let listen = listen ?? (isName ? "0.0.0.0" : nil)
             let fields: [(String, String?)] = [
                 ("id", "\(index + 1)"), ("host", host), ("listen", listen),
                 ("cluster-port", "\(first)"), ("standalone-port", "\(first + Self.portDistance)"),
