@@ -471,18 +471,29 @@ if Context.environment["HOLDFAST_PURE"] == "1" {
     }
 }
 
-/// With HOLDFAST_PROGRAMS=1 the package contains only the two programs and what they import. So one
-/// `swift build` compiles both side by side: `--product` can name only one.
-if Context.environment["HOLDFAST_PROGRAMS"] == "1" {
-    var needed = ["holdfast", "holdfastd"]
-    var visited: Set<String> = []
-    while let name = needed.popLast() {
-        guard visited.insert(name).inserted else { continue }
-        let dependencies = package.targets.first { $0.name == name }?.dependencies ?? []
-        for case .byNameItem(let other, _) in dependencies { needed.append(other) }
+extension Package {
+    /// Removes all targets except `roots` and those that they import.
+    func keepOnly(_ roots: [String]) {
+        var needed = roots
+        var kept: Set<String> = []
+        while let name = needed.popLast() {
+            guard kept.insert(name).inserted else { continue }
+            let dependencies = targets.first { $0.name == name }?.dependencies ?? []
+            for case .byNameItem(let other, _) in dependencies { needed.append(other) }
+        }
+        products.removeAll { !roots.contains($0.name) }
+        targets.removeAll { !kept.contains($0.name) }
     }
-    package.products = []
-    package.targets.removeAll { !visited.contains($0.name) }
+}
+
+/// With HOLDFAST_PROGRAMS=1 one `swift build` compiles just the two programs, side by side:
+/// `--product` can name only one.
+if Context.environment["HOLDFAST_PROGRAMS"] == "1" { package.keepOnly(["holdfast", "holdfastd"]) }
+
+/// With HOLDFAST_NO_HUMMINGBIRD=1 an application does not fetch Hummingbird and its dependencies. A
+/// trait cannot do this: it would take `HoldfastHummingbird` from applications with `traits: []`.
+if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
+    package.keepOnly(["HoldfastClient", "HoldfastTesting"])
 }
 
 /// With HOLDFAST_TEST=1 (set by `scripts/test`) these modules are optimized in debug builds too,
