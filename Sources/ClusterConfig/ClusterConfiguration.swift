@@ -26,6 +26,9 @@ package struct ClusterConfiguration: Hashable, Sendable {
     /// The number of event loops per node; `nil` for one per core.
     package var reactors: Int?
 
+    /// The nodes that are members of a new cluster from its start.
+    package var founders: [NodeConfiguration] { nodes.filter { !$0.joins } }
+
     package func node(named name: String) -> NodeConfiguration? {
         nodes.first { $0.name == name }
     }
@@ -58,6 +61,8 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var httpPort: Int?
     /// The data directory, if the file names one.
     package var dataDirectory: String?
+    /// Whether the node, on a new directory, waits to be added to a running cluster.
+    package var joins = false
 
     package init(
         name: String,
@@ -95,6 +100,8 @@ package struct Timing: Hashable, Sendable {
     package var parking = 5_000
     /// How long a proposed write waits before its outcome is reported as unknown.
     package var commit = 10_000
+    /// How long a node that shuts down reports that it is not ready, and still serves.
+    package var drain = 0
     /// How long a node that shuts down waits for other nodes to take over its groups.
     package var handover = 3_000
     /// How long a leader waits for its disk before it gives up leadership.

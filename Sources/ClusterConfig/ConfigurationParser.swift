@@ -62,6 +62,7 @@ extension ClusterConfiguration {
         timing.election = try section.duration("election", in: 20...60_000) ?? timing.election
         timing.parking = try section.duration("parking", in: 0...60_000) ?? timing.parking
         timing.commit = try section.duration("commit", in: 100...600_000) ?? timing.commit
+        timing.drain = try section.duration("drain", in: 0...600_000) ?? timing.drain
         timing.handover = try section.duration("handover", in: 0...60_000) ?? timing.handover
         timing.diskStall =
             try section.duration("disk-stall", in: 100...600_000) ?? timing.diskStall
@@ -357,7 +358,7 @@ extension ClusterConfiguration {
         _ item: inout YAMLMapping
     ) throws(ConfigurationError) -> NodeConfiguration {
         let ports = 1...65_535
-        let node = NodeConfiguration(
+        var node = NodeConfiguration(
             name: try item.requiredWord("name"),
             id: NodeID(
                 UInt64(try item.requiredNumber("id", in: 1...RequestBounds.nodeIDMax))
@@ -370,6 +371,11 @@ extension ClusterConfiguration {
             httpPort: try item.number("http-port", in: ports),
             dataDirectory: try item.text("data")
         )
+        switch try item.text("join") ?? "false" {
+        case "true", "True", "TRUE", "on", "yes": node.joins = true
+        case "false", "False", "FALSE", "off", "no": break
+        case let other: throw item.error("join", "must be 'true' or 'false', not '\(other)'")
+        }
         try item.finish()
         return node
     }

@@ -23,6 +23,7 @@ extension NodeConfiguration {
         address.listen = nil
         address.dataDirectory = nil
         address.httpPort = nil
+        address.joins = false
         return address
     }
 
@@ -67,7 +68,7 @@ extension SocketAddress {
 }
 
 extension Membership {
-    /// Creates the initial members of a new cluster's groups: all nodes of its configuration.
+    /// Creates the initial members of a new cluster's groups.
     package init(bootstrap nodes: [NodeConfiguration]) {
         self.init(
             members: nodes.map {

@@ -306,7 +306,8 @@ package struct MembershipDriver {
         guard node.number > group.highestID else { return nil }
         guard let nodeReport = view.reports[node.id] else {
             let problem = view.problems[node.id] ?? "not asked"
-            return "\(node.name) does not answer (\(problem)); start it with holdfastd --join"
+            return "\(node.name) does not answer (\(problem)); start it with holdfastd --join, "
+                + "or with 'join: true' in its entry of the configuration"
         }
         // The group does not know the node. If the node lists itself as a voter, it has formed a
         // cluster of its own. If it lists itself as a learner or as joining, a leader added it and
@@ -317,7 +318,7 @@ package struct MembershipDriver {
         guard !hasBootstrapped else {
             return
                 "\(node.name) was started without --join, as a member of a new cluster. Stop it, "
-                + "empty its data directory, and start it with --join"
+                + "empty its data directory, and start it with --join or 'join: true'"
         }
         return nil
     }

@@ -136,6 +136,22 @@ enum Limits {
     /// connect before idle HTTP connections are closed for them, within a second.
     static let filesKeptForNewClients = 1_024
 
+    // MARK: Startup and the service manager
+
+    /// The time that each step of startup asks systemd for: three times the limit of a keys
+    /// command, the longest step that reports no progress.
+    static let startStepMilliseconds = 90_000
+    /// The time that shutdown asks for beyond the configured ones: for the last requests, events
+    /// and log lines.
+    static let stopMarginMilliseconds = 10_000
+    /// How long a message waits if systemd's queue is full. A lost `READY` fails the start.
+    static let notifySeconds = 2
+    /// The number of founders from which a new cluster starts without its joining nodes: as many
+    /// disks must be lost for a second, empty cluster as in the smallest cluster that can lose one.
+    static let sufficientFounders = 3
+    /// The pause between questions to the joining nodes that a new cluster waits for.
+    static let joinerPollInterval = Duration.milliseconds(250)
+
     // MARK: Refused attempts: unknown session ids ("guesses") and denied requests
 
     /// Maximum client addresses per minute for which refused attempts are counted.

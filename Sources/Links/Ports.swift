@@ -39,11 +39,13 @@ package struct Ports {
     private(set) var http: [NIOBSDSocket.Handle] = []
 
     /// Binds the ports of `node`. If the host name does not resolve to this machine yet, as in a
-    /// container that has just started, the lookup is repeated for a few minutes.
+    /// container that has just started, the lookup is repeated for a few minutes; `waiting` is
+    /// called before each repetition.
     package static func bind(
         _ node: NodeConfiguration,
         _ logger: Logger,
-        lookup: HostLookup = .system
+        lookup: HostLookup = .system,
+        waiting: () -> Void = {}
     ) async throws(StartError) -> Ports {
         let host = node.listen ?? node.host
         var attempts = 0
@@ -64,6 +66,7 @@ package struct Ports {
                     )
                 }
             }
+            waiting()
             // DNS does not notify about changes, so this polls. Startup is never cancelled.
             try? await Task.sleep(for: lookup.pause)
         }
@@ -81,6 +84,17 @@ package struct Ports {
             """,
             metadata: ["host": "\(host)"]
         )
+    }
+
+    /// Returns whether the host has an address of this machine. Throws if it has no address at all.
+    package static func isThisMachine(
+        _ host: String,
+        lookup: HostLookup = .system
+    ) throws(HostLookup.Failure) -> Bool {
+        // Binding needs no netlink socket, which a hardened service may not open.
+        var sockets: [NIOBSDSocket.Handle] = []
+        defer { for socket in sockets { Glibc.close(socket) } }
+        return try lookup.addresses(host, 0).contains { bindSocket($0, into: &sockets) == 0 }
     }
 
     /// Makes one attempt to bind all ports. If one fails, closes the others.
@@ -169,7 +183,8 @@ package struct Ports {
     private static func advice(_ code: CInt) -> String {
         switch code {
         case EADDRINUSE:
-            "it is in use. Stop the program that uses it, or change the port in the configuration."
+            "it is in use. Stop the program that uses it ('ss -ltnp' names it; this node may be "
+                + "running already), or change the port in the configuration."
         case EACCES:
             "this user is not permitted to use it. Choose a port above 1023 in the configuration."
         default: String(cString: strerror(code))

@@ -94,7 +94,7 @@ struct DataDirectory {
         return identity
     }
 
-    private static func identityIfPresent(in path: String) throws(LogStoreError) -> Identity? {
+    static func identityIfPresent(in path: String) throws(LogStoreError) -> Identity? {
         guard
             let bytes = try DurableFile.read(path + identityName, bytesMax: Limits.identityBytesMax)
         else {
@@ -126,6 +126,17 @@ struct DataDirectory {
         _ path: String,
         _ expected: Identity
     ) throws(LogStoreError) -> Identity {
+        if let found = try verifyIdentity(path, expected) { return found }
+        try syncAncestors(of: path)
+        try DurableFile.replace(path + identityName, with: expected.encoded)
+        return expected
+    }
+
+    /// Returns the stored identity if it matches `expected`; `nil` if the directory is new.
+    static func verifyIdentity(
+        _ path: String,
+        _ expected: Identity
+    ) throws(LogStoreError) -> Identity? {
         if let found = try identityIfPresent(in: path) {
             try found.check(against: expected, directory: path)
             return found
@@ -135,9 +146,7 @@ struct DataDirectory {
         where access(path + name, F_OK) == 0 {
             throw .damage(.missingFile(path + identityName))
         }
-        try syncAncestors(of: path)
-        try DurableFile.replace(path + identityName, with: expected.encoded)
-        return expected
+        return nil
     }
 
     // MARK: Creating and removing files

@@ -21,9 +21,11 @@ extension LogStore {
     /// any unencrypted snapshots that remain, or that it receives later.
     ///
     /// `free` is the free disk space in bytes, if known. If it may be too small, this throws
-    /// `LogStoreError.noSpaceToSeal` and changes nothing. `report` receives each completed step.
+    /// `LogStoreError.noSpaceToSeal` and changes nothing. `report` receives each completed step;
+    /// `progress` is called after each small part of the work.
     package func sealUnencrypted(
         free: UInt64?,
+        progress: () -> Void = {},
         _ report: (SealingStep) -> Void
     ) throws(LogStoreError) {
         try checkUsable()
@@ -36,10 +38,10 @@ extension LogStore {
                 throw .noSpaceToSeal(directory: directory.path, needed: needed, free: free)
             }
         }
-        try sealSnapshots(report)
+        try sealSnapshots(progress, report)
         do {
             // The cleaner rewrites all live data, now sealed, and deletes the unencrypted rows.
-            while try clean() == .unfinished {}
+            while try clean() == .unfinished { progress() }
             try recreateDatabase()
         } catch {
             throw fail("sealing the journal", error)
@@ -73,7 +75,10 @@ extension LogStore {
         return growth + 3 * journalSize
     }
 
-    private func sealSnapshots(_ report: (SealingStep) -> Void) throws(LogStoreError) {
+    private func sealSnapshots(
+        _ progress: () -> Void,
+        _ report: (SealingStep) -> Void
+    ) throws(LogStoreError) {
         var failures: [SnapshotFiles.Failure] = []
         var count = 0
         while true {
@@ -82,7 +87,7 @@ extension LogStore {
             failures += next.failures
             guard let resealing = next.resealing else { break }
             do throws(LogStoreError) {
-                while try !resealing.step() {}
+                while try !resealing.step() { progress() }
                 count += 1
             } catch {
                 if case .namesNotDurable = error { throw error }

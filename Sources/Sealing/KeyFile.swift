@@ -17,7 +17,12 @@ package enum KeyFile {
         guard file >= 0 else {
             switch errno {
             case ENOENT: throw .missingFile(path)
-            case EACCES: throw .notReadable(path, user: geteuid())
+            case EACCES:
+                var status = stat()
+                guard stat(path, &status) == 0 else {
+                    throw .closedDirectory(path, user: geteuid())
+                }
+                throw .notReadable(path, user: geteuid())
             default: throw .systemError("open", path)
             }
         }

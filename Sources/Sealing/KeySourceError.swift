@@ -49,6 +49,8 @@ package enum KeySourceError: Error, Hashable, Sendable {
     case openToOthers(String, mode: UInt32)
     /// This process's user has no read access.
     case notReadable(String, user: UInt32)
+    /// This process's user may not enter a directory on the way to the file.
+    case closedDirectory(String, user: UInt32)
     /// A call to the operating system failed.
     case io(call: String, path: String, reason: String)
     /// The file, or the output of the command, is not a valid ring.
@@ -102,6 +104,10 @@ extension KeySourceError: CustomStringConvertible {
         case .notReadable(let path, let user):
             "\(path) cannot be read by user \(user), who runs this. Run: chown \(user) "
                 + "\(path.shellWord)\(Self.mountedSecretHint)"
+        case .closedDirectory(let path, let user):
+            "\(path) cannot be read by user \(user), who runs this and may not enter a directory "
+                + "on its path ('namei -l \(path.shellWord)' shows which). Run this as the node's "
+                + "user, or give this user access to that directory."
         case .io(let call, let path, let reason):
             "\(call) of \(path) failed: \(reason). Fix the cause, and try again."
         case .unreadable(let source, let error):

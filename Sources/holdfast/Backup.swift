@@ -119,7 +119,7 @@ struct RestoreCommand: ParsableCommand {
 
             A restored node refuses nodes that were not restored from the same backup with the \
             same options. To add a node that gets its data from the restored ones, start it with \
-            --join.
+            --join or 'join: true'. All nodes of the configuration are members, also those.
 
             Exit codes: 0 done, 64 wrong arguments, 65 the backup is damaged, 73 the directory is \
             not empty, 74 a disk cannot be read or written, 78 the configuration does not match, \

@@ -32,7 +32,9 @@ struct CanStop: AsyncParsableCommand {
         knownCluster.nodes = unchecked.nodes
         let status = await ClusterStatus.fetch(knownCluster)
         let view = unchecked.ignoringNodes(withProblemsIn: status)
-        let unfit = status.nodes.filter { $0.repairing > 0 || ![.ok, .low].contains($0.disk) }
+        let unfit = status.nodes.filter {
+            $0.isStopping || $0.repairing > 0 || ![.ok, .low].contains($0.disk)
+        }
         let argument = NodeArgument(node, among: view.nodes, highestID: 0)
         if case .ambiguous(let message) = argument { fail(.usage(message)) }
         guard case .node(let id) = argument, let target = view.node(id) else {

@@ -28,9 +28,9 @@ struct MembersAdd: AsyncParsableCommand {
         commandName: "add",
         abstract: "Adds a node to all groups.",
         discussion: """
-            The configuration must name the node, and it must be running: 'holdfastd --join'. It \
-            becomes a voter once it has caught up. Its id must be higher than every id that the \
-            cluster has ever had.
+            The configuration must name the node, and it must be running, with 'join: true' in its \
+            entry or as 'holdfastd --join'. It becomes a voter once it has caught up. Its id must \
+            be higher than every id that the cluster has ever had.
             """
     )
 
@@ -79,7 +79,10 @@ struct MembersReplace: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace",
         abstract: "Replaces a node with a new one, in one step for each group.",
-        discussion: "Works like 'add' for the new node and 'remove' for the old one."
+        discussion: """
+            Works like 'add' for the new node and 'remove' for the old one. The new node needs a \
+            new id, but may have the old one's name and addresses.
+            """
     )
 
     @OptionGroup var change: ChangeOptions
@@ -92,15 +95,13 @@ struct MembersReplace: AsyncParsableCommand {
 
     func run() async throws {
         let configuration = change.cluster.load()
-        let old = await change.findID(node, in: configuration)
+        var old = await change.findID(node, in: configuration)
         let new = find(by, in: configuration)
-        guard old != new.id else {
-            fail(.usage("a node cannot replace itself; the new node needs a new id"))
-        }
+        if old == new.id { old = await change.findPredecessor(of: new, in: configuration) }
         try await change.applyChange(
             configuration,
             to: .replaced(old, by: new),
-            "\(by) is a voter instead of \(node)"
+            "\(by) is a voter instead of \(node == by ? "node \(old.rawValue)" : node)"
         )
     }
 }
@@ -158,6 +159,25 @@ struct ChangeOptions: ParsableArguments {
         case .unknown: return find(text, in: configuration).id
         case .ambiguous(let message): fail(.usage(message))
         }
+    }
+
+    /// Returns the id of the member that has the node's name and another id. Ends the process
+    /// unless there is exactly one.
+    fileprivate func findPredecessor(
+        of node: NodeConfiguration,
+        in configuration: ClusterConfiguration
+    ) async -> NodeID {
+        let known = connection.cluster(of: configuration)
+        await known.requireAccess()
+        let members = await MembershipView.fetch(known).groups.flatMap { $0?.members ?? [] }
+        let ids = Set(members.filter { $0.node?.name == node.name && $0.id != node.id }.map(\.id))
+        if ids.count == 1, let id = ids.first { return id }
+        fail(
+            .usage(
+                "a node cannot replace itself; the new node needs a new id. If it has one, see "
+                    + "'holdfast members list': the replacement is done, or needs --node id:OLD-ID"
+            )
+        )
     }
 
     /// Polls and advances the change until it ends. `result` is the message for success.

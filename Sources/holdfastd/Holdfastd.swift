@@ -2,7 +2,6 @@
 // `HoldfastServer` does everything else.
 
 import ArgumentParser
-import ClusterConfig
 import HoldfastServer
 import LogStore
 import Logging
@@ -20,28 +19,50 @@ struct Holdfastd: AsyncParsableCommand {
 
             Exit codes: 0 stopped as requested, 64 wrong arguments, 65 damaged data, 69 a port is \
             in use or the host is another machine, 70 a safety rule was broken, 73 the data \
-            directory is another node's, another version's or in use, 74 the disk failed, 76 this \
+            directory is another node's, user's or version's, or in use, 74 the disk failed, 76 this \
             node's state differs from that of the other nodes, 78 an error in the configuration.
             """,
         version: Release.version
     )
 
-    @Option(help: "The cluster's configuration file.")
-    var config: String
+    @Option(
+        help: """
+            The cluster's configuration file. Default: $HOLDFAST_CONFIG, or \
+            /etc/holdfast/holdfast.yaml.
+            """,
+        completion: .file()
+    )
+    var config: String?
 
-    @Option(help: "The name of this node in the configuration.")
-    var node: String
+    @Option(
+        help: """
+            The name of this node in the configuration. Default: $HOLDFAST_NODE, or the only node, \
+            or the node with this machine's name, or the node whose host is this machine.
+            """
+    )
+    var node: String?
 
-    @Option(help: "The data directory. Default: the node's 'data', or .holdfast/NODE.")
+    @Option(
+        help: "The data directory. Default: the node's 'data', or .holdfast/NODE.",
+        completion: .directory
+    )
     var data: String?
 
     @Flag(
         help: """
-            Join a running cluster, which 'holdfast members add' will add this node to. Has no \
-            effect unless the data directory is new.
+            Join a running cluster, which 'holdfast members add' will add this node to, as 'join: \
+            true' in the node's configuration does. Has no effect unless the data directory is new.
             """
     )
     var join = false
+
+    @Flag(
+        help: """
+            Check the configuration, the keys, the certificates, the ports and the data directory, \
+            change nothing, and exit: with 0, or the code of a start. The node may be running.
+            """
+    )
+    var check = false
 
     @Option(help: "The lowest log level: trace, debug, info, notice, warning, error or critical.")
     var logLevel = "info"
@@ -58,24 +79,16 @@ struct Holdfastd: AsyncParsableCommand {
         }
         LogOutput.bootstrap(level)
         let logger = Logger(label: "holdfastd")
-        let cluster: ClusterConfiguration
-        do {
-            cluster = try ClusterConfiguration(path: config)
-        } catch {
-            fatal(.configuration("\(error)"))
-        }
+        let manager = ServiceManager.takeFromEnvironment(logger)
+        let options = NodeOptions(config: config, node: node, data: data, joins: join)
+        guard !check else { return try await runCheck(options, logger) }
+        endStartupOnSignals()
         // Trap SIGHUP before startup, which may be slow: otherwise the signal would kill the
         // process.
         let hangups = await UnixSignalsSequence(trapping: .sighup)
         let service: HoldfastNode
         do {
-            service = try await HoldfastNode.start(
-                cluster,
-                node: node,
-                dataDirectory: data,
-                first: join ? .join : .bootstrap,
-                logger: logger
-            )
+            service = try await HoldfastNode.start(options, manager: manager, logger: logger)
         } catch .reason(let reason) {
             fatal(reason)
         }
@@ -91,6 +104,18 @@ struct Holdfastd: AsyncParsableCommand {
         }
         // Lines that cannot be written in time are lost; the exit code stays the same.
         LogOutput.standardError.flush()
+    }
+
+    private func runCheck(_ options: NodeOptions, _ logger: Logger) async throws {
+        var logger = logger
+        logger.logLevel = max(logger.logLevel, .warning)
+        do {
+            let lines = try await StartCheck(options, logger: logger).run()
+            LogOutput.standardError.flush()
+            for line in lines { print(line) }
+        } catch .reason(let reason) {
+            fatal(reason)
+        }
     }
 
     private var levels: String {

@@ -24,7 +24,9 @@ struct StartTests {
             """
         let cases: [(text: String, arguments: [String], code: Int32, hint: String)] = [
             (good, ["--node", "n2"], 64, "n1"),
-            (good, [], 64, "--node"),
+            (good, [], 78, "no keys file"),
+            (good, ["--check"], 78, "no keys file"),
+            (good.replacing("id: 1,", with: "id: 1, join: maybe,"), [], 78, "join"),
             (good, ["--node", "n1", "--log-level", "loud"], 64, "warning"),
             (good, ["--node", "n1", "--data", ""], 64, "--data"),
             (good.replacing("groups: 3", with: "groups: 0"), ["--node", "n1"], 78, "groups"),
@@ -53,8 +55,9 @@ struct StartTests {
         }
         let process = NodeProcess()
         let log = directory + "/log"
-        try process.start(["--config", directory + "/none", "--node", "n1"], log: log)
+        try process.start([], log: log, environment: ["HOLDFAST_CONFIG": directory + "/none"])
         #expect(process.wait() == 78)
+        #expect(try String(contentsOfFile: log, encoding: .utf8).contains("'holdfast init"))
     }
 
     @Test("a port in use ends with 69, another node's directory or one in use with 73")

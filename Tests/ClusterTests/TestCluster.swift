@@ -219,9 +219,10 @@ final class TestCluster {
         try holdfast(["members"] + arguments + ["--config", grownPath])
     }
 
-    /// Runs `holdfast` to its end. Returns its exit code and output.
+    /// Runs `holdfast`, or another program, to its end. Returns its exit code and output.
     func holdfast(
         _ arguments: [String],
+        program: String = "holdfast",
         environment: [String: String] = [:]
     ) throws -> (code: Int32, text: String) {
         let output = directory + "/holdfast-\(UUID().uuidString).out"
@@ -229,7 +230,7 @@ final class TestCluster {
         try process.start(
             arguments,
             log: output,
-            program: "holdfast",
+            program: program,
             environment: environment
         )
         let code = process.wait()

@@ -15,7 +15,7 @@ final class HttpServer: Sendable {
         /// The node reads its data.
         case starting
         case running(ObservedNode)
-        /// The node transfers its leaderships to other nodes.
+        /// The node drains, or transfers its leaderships to other nodes.
         case stopping(ObservedNode)
     }
 

@@ -13,7 +13,7 @@ struct Readiness {
 
     /// Requires that every group can be read now, and that another RESP client can connect.
     func forClients() async -> String? {
-        if let reason = notMemberReason { return reason }
+        if let reason = node.notMemberReason { return reason }
         let clientsMax = node.configuration.limits.clientsMax
         if node.board.clientCounts.clients >= clientsMax {
             return "all \(clientsMax) connections for clients are in use"
@@ -32,20 +32,13 @@ struct Readiness {
     /// so a problem that all nodes share must not count: neither an election, nor a single group
     /// that has no leader anywhere.
     func forProxies() async -> String? {
-        if let reason = notMemberReason { return reason }
+        if let reason = node.notMemberReason { return reason }
         let failed = await failedReads(within: .milliseconds(node.configuration.timing.electionMax))
         guard 1..<node.configuration.groupCount ~= failed.count else { return failed.first?.reason }
         let others = await cluster.value().nodes.filter { $0.id != node.id.rawValue }
         return failed.first { failure in
             others.contains { ($0.groups.dropFirst(failure.group).first?.leader ?? 0) != 0 }
         }?.reason
-    }
-
-    private var notMemberReason: String? {
-        if node.users.rule == .removed { return "this node was removed from the cluster" }
-        guard let missing = node.bootstrap?.missing, !missing.isEmpty else { return nil }
-        let names = node.configuration.nodes.filter { missing.contains($0.id) }.map(\.name)
-        return "the new cluster waits for \(names.joined(separator: ", "))"
     }
 
     /// Reads from all groups at once. Returns those that did not answer, in ascending order.

@@ -2,8 +2,9 @@
 //
 // A node with an empty directory cannot know whether the cluster is new or its own disk was lost.
 // If two of three nodes lost their disks, they would form a majority and start again without the
-// data of the third. So such a node takes part in no election until every other configured node has
-// agreed.
+// data of the third. So such a node takes part in no election until every other founder has agreed.
+// The founders are the nodes of the configuration without `join: true`. If they are few, as after
+// replacements, the joining nodes may have all the data, and must agree too (`JoinerWatch`).
 //
 // Each disk has an identity, the incarnation, and each node records the incarnations of its
 // peers at their first hello. A peer's `Notice` contains the one recorded for this node:
@@ -15,6 +16,7 @@
 // The file `founding` makes the wait survive a restart. It is created before the initial members
 // are stored, and removed, durably, once all nodes have agreed.
 
+import ClusterConfig
 import LogStore
 import NIOConcurrencyHelpers
 import PeerWire
@@ -50,12 +52,25 @@ final class BootstrapAgreement: Sendable {
     func receive(_ notice: Notice) -> Effect {
         guard let recorded = notice.recordedIncarnation else { return .nothing }
         guard recorded == incarnation else { return .isKnown(by: notice.from) }
-        return waiting.withLockedValue { waiting in
-            guard waiting.remove(notice.from) != nil, waiting.isEmpty else { return .nothing }
+        return recordAgreement(of: notice.from)
+    }
+
+    func recordAgreement(of node: NodeID) -> Effect {
+        waiting.withLockedValue { waiting in
+            guard waiting.remove(node) != nil, waiting.isEmpty else { return .nothing }
             return .allAgree
         }
     }
 
     /// Durably records that the cluster has started. Blocks.
     func finish() throws(LogStoreError) { try mark.remove() }
+}
+
+extension ClusterConfiguration {
+    /// Returns the nodes that must agree before the founder `id` starts a new cluster.
+    func witnesses(of id: NodeID) -> [NodeID] {
+        (founders.count < Limits.sufficientFounders ? nodes : founders).map(\.id).filter {
+            $0 != id
+        }
+    }
 }

@@ -96,8 +96,8 @@ final class DiskSpace: Sendable {
 
     /// Waits until there is enough space to start, before anything in the directory is opened. The
     /// ballast and the files that startup removes count as free space, but both stay for now: the
-    /// directory may turn out to belong to another node.
-    func waitForSpace() async {
+    /// directory may turn out to belong to another node. `waiting` is called before each pause.
+    func waitForSpace(waiting: () -> Void = {}) async {
         var secondsWaited = 0
         let ballastExists = FileStatus(ballastPath) != nil
         while true {
@@ -111,6 +111,7 @@ final class DiskSpace: Sendable {
                 )
             }
             secondsWaited += 1
+            waiting()
             // No file system reports when it has space, so this polls. Startup is never cancelled.
             try? await Task.sleep(for: .seconds(1))
         }

@@ -2,7 +2,7 @@
 //
 // Startup checks everything in steps 1 to 3 before it changes data or contacts another node:
 //
-//     1. Check the configuration, and read the keys.
+//     1. Check the configuration, read the keys, and check the rights to the directory.
 //     2. Bind the ports, and start serving HTTP.
 //     3. Wait for free disk space, and check that the directory belongs to this node.
 //     4. Recover the groups from the directory (`NodeRecovery`).
@@ -10,17 +10,18 @@
 //
 // Shutdown:
 //
-//     1. Report that the node is not ready, and transfer its leaderships.
+//     1. Report that the node is not ready, serve for `timing.drain`, and transfer its leaderships.
 //     2. Stop accepting proxies, clients and peers.
 //     3. Answer the running requests, and close the connections.
 //     4. Stop the reactors, finish the queued writes, and close the log.
 
-package import ClusterConfig
+import ClusterConfig
 import Links
 package import LogStore
 package import Logging
 import NIOCore
 import NIOPosix
+import PeerWire
 import RaftCore
 import Replica
 import Sealing
@@ -32,35 +33,30 @@ package struct HoldfastNode: Service {
     private let reactors: [Reactor]
     private let listeners: [any Channel]
     private let http: HttpServer
+    private let manager: ServiceManager
 
-    /// Runs all steps of startup. `dataDirectory` overrides the configured directory.
+    /// Runs all steps of startup.
     package static func start(
-        _ configuration: ClusterConfiguration,
-        node name: String,
-        dataDirectory: String?,
-        first: FirstStart,
+        _ options: NodeOptions,
+        manager: ServiceManager,
         logger: Logger
     ) async throws(StartError) -> HoldfastNode {
-        guard let localNode = configuration.node(named: name) else {
-            let names = configuration.nodes.map(\.name).joined(separator: ", ")
-            throw .reason(.usage("--node \(name) is not in the configuration; it has \(names)"))
-        }
-        guard dataDirectory != "" else {
-            throw .reason(
-                .usage("--data is empty; omit it to use the directory of the configuration")
-            )
-        }
-        var configuration = configuration
+        var configuration = try options.load()
+        let (localNode, reason) = try options.choice(in: configuration).require()
+        logger.notice(
+            "starting",
+            metadata: [
+                "config": "\(options.path)", "node": "\(localNode.name)", "because": "\(reason)",
+            ]
+        )
         configuration.limits.clientsMax = OpenFiles.process.clientsMax(
             configuration.limits.clientsMax,
             logger
         )
-        let directory = DataPath.resolve(dataDirectory ?? localNode.defaultDirectory, logger)
+        let directory = options.directory(of: localNode, logger)
+        manager.starting("reading the keys")
         let keys = try NodeKeys.read(configuration.atRest)
         keys.keepOutOfSwap(logger)
-        if !configuration.atRest.seals {
-            logger.warning("encryption at rest is off: anybody who gets the disk can read its data")
-        }
         warn(of: configuration, localNode, logger)
         let encryption = try Encryption(
             of: localNode,
@@ -68,7 +64,10 @@ package struct HoldfastNode: Service {
             atRest: keys.keys.ring,
             logger
         )
-        var ports = try await Ports.bind(localNode, logger)
+        try DirectoryAccess(directory).require()
+        var ports = try await Ports.bind(localNode, logger) {
+            manager.starting("waiting until the host name has an address of this machine")
+        }
         let http = HttpServer(connectionsMax: configuration.limits.httpConnectionsMax, logger)
         if localNode.httpPort != nil {
             // One loop for each reactor: more would hand their calls over in smaller batches. They
@@ -77,14 +76,15 @@ package struct HoldfastNode: Service {
             try await http.listen(&ports, encryption, on: .init(numberOfThreads: count))
         }
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
-        await space.waitForSpace()
+        await space.waitForSpace { manager.starting("waiting for free disk space") }
         do {
             let recovery = NodeRecovery(
                 configuration: configuration,
                 localNode: localNode,
-                first: first,
+                first: options.firstStart(of: localNode),
                 space: space,
-                keys: keys
+                keys: keys,
+                manager: manager
             )
             let recovered = try recovery.open(directory, logger)
             return try await startServing(
@@ -95,6 +95,7 @@ package struct HoldfastNode: Service {
                 recovered,
                 space,
                 http,
+                manager,
                 logger
             )
         } catch {
@@ -105,11 +106,14 @@ package struct HoldfastNode: Service {
     }
 
     /// Warns of settings that make a node unsafe, or hard to reach.
-    private static func warn(
+    static func warn(
         of configuration: ClusterConfiguration,
         _ localNode: NodeConfiguration,
         _ logger: Logger
     ) {
+        if !configuration.atRest.seals {
+            logger.warning("encryption at rest is off: anybody who gets the disk can read its data")
+        }
         if configuration.transport == nil, !HostName.isLoopback(localNode.host) {
             logger.warning(
                 """
@@ -149,6 +153,7 @@ package struct HoldfastNode: Service {
         _ recovered: RecoveredNode,
         _ space: DiskSpace,
         _ http: HttpServer,
+        _ manager: ServiceManager,
         _ logger: Logger
     ) async throws(StartError) -> HoldfastNode {
         let count = configuration.reactors ?? System.coreCount
@@ -178,13 +183,19 @@ package struct HoldfastNode: Service {
                 "http-port": "\(localNode.httpPort.map(String.init) ?? "none")",
             ]
         )
+        if context.admissions.origin == .joining {
+            logger.notice(
+                "this node waits for 'holdfast members add' or 'holdfast members replace'"
+            )
+        }
         http.stage = .running(ObservedNode(context, LocalClient(reactors)))
         return HoldfastNode(
             context: context,
             loops: loops,
             reactors: reactors,
             listeners: listeners,
-            http: http
+            http: http,
+            manager: manager
         )
     }
 
@@ -192,6 +203,8 @@ package struct HoldfastNode: Service {
 
     /// Reloads the keys and certificates. May be slow if an external command supplies the keys.
     package func reloadKeys() async {
+        manager.reloading()
+        defer { manager.ready(context.statusLine) }
         do {
             let isNew = try await NIOThreadPool.singleton.runIfActive { [context] in
                 let isNew = context.keys.reload(context.logger)
@@ -209,27 +222,45 @@ package struct HoldfastNode: Service {
 
     /// Serves until the service group shuts down.
     package func run() async throws {
-        let watch = Task { [context, reactors] in
+        // Not earlier: only now does SIGTERM stop the node in order.
+        manager.ready(context.statusLine)
+        let watch = Task { [context, reactors, manager] in
+            async let service: Void = ServiceWatch(context, manager).run()
+            async let joiners: Void = JoinerWatch(context: context, reactor: reactors[0]).run()
             async let certificates: Void = CertificateWatch(context: context).run()
             async let users: Void = UserWatch(context: context, reactors: reactors).run()
             async let history: Void = context.recordHistory()
             await RemovalWatch(context: context, reactors: reactors).run()
-            await certificates
-            await users
-            await history
+            _ = await (service, joiners, certificates, users, history)
         }
         let reporter = Task { [context, reactors] in
             await EventReporter(context: context, reactors: reactors).run()
         }
         // Throws if the task is cancelled, which also stops the node.
         try? await gracefulShutdown()
+        await drain()
         watch.cancel()
         reporter.cancel()
         await stop(watch, reporter)
     }
 
-    private func stop(_ watch: Task<Void, Never>, _ reporter: Task<Void, Never>) async {
+    /// Reports that the node is not ready, and serves until balancers have had time to notice.
+    private func drain() async {
+        let timing = context.configuration.timing
+        context.board.isStopping = true
         http.stop()
+        manager.stopping(
+            within: timing.drain + timing.handover + timing.diskStop + Limits.stopMarginMilliseconds
+        )
+        guard timing.drain > 0 else { return }
+        context.logger.notice(
+            "stopping: not ready, but still serving",
+            metadata: ["for-ms": "\(timing.drain)"]
+        )
+        try? await Task.sleep(for: .milliseconds(timing.drain))
+    }
+
+    private func stop(_ watch: Task<Void, Never>, _ reporter: Task<Void, Never>) async {
         context.logger.notice("stopping: transferring leadership")
         await reporter.value
         let events = EventReporter(context: context, reactors: reactors)

@@ -22,8 +22,8 @@ extension NodeContext {
         report.clusterID = configuration.cluster.text
         report.uptimeSeconds = uptimeSeconds
         report.uptimeMilliseconds = now.milliseconds(since: startedAt)
-        report.waitsFor = configuration.nodes
-            .filter { bootstrap?.missing.contains($0.id) == true }.map(\.name)
+        report.waitsFor = awaitedNodes.map(\.name)
+        report.isStopping = board.isStopping
         report.restored = admissions.restored.map { restored in
             restored.fields.map { "\($0.name)=\($0.value)" }.joined(separator: ",")
         }

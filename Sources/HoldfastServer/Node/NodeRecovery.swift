@@ -5,7 +5,7 @@
 // They depend on `FirstStart`:
 //
 //     first start   initial members
-//     bootstrap     all nodes of the configuration; they must agree that the cluster is new
+//     bootstrap     the founders of the configuration; they must agree that the cluster is new
 //     join          none; the node waits until it is added to a running cluster
 //
 // After that the members come from the disk alone: editing the configuration adds or removes none.
@@ -32,7 +32,7 @@ import SessionMachine
 
 /// How a node with a new directory starts.
 package enum FirstStart: Hashable, Sendable {
-    /// The cluster is new too, and has the members of the configuration.
+    /// The cluster is new too, and has the founders of the configuration.
     case bootstrap
     /// The cluster is running, and an operator will add this node.
     case join
@@ -45,6 +45,7 @@ struct NodeRecovery {
     /// The space on the directory's disk; `nil` if it is not managed.
     var space: DiskSpace?
     let keys: NodeKeys
+    var manager = ServiceManager.absent
 
     /// The data that the directory contains.
     private struct DirectoryContents {
@@ -64,6 +65,13 @@ struct NodeRecovery {
     /// Recovers the node from `directory`, which is initialized if it is new.
     func open(_ directory: String, _ logger: Logger) throws(StartError) -> RecoveredNode {
         do {
+            if let unused = predecessor(in: directory) {
+                try unused.empty()
+                logger.notice(
+                    "removed the files of a replaced node, which had no data",
+                    metadata: ["id": "\(unused.node.rawValue)"]
+                )
+            }
             let contents = try readOrRepair(directory, logger)
             return try makeNode(contents, directory, logger)
         } catch let error as StartError {
@@ -72,6 +80,14 @@ struct NodeRecovery {
             throw .reason(FatalReason(error))
         } catch {
             throw .reason(.bug("the start from \(directory) failed: \(error)"))
+        }
+    }
+
+    /// Returns the directory if this node joins instead of one that has created but never used it.
+    func predecessor(in directory: String) -> UnusedDirectory? {
+        guard first == .join else { return nil }
+        return UnusedDirectory(directory, of: configuration.cluster, keys: keys.keys) {
+            configuration.node($0) == nil
         }
     }
 
@@ -114,6 +130,7 @@ struct NodeRecovery {
         _ lostGroups: LostGroups,
         _ logger: Logger
     ) throws(LogStoreError) -> DirectoryContents {
+        manager.starting("reading the log")
         let store = try LogStore.open(
             directory: directory,
             identity: identity,
@@ -130,13 +147,20 @@ struct NodeRecovery {
                 lostGroups: lostGroups,
                 progress: { rows, total in
                     logger.info("recovering", metadata: ["rows": "\(rows)", "of": "\(total)"])
+                    manager.starting("reading the log")
                 },
                 load: { (reader) throws(LogStoreError) in
-                    machines[reader.group] = try SessionMachine.load(reader)
+                    machines[reader.group] = try SessionMachine.load(reader) {
+                        manager.starting("reading the snapshots")
+                    }
                 }
             )
             try requireLatestLog(of: groups)
-            try store.sealUnencrypted(free: space?.free) { report($0, logger) }
+            try store.sealUnencrypted(
+                free: space?.free,
+                progress: { manager.starting("encrypting the data") },
+                { report($0, logger) }
+            )
             return DirectoryContents(store: store, groups: groups, machines: machines)
         } catch {
             store.abandon()
@@ -223,11 +247,6 @@ struct NodeRecovery {
         let isNew = contents.groups.contains { $0.snapshot == nil && !$0.hardState.isRepairing }
         let admissions = try PeerAdmissions(directory: directory, own: hello, isNew: isNew)
         let initialMembers = try loadInitialMembers(directory, contents.groups)
-        let bootstrap = BootstrapAgreement(
-            directory: directory,
-            incarnation: hello.incarnation,
-            others: configuration.nodes.map(\.id).filter { $0 != localNode.id }
-        )
         // The cluster is new if this process creates first snapshots with members, or if the node
         // was restarted while it waited for the others. A mark without a version does not count:
         // the others may have got all agreements, and may be serving clients with the oldest
@@ -236,6 +255,7 @@ struct NodeRecovery {
         let isNewCluster = isMarkedNew || (isNew && !initialMembers.members.isEmpty)
         var replicas: [Replica] = []
         for group in contents.groups {
+            if group.snapshot == nil { manager.starting("creating the groups") }
             var replica = try makeReplica(
                 group,
                 contents.machines[group.group],
@@ -255,9 +275,28 @@ struct NodeRecovery {
             keys: keys,
             hello: hello,
             admissions: admissions,
-            bootstrap: bootstrap,
+            bootstrap: try agreement(in: directory, hello, replicas),
             replicas: replicas
         )
+    }
+
+    /// Returns the agreement that this node still needs before it starts a new cluster.
+    private func agreement(
+        in directory: String,
+        _ hello: Hello,
+        _ replicas: [Replica]
+    ) throws(LogStoreError) -> BootstrapAgreement? {
+        let others = configuration.witnesses(of: localNode.id)
+        let agreement = BootstrapAgreement(
+            directory: directory,
+            incarnation: hello.incarnation,
+            others: others
+        )
+        // A sole founder has waited for joining nodes, which the configuration no longer has.
+        guard others.isEmpty, replicas.allSatisfy({ $0.raft.membership.voters == [localNode.id] })
+        else { return agreement }
+        try agreement?.finish()
+        return nil
     }
 
     /// Whether a new cluster refuses remote clients until it has users. This needs keys, by which
@@ -339,8 +378,8 @@ struct NodeRecovery {
         let initialMembers: Membership
         switch first {
         case .bootstrap:
-            initialMembers = Membership(bootstrap: configuration.nodes)
-            if configuration.nodes.count > 1 { try markBootstrap(in: directory) }
+            initialMembers = Membership(bootstrap: configuration.founders)
+            if hasPeers { try markBootstrap(in: directory) }
         case .join: initialMembers = .none
         }
         try file.write(initialMembers)

@@ -57,6 +57,7 @@ final class StatusBoard: Sendable {
         var refused = 0
         var httpConnections = 0
         var isDiskStalled = false
+        var isStopping = false
     }
 
     init(groupCount: Int) {
@@ -97,6 +98,12 @@ final class StatusBoard: Sendable {
     var isDiskStalled: Bool {
         get { counts.withLockedValue { $0.isDiskStalled } }
         set { counts.withLockedValue { $0.isDiskStalled = newValue } }
+    }
+
+    /// Whether the node was asked to stop. It may still serve, for `timing.drain`.
+    var isStopping: Bool {
+        get { counts.withLockedValue { $0.isStopping } }
+        set { counts.withLockedValue { $0.isStopping = newValue } }
     }
 
     /// Counts a client's connection. Returns `false` if `limit` are open already.

@@ -15,6 +15,7 @@ import NIOCore
 import PeerWire
 import RaftCore
 import Replica
+import Sealing
 import SessionMachine
 
 /// A change of a group's members, and the target of the reply.
@@ -96,7 +97,7 @@ extension Reactor {
             }
         }
         if isBootstrapping, let agreement = node.bootstrap {
-            return checkAgreement(notice, agreement)
+            return apply(agreement.receive(notice), of: agreement)
         }
         // The peer may have recorded another incarnation (disk identity) for this node. If this
         // node has no data, as while it waits to be added, it has lost its disk. If it has data, it
@@ -110,10 +111,10 @@ extension Reactor {
 
     // MARK: A new cluster
 
-    /// Checks whether a peer agrees that the cluster is new, or has recorded a different
-    /// incarnation (disk identity) for this node.
-    private func checkAgreement(_ notice: Notice, _ agreement: BootstrapAgreement) {
-        switch agreement.receive(notice) {
+    /// Starts the cluster if the last peer has agreed that it is new. Exits if a peer has recorded
+    /// a different incarnation (disk identity) for this node.
+    func apply(_ effect: BootstrapAgreement.Effect, of agreement: BootstrapAgreement) {
+        switch effect {
         case .nothing: return
         case .isKnown(let peer): exitForLostDisk(detectedBy: peer)
         case .allAgree:
@@ -137,23 +138,23 @@ extension Reactor {
                 "this directory is new, but node \(peer.rawValue) has met this node with another "
                     + "disk: its data is not in \(node.space.directory). If the data is elsewhere, "
                     + "mount its disk, or name its directory with --data or 'data'. Only if it is "
-                    + "lost, replace this node by one with a new id ('holdfast members replace')."
+                    + "lost, give this node a new id and 'join: true' in the configuration, start "
+                    + "it, and run: holdfast members replace --node id:\(node.id.rawValue) --by "
+                    + node.localNode.name.shellWord
             )
         )
     }
 
     /// Logs which nodes a new cluster is still waiting for. Called periodically.
     func logPendingBootstrap() {
-        guard isBootstrapping, let missing = node.bootstrap?.missing, !missing.isEmpty else {
-            return
-        }
-        let names = node.configuration.nodes.filter { missing.contains($0.id) }.map(\.name)
+        let awaited = node.awaitedNodes
+        guard isBootstrapping, !awaited.isEmpty else { return }
         node.logger.notice(
             """
             this node is new: the cluster starts when all its nodes are connected and confirm that \
             they have met this node with no other disk
             """,
-            metadata: ["missing": "\(names.joined(separator: ", "))"]
+            metadata: ["missing": "\(awaited.names)"]
         )
     }
 

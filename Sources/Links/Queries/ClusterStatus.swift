@@ -108,7 +108,7 @@ package struct ClusterStatus: Sendable {
             }
             if let problem = node.problem {
                 if !memberGroups.isEmpty { reasons.append("\(node.name): \(problem)") }
-            } else if !node.waitsFor.isEmpty {
+            } else if !node.waitsFor.isEmpty || (node.isStopping && !memberGroups.isEmpty) {
                 reasons.append("\(node.name) is \(node.condition)")
             } else {
                 let stale = memberGroups.filter { group in
@@ -172,7 +172,7 @@ extension NodeReport {
             // Only a node that was a member has applied entries.
             return groups.contains { $0.applied > 0 } ? "removed" : "not added yet"
         }
-        var parts: [String] = []
+        var parts = isStopping ? ["stopping"] : []
         if !waitsFor.isEmpty {
             parts.append("new: waits for \(waitsFor.joined(separator: ", "))")
         }

@@ -41,6 +41,8 @@ package struct NodeReport: Sendable {
     package var certificateSeconds: Int64?
     /// The names of the nodes that a new node waits for before it bootstraps its cluster.
     package var waitsFor: [String] = []
+    /// Whether the node was asked to stop, and only serves until its balancers have noticed that.
+    package var isStopping = false
     /// The backup that the node's data was restored from, if any, as `name=value,name=value`.
     package var restored: String?
 
@@ -133,6 +135,7 @@ extension NodeReport {
             lines.append("tls_cert_expires_in_seconds:\(certificateSeconds)")
         }
         if !waitsFor.isEmpty { lines.append("waits_for:\(waitsFor.joined(separator: ","))") }
+        if isStopping { lines.append("stopping:1") }
         if let restored { lines.append("restored:\(restored)") }
         lines += unknownIDs.lines("unknown_ids") + denials.lines("denials")
         for (number, group) in groups.enumerated() { lines.append("group\(number):\(group.text)") }
@@ -176,6 +179,7 @@ extension NodeReport {
         sealingKeysInUse = info["sealing_keys_in_use"] ?? ""
         certificateSeconds = info["tls_cert_expires_in_seconds"].flatMap { Int64($0) }
         waitsFor = (info["waits_for"] ?? "").split(separator: ",").map(String.init)
+        isStopping = info["stopping"] == "1"
         restored = info["restored"]
         unknownIDs = RefusedAttempts("unknown_ids", info)
         denials = RefusedAttempts("denials", info)

@@ -20,9 +20,20 @@ extension SessionMachine {
         }
     }
 
-    /// Loads the state machine from a snapshot file.
-    package static func load(_ reader: SnapshotReader) throws(LogStoreError) -> SessionMachine {
-        try load(from: reader.sections, invalid: reader.invalid)
+    /// Loads the state machine from a snapshot file. Calls `progress` before each section.
+    package static func load(
+        _ reader: SnapshotReader,
+        progress: () -> Void = {}
+    ) throws(LogStoreError) -> SessionMachine {
+        try load(
+            from: { (consume) throws(LogStoreError) in
+                try reader.sections { (section) throws(DecodeError) in
+                    progress()
+                    try consume(section)
+                }
+            },
+            invalid: reader.invalid
+        )
     }
 
     /// Writes all sections, and makes the snapshot durable.

@@ -1,0 +1,136 @@
+// Reports the node's state to systemd, by datagrams to the socket that `NOTIFY_SOCKET` names
+// (sd_notify(3)). Does nothing without that variable.
+//
+// "Ready" means that the node listens and has read its own data. It must never depend on a quorum:
+// nodes that are started one after the other would wait for each other until systemd kills them.
+
+import Bytes
+import Glibc
+package import Logging
+import NIOConcurrencyHelpers
+import RaftCore
+
+package final class ServiceManager: Sendable {
+    private struct State {
+        var status = ""
+        var extendedAt = Instant.zero
+        /// Whether the last message was lost. Only the first of a series is logged.
+        var hasFailed = false
+    }
+
+    /// A path, or an abstract name after `@`.
+    private let address: String?
+    /// The microseconds after which systemd kills a silent node; `nil` if it does not.
+    let watchdogMicroseconds: UInt64?
+    private let logger: Logger?
+    private let state = NIOLockedValueBox(State())
+
+    /// No service manager.
+    static let absent = ServiceManager({ _ in nil }, nil)
+
+    /// Takes systemd's variables out of the environment, so that no keys command inherits them.
+    /// Call this before other threads can read the environment.
+    package static func takeFromEnvironment(_ logger: Logger) -> ServiceManager {
+        let manager = ServiceManager({ getenv($0).map { String(cString: $0) } }, logger)
+        for name in ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"] { unsetenv(name) }
+        return manager
+    }
+
+    init(_ variable: (String) -> String?, _ logger: Logger?) {
+        address = variable("NOTIFY_SOCKET").flatMap { $0.isEmpty ? nil : $0 }
+        let isWatched = variable("WATCHDOG_PID").map { $0 == "\(getpid())" } ?? true
+        let interval = variable("WATCHDOG_USEC").flatMap { UInt64($0) }
+        watchdogMicroseconds = isWatched && interval != 0 ? interval : nil
+        self.logger = logger
+    }
+
+    var isPresent: Bool { address != nil }
+
+    /// Asks for more time to start. Call this whenever startup has advanced, or waits for a reason
+    /// that `status` states; it is cheap to call often.
+    func starting(_ status: String, at now: Instant = MonotonicClock.now()) {
+        guard isPresent else { return }
+        let isDue = state.withLockedValue { state in
+            guard status != state.status || now.milliseconds(since: state.extendedAt) >= 1_000
+            else { return false }
+            state.extendedAt = now
+            return true
+        }
+        if isDue { send([Self.more(Limits.startStepMilliseconds)], status: status) }
+    }
+
+    func ready(_ status: String) { send(["READY=1"], status: status) }
+
+    /// Announces a reload, which `ready` ends.
+    func reloading() {
+        var time = timespec()
+        // systemd compares the time with that of its signal, on this clock.
+        clock_gettime(CLOCK_MONOTONIC, &time)
+        let microseconds = time.tv_sec * 1_000_000 + time.tv_nsec / 1_000
+        send(["RELOADING=1", "MONOTONIC_USEC=\(microseconds)"])
+    }
+
+    func stopping(within milliseconds: Int) {
+        send(["STOPPING=1", Self.more(milliseconds)], status: "stopping")
+    }
+
+    func alive() { send(["WATCHDOG=1"]) }
+
+    /// Sets the line that `systemctl status` shows, if it has changed.
+    func show(_ status: String) {
+        if status != state.withLockedValue(\.status) { send([], status: status) }
+    }
+
+    private static func more(_ milliseconds: Int) -> String {
+        "EXTEND_TIMEOUT_USEC=\(milliseconds * 1_000)"
+    }
+
+    private func send(_ lines: [String], status: String? = nil) {
+        guard let address else { return }
+        // A line break in the status would start another assignment.
+        let lines = lines + (status.map { ["STATUS=" + TerminalText.line($0)] } ?? [])
+        let code = Self.send(Array(lines.joined(separator: "\n").utf8), to: address)
+        let isNewFailure = state.withLockedValue { state in
+            defer { state.hasFailed = code != 0 }
+            if let status { state.status = status }
+            return code != 0 && !state.hasFailed
+        }
+        guard isNewFailure else { return }
+        logger?.warning(
+            "cannot notify the service manager",
+            metadata: ["socket": "\(address)", "reason": "\(String(cString: strerror(code)))"]
+        )
+    }
+
+    /// Sends one datagram. Returns 0 or the error code.
+    private static func send(_ message: [UInt8], to name: String) -> CInt {
+        var path = Array(name.utf8)
+        switch path.first {
+        case UInt8(ascii: "@"): path[0] = 0
+        case UInt8(ascii: "/"): path.append(0)
+        default: return EAFNOSUPPORT
+        }
+        var address = sockaddr_un()
+        guard path.count <= MemoryLayout.size(ofValue: address.sun_path) else {
+            return ENAMETOOLONG
+        }
+        address.sun_family = sa_family_t(AF_UNIX)
+        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }
+        // The length delimits an abstract name.
+        let length = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
+        let handle = socket(AF_UNIX, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard handle >= 0 else { return errno }
+        defer { close(handle) }
+        var timeout = timeval(tv_sec: Limits.notifySeconds, tv_usec: 0)
+        setsockopt(handle, SOL_SOCKET, SO_SNDTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
+        return withUnsafePointer(to: &address) { pointer in
+            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
+                // With a timeout, a signal interrupts the call.
+                while sendto(handle, message, message.count, 0, address, length) < 0 {
+                    guard errno == EINTR else { return errno }
+                }
+                return 0
+            }
+        }
+    }
+}
