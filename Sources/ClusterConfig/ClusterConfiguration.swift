@@ -25,6 +25,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
     package var gateway: Gateway
     /// The number of event loops per node; `nil` for one per core.
     package var reactors: Int?
+    package var logLevel = LogLevel.info
 
     /// The nodes that are members of a new cluster from its start.
     package var founders: [NodeConfiguration] { nodes.filter { !$0.joins } }
@@ -85,6 +86,11 @@ package struct NodeConfiguration: Hashable, Sendable {
         self.httpPort = httpPort
         self.dataDirectory = dataDirectory
     }
+}
+
+/// The lowest level of the messages that a node logs.
+package enum LogLevel: String, CaseIterable, Sendable {
+    case trace, debug, info, notice, warning, error, critical
 }
 
 /// Timeouts and intervals of the cluster, in milliseconds.

@@ -37,6 +37,7 @@ extension ClusterConfiguration {
         transport = try Self.transport(&root, atRest)
         gateway = try Self.gateway(&root)
         nodes = try Self.nodes(&root)
+        logLevel = try Self.logLevel(&root)
         try root.finish()
     }
 
@@ -98,6 +99,15 @@ extension ClusterConfiguration {
             try section.size("max-memory", in: 1024 * 1024...memoryMax) ?? limits.memoryBytesMax
         try section.finish()
         return limits
+    }
+
+    private static func logLevel(_ root: inout YAMLMapping) throws(ConfigurationError) -> LogLevel {
+        guard let text = try root.text("log-level") else { return .info }
+        guard let level = LogLevel(rawValue: text) else {
+            let levels = LogLevel.allCases.map(\.rawValue).joined(separator: ", ")
+            throw root.error("log-level", "must be one of \(levels), not '\(text)'")
+        }
+        return level
     }
 
     private static func reads(_ root: inout YAMLMapping) throws(ConfigurationError) -> Reads {

@@ -52,7 +52,8 @@ package struct RequestParser: Sendable {
     /// The size of the CRLF that ends each line of an array, and each argument.
     private static var crlfBytes: Int { 2 }
 
-    private let limits: RequestLimits
+    /// A change applies to the arguments whose length is not parsed yet.
+    package var limits: RequestLimits
     private var input = ReceiveBuffer()
     private var state = State.idle
     /// Set while an oversized request is being skipped: the error to return at its end.

@@ -2,6 +2,7 @@
 // `HoldfastServer` does everything else.
 
 import ArgumentParser
+import ClusterConfig
 import HoldfastServer
 import LogStore
 import Logging
@@ -15,12 +16,14 @@ struct Holdfastd: AsyncParsableCommand {
         abstract: "Runs one node of a Holdfast cluster.",
         discussion: """
             On SIGTERM or SIGINT the node hands leadership to other nodes, completes requests in \
-            progress and exits. On SIGHUP it reads the keys for data at rest again.
+            progress and exits. On SIGHUP it reads the keys and certificates again, and applies \
+            'gateway', 'limits' and 'log-level' of the configuration.
 
             Exit codes: 0 stopped as requested, 64 wrong arguments, 65 damaged data, 69 a port is \
             in use or the host is another machine, 70 a safety rule was broken, 73 the data \
-            directory is another node's, user's or version's, or in use, 74 the disk failed, 76 this \
-            node's state differs from that of the other nodes, 78 an error in the configuration.
+            directory is another node's, user's or version's, or in use, 74 the disk failed, 76 \
+            this node's state differs from that of the other nodes, 78 an error in the \
+            configuration.
             """,
         version: Release.version
     )
@@ -64,8 +67,13 @@ struct Holdfastd: AsyncParsableCommand {
     )
     var check = false
 
-    @Option(help: "The lowest log level: trace, debug, info, notice, warning, error or critical.")
-    var logLevel = "info"
+    @Option(
+        help: """
+            The lowest log level: trace, debug, info, notice, warning, error or critical. Default: \
+            'log-level' of the configuration, or info.
+            """
+    )
+    var logLevel: String?
 
     /// For `holdfast dev`.
     @Flag(help: .private)
@@ -74,13 +82,22 @@ struct Holdfastd: AsyncParsableCommand {
     func run() async throws {
         CoreFiles.excludeMemory()
         if stopWithInput { ParentWatch.start() }
-        guard let level = Logger.Level(rawValue: logLevel) else {
-            fatal(.usage("--log-level \(logLevel) is not one of \(levels)"))
+        let level = logLevel.map { text in
+            guard let level = Logger.Level(rawValue: text) else {
+                fatal(.usage("--log-level \(text) is not one of \(levels)"))
+            }
+            return level
         }
-        LogOutput.bootstrap(level)
+        LogOutput.bootstrap(level ?? .info)
         let logger = Logger(label: "holdfastd")
         let manager = ServiceManager.takeFromEnvironment(logger)
-        let options = NodeOptions(config: config, node: node, data: data, joins: join)
+        let options = NodeOptions(
+            config: config,
+            node: node,
+            data: data,
+            joins: join,
+            logLevel: level
+        )
         guard !check else { return try await runCheck(options, logger) }
         endStartupOnSignals()
         // Trap SIGHUP before startup, which may be slow: otherwise the signal would kill the
@@ -93,7 +110,7 @@ struct Holdfastd: AsyncParsableCommand {
             fatal(reason)
         }
         let group = ServiceGroup(
-            services: [service, KeyReload(node: service, hangups: hangups)],
+            services: [service, Reload(node: service, hangups: hangups)],
             gracefulShutdownSignals: [.sigterm, .sigint],
             logger: logger
         )
@@ -123,12 +140,12 @@ struct Holdfastd: AsyncParsableCommand {
     }
 }
 
-/// Reloads the keys on SIGHUP, after the operator has changed them.
-private struct KeyReload: Service {
+/// Reloads the configuration, the keys and the certificates on SIGHUP, after the operator has changed them.
+private struct Reload: Service {
     let node: HoldfastNode
     let hangups: UnixSignalsSequence
 
     func run() async throws {
-        for await _ in hangups.cancelOnGracefulShutdown() { await node.reloadKeys() }
+        for await _ in hangups.cancelOnGracefulShutdown() { await node.reload() }
     }
 }

@@ -152,6 +152,37 @@ struct ConfigurationTests {
         #expect(Set(names).subtracting(documented) == [])
     }
 
+    @Test("differences are named by their keys, and every setting can differ")
+    func differences() throws {
+        func configuration(_ edits: [(String, String)]) throws -> ClusterConfiguration {
+            let yaml = edits.reduce(good) { $0.replacing($1.0, with: $1.1) }
+            return try ClusterConfiguration(yaml: yaml, file: "c.yaml")
+        }
+        let old = try configuration([])
+        let new = try configuration([
+            ("20ms", "10ms"), ("64KiB", "65536"), ("7302", "7303"), ("/var/lib", "/srv"),
+            ("reactors: 2", "log-level: debug\nreads: lease\ntransport: {}\ngateway: {wait: 1s}"),
+            ("id: 1\n", "id: 1\n    join: true\n"),
+        ])
+        #expect(
+            new.differences(from: old, for: "n1") == [
+                "gateway.wait", "log-level", "nodes[n2].peer-port", "reactors", "reads",
+                "timing.tick", "transport",
+            ]
+        )
+        #expect(new.differences(from: old, for: "n2").contains("nodes[n2].data"))
+        let renamed = try configuration([("name: n2", "name: n3")])
+        #expect(renamed.differences(from: old, for: "n1") == ["nodes[n2]", "nodes[n3]"])
+
+        let path = URL(fileURLWithPath: #filePath)
+            .appendingPathComponent("../../../Sources/ClusterConfig/ConfigurationParser.swift")
+        let parser = try String(contentsOf: path.standardized, encoding: .utf8)
+        let read = parser.matches(of: /try [a-z]+\.[a-zA-Z]+\(\s*"([a-z-]+)"/).map(\.output.1)
+        let compared = new.settings(for: "n1").keys.flatMap { $0.split(separator: ".") }
+        // `join` matters only for a new directory.
+        #expect(Set(read).subtracting(compared) == ["nodes", "name", "join"])
+    }
+
     @Test("a complete file is read, with its nodes sorted by id")
     func whole() throws {
         let configuration = try ClusterConfiguration(yaml: good, file: "c.yaml")

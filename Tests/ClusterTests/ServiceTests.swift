@@ -52,6 +52,60 @@ struct ServiceTests {
         #expect(try cluster.ended("n1") == nil)
     }
 
+    @Test("applies settings on SIGHUP, names the others, and survives a wrong file", .nodes(1))
+    func reload() async throws {
+        let settings = "limits: {value-bytes: 1KiB}"
+        let cluster = try TestCluster(nodeCount: 1, groupCount: 2, settings: [settings])
+        defer { cluster.remove() }
+        let node = NodeProcess()
+        defer { node.end(by: SIGKILL) }
+        try node.start(Array(cluster.arguments("n1").dropLast(2)), log: cluster.log("n1"))
+        try await cluster.waitUntilWritable(at: "n1")
+        func reload(_ old: String, _ new: String, until metric: String) async throws {
+            try cluster.reconfigure(old, new)
+            node.signal(SIGHUP)
+            try await cluster.wait(or: "no \(metric)") {
+                try HttpTests.get("/metrics", cluster).text.contains(
+                    "\nholdfast_config_\(metric)\n"
+                )
+            }
+        }
+        func gateway() throws -> String {
+            try HttpTests.get("/auth/nginx", cluster, headers: ["Cookie: sid=1; sid=2"]).text
+        }
+        let open = try RawClient(port: cluster.port(of: "n1"))
+        let value = String(repeating: "x", count: 8_000)
+        #expect(open.set("a", to: value)?.hasPrefix("-ERR") == true)
+        #expect(try gateway().contains("no session"))
+
+        let changed = "limits: {value-bytes: 8KiB}\ngateway: {cookie: sid}\ntiming: {tick: 40ms}"
+        try await reload(settings, changed, until: "pending_settings 1")
+        try await cluster.wait { open.set("a", to: value) == "+OK" }
+        #expect(try gateway().contains("several sessions"))
+        try await cluster.wait(for: "applied=gateway.cookie,limits.value-bytes ", from: "n1")
+        try await cluster.wait(for: "settings=timing.tick ", from: "n1")
+
+        try await reload("8KiB}", "1KiB, client: 5}", until: "last_reload_successful 0")
+        try await cluster.wait(for: "cluster.yaml:6: 'limits.client' is not known", from: "n1")
+        try await cluster.wait {
+            try cluster.words("n1").components(separatedBy: "keys have not changed").count == 3
+        }
+        #expect(open.set("a", to: value) == "+OK")
+
+        try await reload(
+            "client: 5}",
+            "clients: 1}\nlog-level: error",
+            until: "last_reload_successful 1"
+        )
+        try await cluster.wait { open.set("a", to: value)?.hasPrefix("-ERR") == true }
+        let second = try RawClient(port: cluster.port(of: "n1"))
+        #expect(second.set("a", to: "1") == "-ERR max number of clients reached")
+        #expect(chmod(cluster.keysPath, 0o666) == 0)
+        try await reload("40ms", "50ms", until: "last_reload_successful 0")
+        #expect(node.end(by: SIGTERM) == 0)
+        #expect(try !cluster.words("n1").contains("stopped"), "a notice is below the new level")
+    }
+
     private final class Listener {
         private let socket: NotifySocket
         private(set) var messages: [String] = []

@@ -123,6 +123,13 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
 
+      - alert: HoldfastReloadFailed
+        expr: holdfast_config_last_reload_successful == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has refused its configuration, keys or certificate, and may not start again"
+
       - alert: HoldfastReplicaRepairs
         expr: holdfast_groups_repairing > 0
         for: 15m

@@ -82,6 +82,7 @@ tests:
       - {series: 'holdfast_unknown_ids_total{instance="n1"}', values: '0+200x30'}
       - {series: 'holdfast_denials_total{instance="n1"}', values: '0+30x30'}
       - {series: 'holdfast_certificate_expiry_seconds{instance="n1"}', values: '864000x30'}
+      - {series: 'holdfast_config_last_reload_successful{instance="n1"}', values: '0x30'}
       - {series: 'holdfast_uptime_seconds{instance="n1"}', values: '9000x30'}
       - {series: 'holdfast_disk_free_bytes{instance="n1"}', values: '6000000000-100000000x30'}
       - {series: 'holdfast_disk_condition{condition="full", instance="n2"}', values: '1x30'}
@@ -109,6 +110,7 @@ tests:
           - {labels: '{alertname="HoldfastChecksFail"}', value: 1}
           - {labels: '{alertname="HoldfastHTTPConnectionsDropped"}', value: 1}
           - {labels: '{alertname="HoldfastCertificateExpires"}', value: 1}
+          - {labels: '{alertname="HoldfastReloadFailed"}', value: 1}
           - {labels: '{alertname="HoldfastDiskFillsSoon"}', value: 1}
           - {labels: '{alertname="HoldfastDiskFull"}', value: 1}
           - {labels: '{alertname="HoldfastDiskHangs"}', value: 1}

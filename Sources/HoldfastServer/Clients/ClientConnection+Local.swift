@@ -136,7 +136,7 @@ extension ClientConnection {
     }
 
     private func answerConfiguration(_ patterns: [GlobPattern]) {
-        let limits = reactor.node.configuration.limits
+        let limits = reactor.limits
         let values: [(String, String)] = [
             ("appendfsync", "always"), ("appendonly", "yes"),
             ("cluster-enabled", port == .cluster ? "yes" : "no"), ("databases", "1"),

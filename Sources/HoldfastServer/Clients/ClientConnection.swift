@@ -97,10 +97,8 @@ final class ClientConnection {
         self.port = port
         self.reactor = reactor
         self.channel = channel
-        let limits = reactor.node.configuration.limits
-        parser = RequestParser(
-            limits: RequestLimits(argumentBytesMax: limits.valueBytesMax + 1_024)
-        )
+        let limits = reactor.limits
+        parser = RequestParser(limits: limits.forParser)
         writer = ReplyWriter(buffer: ByteBuffer(), version: .two)
         pipeline = RequestPipeline(
             bounds: .init(

@@ -67,7 +67,7 @@ extension Reactor {
         )
         connections[connection.id] = connection
         let fitting = OpenFiles.process.clientsMax(besideHTTP: node.board.httpConnections)
-        if !node.board.open(limit: min(node.configuration.limits.clientsMax, fitting)) {
+        if !node.board.open(limit: min(limits.clientsMax, fitting)) {
             connection.category = .onTrial
             if let oldest = reserve.open(connection.id, at: ticks) {
                 connections[oldest]?.refuseConnection()

@@ -25,12 +25,15 @@ final class LocalClient: Sendable {
     }
 
     private let reactors: [Reactor]
+    /// Keeps the limits of the start: calls store no values.
+    private let reader: RequestReader
     /// By reactor, the calls that are not handed over yet.
     private let waiting: [NIOLockedValueBox<[Call]>]
     private let isOpen = NIOLockedValueBox(true)
 
     init(_ reactors: [Reactor]) {
         self.reactors = reactors
+        reader = reactors[0].node.limits.reader
         waiting = reactors.map { _ in NIOLockedValueBox([]) }
     }
 
@@ -45,8 +48,8 @@ final class LocalClient: Sendable {
         let command: CommandSpec
         let operation: Operation
         do throws(RequestError) {
-            command = try reactors[0].reader.command(frame)
-            operation = try reactors[0].reader.read(frame, of: command)
+            command = try reader.command(frame)
+            operation = try reader.read(frame, of: command)
         } catch {
             return loop.makeSucceededFuture(.success(.error(error.text)))
         }

@@ -57,7 +57,7 @@ final class RequestPipeline<Request> {
         var state = State.waiting
     }
 
-    private let bounds: Bounds
+    var bounds: Bounds
     private var entries = CircularBuffer<Entry>()
     /// The sequence number of the request in front: each request has one, counted from 0.
     private(set) var front: UInt64 = 0

@@ -21,10 +21,15 @@ struct GatewayCheck {
     private let request: HttpRequest
     private let loop: any EventLoop
     private let start = MonotonicClock.now()
+    private let settings: Gateway
 
-    private var settings: Gateway { observed.context.configuration.gateway }
-
-    init(_ observed: ObservedNode, _ request: HttpRequest, on loop: any EventLoop) {
+    init(
+        _ observed: ObservedNode,
+        _ settings: Gateway,
+        _ request: HttpRequest,
+        on loop: any EventLoop
+    ) {
+        self.settings = settings
         self.observed = observed
         self.request = request
         self.loop = loop

@@ -50,10 +50,10 @@ struct HttpRoutes {
         _ request: HttpRequest,
         on loop: any EventLoop
     ) -> EventLoopFuture<HttpReply> {
-        guard let observed = server.node else {
+        guard let (observed, gateway) = server.nodeAndGateway else {
             return loop.makeSucceededFuture(GatewayCheck.unavailable("starting"))
         }
-        let check = GatewayCheck(observed, request, on: loop)
+        let check = GatewayCheck(observed, gateway, request, on: loop)
         if check.isFromTrustedProxy { return check.reply() }
         return HttpLogin(observed.context).check(request, .checker, on: loop).flatMap { decision in
             guard case .refused(let refusal) = decision else { return check.reply() }

@@ -3,6 +3,7 @@
 // quorum. It does not use the event loops that run Raft and serve RESP clients, so it also answers
 // while they are busy.
 
+import ClusterConfig
 import Links
 import LogStore
 import Logging
@@ -21,6 +22,8 @@ final class HttpServer: Sendable {
 
     private struct State {
         var stage = Stage.starting
+        var gateway: Gateway
+        var configuredLimit: Int
         var listeners: [any Channel] = []
         var sweep: RepeatedTask?
         /// The replies to session checks, by status.
@@ -28,14 +31,18 @@ final class HttpServer: Sendable {
     }
 
     let connections = HttpConnections()
-    private let configuredLimit: Int
     private let logger: Logger
     private let logLimiter = LogRateLimiter()
-    private let state = NIOLockedValueBox(State())
+    private let state: NIOLockedValueBox<State>
 
-    init(connectionsMax: Int, _ logger: Logger) {
-        configuredLimit = connectionsMax
+    init(gateway: Gateway = Gateway(), connectionsMax: Int, _ logger: Logger) {
+        state = NIOLockedValueBox(State(gateway: gateway, configuredLimit: connectionsMax))
         self.logger = logger
+    }
+
+    /// Applies new settings, from the next request on.
+    func apply(_ gateway: Gateway, connectionsMax: Int) {
+        state.withLockedValue { ($0.gateway, $0.configuredLimit) = (gateway, connectionsMax) }
     }
 
     func listen(
@@ -66,10 +73,15 @@ final class HttpServer: Sendable {
     }
 
     /// The running node; `nil` during startup.
-    var node: ObservedNode? {
-        switch stage {
-        case .starting: nil
-        case .running(let observed), .stopping(let observed): observed
+    var node: ObservedNode? { nodeAndGateway?.node }
+
+    /// What a session check needs, for the price of one lock.
+    var nodeAndGateway: (node: ObservedNode, gateway: Gateway)? {
+        state.withLockedValue { state in
+            switch state.stage {
+            case .starting: nil
+            case .running(let observed), .stopping(let observed): (observed, state.gateway)
+            }
         }
     }
 
@@ -100,6 +112,8 @@ final class HttpServer: Sendable {
     }
 
     // MARK: Connections
+
+    private var configuredLimit: Int { state.withLockedValue { $0.configuredLimit } }
 
     /// The configured limit, or fewer if the limit of open files leaves no more.
     var connectionsMax: Int {

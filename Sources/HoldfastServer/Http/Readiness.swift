@@ -14,7 +14,7 @@ struct Readiness {
     /// Requires that every group can be read now, and that another RESP client can connect.
     func forClients() async -> String? {
         if let reason = node.notMemberReason { return reason }
-        let clientsMax = node.configuration.limits.clientsMax
+        let clientsMax = node.limits.clientsMax
         if node.board.clientCounts.clients >= clientsMax {
             return "all \(clientsMax) connections for clients are in use"
         }

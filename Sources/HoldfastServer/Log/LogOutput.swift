@@ -10,6 +10,7 @@ package import Logging
 import NIOConcurrencyHelpers
 import NIOPosix
 import RaftCore
+import Synchronization
 
 package final class LogOutput: TextOutputStream, Sendable {
     /// The process's standard error. Its first use starts the thread.
@@ -46,11 +47,42 @@ package final class LogOutput: TextOutputStream, Sendable {
 
     /// Makes every `Logger` of the process log to standard error, in the format of swift-log.
     package static func bootstrap(_ level: Logger.Level) {
-        LoggingSystem.bootstrap { label in
-            var handler = StreamLogHandler(label: label, stream: standardError)
-            handler.logLevel = level
-            return handler
+        self.level = level
+        LoggingSystem.bootstrap {
+            Handler(base: StreamLogHandler(label: $0, stream: standardError))
         }
+    }
+
+    /// The lowest level of all loggers, also of those that exist already.
+    static var level: Logger.Level {
+        get { levels[levelIndex.load(ordering: .relaxed)] }
+        set { levelIndex.store(levels.firstIndex(of: newValue) ?? 0, ordering: .relaxed) }
+    }
+
+    private static let levels = Logger.Level.allCases
+    private static let levelIndex = Atomic(0)
+
+    private struct Handler: LogHandler {
+        var base: StreamLogHandler
+        /// The level of a logger that does not follow `LogOutput.level`.
+        var ownLevel: Logger.Level?
+
+        var logLevel: Logger.Level {
+            get { ownLevel ?? LogOutput.level }
+            set { ownLevel = newValue }
+        }
+
+        var metadata: Logger.Metadata {
+            get { base.metadata }
+            set { base.metadata = newValue }
+        }
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { base[metadataKey: key] }
+            set { base[metadataKey: key] = newValue }
+        }
+
+        func log(event: LogEvent) { base.log(event: event) }
     }
 
     /// Queues one line. Drops it if the queue is full.

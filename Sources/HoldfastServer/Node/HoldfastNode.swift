@@ -34,6 +34,7 @@ package struct HoldfastNode: Service {
     private let listeners: [any Channel]
     private let http: HttpServer
     private let manager: ServiceManager
+    private let reloader: NodeReload
 
     /// Runs all steps of startup.
     package static func start(
@@ -41,7 +42,8 @@ package struct HoldfastNode: Service {
         manager: ServiceManager,
         logger: Logger
     ) async throws(StartError) -> HoldfastNode {
-        var configuration = try options.load()
+        let configuration = try options.load()
+        LogOutput.level = options.level(in: configuration)
         let (localNode, reason) = try options.choice(in: configuration).require()
         logger.notice(
             "starting",
@@ -49,10 +51,8 @@ package struct HoldfastNode: Service {
                 "config": "\(options.path)", "node": "\(localNode.name)", "because": "\(reason)",
             ]
         )
-        configuration.limits.clientsMax = OpenFiles.process.clientsMax(
-            configuration.limits.clientsMax,
-            logger
-        )
+        // Raises the limit of open files.
+        _ = OpenFiles.process
         let directory = options.directory(of: localNode, logger)
         manager.starting("reading the keys")
         let keys = try NodeKeys.read(configuration.atRest)
@@ -68,7 +68,11 @@ package struct HoldfastNode: Service {
         var ports = try await Ports.bind(localNode, logger) {
             manager.starting("waiting until the host name has an address of this machine")
         }
-        let http = HttpServer(connectionsMax: configuration.limits.httpConnectionsMax, logger)
+        let http = HttpServer(
+            gateway: configuration.gateway,
+            connectionsMax: configuration.limits.httpConnectionsMax,
+            logger
+        )
         if localNode.httpPort != nil {
             // One loop for each reactor: more would hand their calls over in smaller batches. They
             // end with the process.
@@ -95,6 +99,7 @@ package struct HoldfastNode: Service {
                 recovered,
                 space,
                 http,
+                options,
                 manager,
                 logger
             )
@@ -123,14 +128,7 @@ package struct HoldfastNode: Service {
                 """
             )
         }
-        if configuration.gateway.mayDuplicateCookie {
-            logger.warning(
-                """
-                if the application's cookie has a Domain or another Path than /, a new id locks \
-                the browser out: set gateway.cookie-attributes to those of the application
-                """
-            )
-        }
+        warn(of: configuration.gateway, logger)
         guard let node = configuration.nodes.first(where: { HostName.isWildcard($0.host) }) else {
             return
         }
@@ -144,6 +142,17 @@ package struct HoldfastNode: Service {
         )
     }
 
+    static func warn(of gateway: Gateway, _ logger: Logger) {
+        if gateway.mayDuplicateCookie {
+            logger.warning(
+                """
+                if the application's cookie has a Domain or another Path than /, a new id locks \
+                the browser out: set gateway.cookie-attributes to those of the application
+                """
+            )
+        }
+    }
+
     /// Runs step 5 of startup.
     private static func startServing(
         _ configuration: ClusterConfiguration,
@@ -153,6 +162,7 @@ package struct HoldfastNode: Service {
         _ recovered: RecoveredNode,
         _ space: DiskSpace,
         _ http: HttpServer,
+        _ options: NodeOptions,
         _ manager: ServiceManager,
         _ logger: Logger
     ) async throws(StartError) -> HoldfastNode {
@@ -195,29 +205,18 @@ package struct HoldfastNode: Service {
             reactors: reactors,
             listeners: listeners,
             http: http,
-            manager: manager
+            manager: manager,
+            reloader: NodeReload(options, context, reactors, http)
         )
     }
 
     // MARK: Running and stopping
 
-    /// Reloads the keys and certificates. May be slow if an external command supplies the keys.
-    package func reloadKeys() async {
+    /// Reloads the configuration, the keys and the certificates.
+    package func reload() async {
         manager.reloading()
-        defer { manager.ready(context.statusLine) }
-        do {
-            let isNew = try await NIOThreadPool.singleton.runIfActive { [context] in
-                let isNew = context.keys.reload(context.logger)
-                context.reloadCertificates()
-                return isNew
-            }
-            guard isNew else { return }
-            context.reportKeys()
-            context.disk.startCleaning()
-            context.snapshots.reseal()
-        } catch {
-            context.logger.error("cannot read the keys again", metadata: ["reason": "\(error)"])
-        }
+        await reloader.run()
+        manager.ready(context.statusLine)
     }
 
     /// Serves until the service group shuts down.

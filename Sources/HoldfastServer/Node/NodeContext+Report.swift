@@ -23,6 +23,7 @@ extension NodeContext {
         report.uptimeSeconds = uptimeSeconds
         report.uptimeMilliseconds = now.milliseconds(since: startedAt)
         report.waitsFor = awaitedNodes.map(\.name)
+        report.reload = reloadStatus.withLockedValue { $0 }
         report.isStopping = board.isStopping
         report.restored = admissions.restored.map { restored in
             restored.fields.map { "\($0.name)=\($0.value)" }.joined(separator: ",")
@@ -58,12 +59,12 @@ extension NodeContext {
     private func addResources(to report: inout NodeReport) {
         let counts = board.clientCounts
         report.clients.connected = counts.clients
-        report.clients.max = configuration.limits.clientsMax
+        report.clients.max = limits.clientsMax
         report.clients.accepted = counts.accepted
         report.clients.refused = counts.refused
         report.memoryBytes = board.memoryBytes
         report.residentBytes = ProcessStatistics.residentBytes
-        report.memoryBytesMax = configuration.limits.memoryBytesMax
+        report.memoryBytesMax = limits.memoryBytesMax
         report.diskFreeBytes = space.free
         report.disk = counts.isDiskStalled ? .stalled : space.level.condition
     }

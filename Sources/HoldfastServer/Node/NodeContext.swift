@@ -10,7 +10,10 @@ import RaftCore
 import SessionMachine
 
 final class NodeContext: Sendable {
+    /// The file at startup. `limits` and `HttpServer` have the settings that a reload changes.
     let configuration: ClusterConfiguration
+    private let currentLimits: NIOLockedValueBox<ServerLimits>
+    let reloadStatus = NIOLockedValueBox(NodeReport.Reload(succeededAt: NodeContext.unixSeconds))
     let localNode: NodeConfiguration
     let reactorCount: Int
     /// The latest status of each group, and counts of client connections.
@@ -57,6 +60,7 @@ final class NodeContext: Sendable {
         logger: Logger
     ) {
         self.configuration = configuration
+        currentLimits = NIOLockedValueBox(OpenFiles.process.fit(configuration.limits, logger))
         self.localNode = localNode
         self.reactorCount = reactorCount
         meters = (0..<reactorCount).map { _ in
@@ -79,6 +83,14 @@ final class NodeContext: Sendable {
     }
 
     var id: NodeID { localNode.id }
+
+    /// The limits in force. Reactors use their own copies.
+    var limits: ServerLimits {
+        get { currentLimits.withLockedValue { $0 } }
+        set { currentLimits.withLockedValue { $0 = newValue } }
+    }
+
+    static var unixSeconds: UInt64 { WallClock.now().millisecondsSince1970 / 1_000 }
 
     /// Counts a wrong password, or a command without permission.
     func recordDenial(

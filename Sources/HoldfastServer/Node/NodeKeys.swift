@@ -23,6 +23,7 @@ final class NodeKeys: Sendable {
     private let usage = NIOLockedValueBox(Usage())
     /// Whether it was logged that the keys cannot be locked in memory.
     private let isLockFailureLogged = NIOLockedValueBox(false)
+    private let isReloadFailed = NIOLockedValueBox(false)
 
     init(_ keys: SealingKeys, source: KeySource? = nil) {
         self.keys = keys
@@ -99,6 +100,9 @@ final class NodeKeys: Sendable {
 
     // MARK: Reloading
 
+    /// Whether the last `reload` has refused the keys, or could not read them.
+    var hasReloadFailed: Bool { isReloadFailed.withLockedValue { $0 } }
+
     /// Reads the keys again. If that fails, or if a key that is still needed is missing, the
     /// previous keys stay in use. Blocks the thread. Returns `true` if the keys are new.
     func reload(_ logger: Logger) -> Bool {
@@ -106,6 +110,7 @@ final class NodeKeys: Sendable {
             logger.notice("nothing is encrypted here: there are no keys to read again")
             return false
         }
+        isReloadFailed.withLockedValue { $0 = true }
         let ring: KeyRing
         do {
             ring = try source.read()
@@ -123,6 +128,7 @@ final class NodeKeys: Sendable {
             )
             return false
         }
+        isReloadFailed.withLockedValue { $0 = false }
         guard ring != old else {
             logger.notice("the keys have not changed", metadata: ["active": "\(old.active)"])
             return false

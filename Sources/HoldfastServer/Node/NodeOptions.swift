@@ -3,7 +3,7 @@
 import ClusterConfig
 import Glibc
 import LogStore
-import Logging
+package import Logging
 
 package struct NodeOptions: Sendable {
     private let file: String?
@@ -11,12 +11,21 @@ package struct NodeOptions: Sendable {
     /// Overrides the configured directory.
     let data: String?
     private let joins: Bool
+    /// Overrides the configured level.
+    let logLevel: Logger.Level?
 
-    package init(config: String?, node: String?, data: String?, joins: Bool) {
+    package init(
+        config: String?,
+        node: String?,
+        data: String?,
+        joins: Bool,
+        logLevel: Logger.Level? = nil
+    ) {
         file = config
         self.node = node
         self.data = data
         self.joins = joins
+        self.logLevel = logLevel
     }
 
     var path: String { file ?? ClusterConfiguration.defaultPath }
@@ -54,6 +63,10 @@ package struct NodeOptions: Sendable {
             return try NodeChoice(named: name, by: "HOLDFAST_NODE", in: configuration)
         }
         return NodeChoice(on: .this, in: configuration)
+    }
+
+    func level(in configuration: ClusterConfiguration) -> Logger.Level {
+        logLevel ?? Logger.Level(rawValue: configuration.logLevel.rawValue) ?? .info
     }
 
     func firstStart(of node: NodeConfiguration) -> FirstStart {

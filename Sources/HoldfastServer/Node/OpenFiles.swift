@@ -5,6 +5,7 @@
 // If the limit is too low for both, HTTP connections give way, because most of them are idle and
 // their clients simply reconnect.
 
+import ClusterConfig
 import Glibc
 import Logging
 
@@ -35,6 +36,13 @@ struct OpenFiles {
     func httpConnectionsMax(besideClients clients: Int) -> Int {
         let spare = limit - Limits.filesReserved - clients - Limits.filesKeptForNewClients
         return Limits.filesReservedForHTTP + max(0, spare)
+    }
+
+    /// Returns the limits with no more clients than can connect.
+    func fit(_ limits: ServerLimits, _ logger: Logger) -> ServerLimits {
+        var limits = limits
+        limits.clientsMax = clientsMax(limits.clientsMax, logger)
+        return limits
     }
 
     /// Returns how many of the `configured` clients can connect.

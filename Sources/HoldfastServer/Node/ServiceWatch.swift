@@ -2,6 +2,7 @@
 // loop runs. A node without a quorum counts as alive, because a restart would not help.
 
 import ClusterConfig
+import Links
 import NIOConcurrencyHelpers
 import RaftCore
 
@@ -42,6 +43,11 @@ extension NodeContext {
     /// The node's state in a few words.
     var statusLine: String {
         guard !board.isStopping else { return "stopping" }
+        let hasFailed = reloadStatus.withLockedValue { !$0.isSuccessful }
+        return serviceState + (hasFailed ? "; the last reload failed, see the log" : "")
+    }
+
+    private var serviceState: String {
         if let reason = notMemberReason { return reason }
         let groups = board.snapshot()
         if members.byID.isEmpty { return "waits for 'holdfast members add' or 'replace'" }

@@ -81,7 +81,9 @@ final class Reactor: @unchecked Sendable {
     /// By group number; `nil` for the groups of other reactors.
     var groups: [LocalGroup?]
     var requests = RequestTable()
-    let reader: RequestReader
+    /// This reactor's copy of `NodeContext.limits`.
+    var limits: ServerLimits
+    var reader: RequestReader
     let meter: ReactorMeter
     var connections: [UInt64: ClientConnection] = [:]
     var lastConnectionID: UInt64 = 0
@@ -148,10 +150,8 @@ final class Reactor: @unchecked Sendable {
         self.node = node
         meter = node.meters[index]
         self.groups = groups
-        reader = RequestReader(
-            secrets: SystemSecrets(),
-            bounds: RequestBounds(valueBytesMax: node.configuration.limits.valueBytesMax)
-        )
+        limits = node.limits
+        reader = limits.reader
         isBootstrapping = node.bootstrap != nil
         outgoing = Array(repeating: Outbox(), count: node.reactorCount)
         let timing = node.configuration.timing
@@ -188,7 +188,7 @@ final class Reactor: @unchecked Sendable {
         ticks += 1
         meter.counts.withLockedValue { $0.lastTick = MonotonicClock.now() }
         let level = node.space.level
-        let memoryMax = node.configuration.limits.memoryBytesMax
+        let memoryMax = limits.memoryBytesMax
         let isMemoryFull = memoryMax > 0 && node.board.memoryBytes >= memoryMax
         for case let group? in groups {
             group.replica.space = level

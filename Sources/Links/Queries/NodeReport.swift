@@ -43,6 +43,8 @@ package struct NodeReport: Sendable {
     package var waitsFor: [String] = []
     /// Whether the node was asked to stop, and only serves until its balancers have noticed that.
     package var isStopping = false
+    /// `nil` in a report that was parsed from INFO.
+    package var reload: Reload?
     /// The backup that the node's data was restored from, if any, as `name=value,name=value`.
     package var restored: String?
 
@@ -74,6 +76,17 @@ package struct NodeReport: Sendable {
         package var refused = 0
 
         package init() {}
+    }
+
+    /// The result of reading the configuration, keys and certificates: at SIGHUP, or at startup.
+    package struct Reload: Sendable {
+        package var isSuccessful = true
+        /// The last success, in seconds since 1970.
+        package var succeededAt: UInt64
+        /// The keys of the settings that have changed in the file, but are not in force.
+        package var pending: [String] = []
+
+        package init(succeededAt: UInt64) { self.succeededAt = succeededAt }
     }
 
     package struct RefusedAttempts: Sendable {
@@ -135,6 +148,13 @@ extension NodeReport {
             lines.append("tls_cert_expires_in_seconds:\(certificateSeconds)")
         }
         if !waitsFor.isEmpty { lines.append("waits_for:\(waitsFor.joined(separator: ","))") }
+        if let reload {
+            lines += [
+                "config_last_reload_successful:\(reload.isSuccessful ? 1 : 0)",
+                "config_last_reload_success_time:\(reload.succeededAt)",
+                "config_needs_restart:\(reload.pending.joined(separator: ","))",
+            ]
+        }
         if isStopping { lines.append("stopping:1") }
         if let restored { lines.append("restored:\(restored)") }
         lines += unknownIDs.lines("unknown_ids") + denials.lines("denials")

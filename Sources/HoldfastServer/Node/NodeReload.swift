@@ -1,0 +1,151 @@
+// Reads the configuration, the keys and the certificates again, on SIGHUP. Each of the three that
+// cannot be read keeps its previous value, and does not hold up the others.
+//
+// `gateway`, `limits` and `log-level` take effect at once. Requests take no further lock for that:
+// each reactor has its own copy of the limits, and a session check gets the gateway's settings
+// together with the node.
+
+import ClusterConfig
+import Commands
+import HoldfastWire
+import Links
+import LogStore
+import Logging
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOPosix
+import Secrets
+
+/// Used by one task at a time.
+final class NodeReload: Sendable {
+    private let options: NodeOptions
+    private let context: NodeContext
+    private let reactors: [Reactor]
+    private let http: HttpServer
+    /// The file as it was last read.
+    private let latest: NIOLockedValueBox<ClusterConfiguration>
+
+    private var logger: Logger { context.logger }
+
+    init(_ options: NodeOptions, _ context: NodeContext, _ reactors: [Reactor], _ http: HttpServer)
+    {
+        self.options = options
+        self.context = context
+        self.reactors = reactors
+        self.http = http
+        latest = NIOLockedValueBox(context.configuration)
+    }
+
+    /// May be slow if an external command supplies the keys.
+    func run() async {
+        // This fails only when the process ends.
+        try? await NIOThreadPool.singleton.runIfActive { self.reload() }
+    }
+
+    /// Blocks the thread.
+    func reload() {
+        let isApplied = reloadConfiguration()
+        let hasNewKeys = context.keys.reload(logger)
+        let hasCertificates = context.reloadCertificates()
+        let isSuccessful = isApplied && !context.keys.hasReloadFailed && hasCertificates
+        context.reloadStatus.withLockedValue { status in
+            status.isSuccessful = isSuccessful
+            if isSuccessful { status.succeededAt = NodeContext.unixSeconds }
+        }
+        guard hasNewKeys else { return }
+        context.reportKeys()
+        context.disk.startCleaning()
+        context.snapshots.reseal()
+    }
+
+    private func reloadConfiguration() -> Bool {
+        let new: ClusterConfiguration
+        do throws(ConfigurationError) {
+            // Opening a pipe would wait for a writer.
+            guard FileStatus(options.path)?.isPipe != true else {
+                throw ConfigurationError(file: options.path, problem: "is a pipe")
+            }
+            new = try ClusterConfiguration(path: options.path)
+        } catch {
+            logger.error(
+                "cannot read the configuration again; the previous one stays in use",
+                metadata: ["reason": "\(error)"]
+            )
+            return false
+        }
+        let old = latest.withLockedValue { latest in
+            defer { latest = new }
+            return latest
+        }
+        var changed = new.differences(from: old, for: context.localNode.name).filter(Self.isLive)
+        // The lower of the two levels holds for the report.
+        LogOutput.level = min(options.level(in: old), options.level(in: new))
+        defer { LogOutput.level = options.level(in: new) }
+        if options.logLevel != nil, changed.contains("log-level") {
+            changed.removeAll { $0 == "log-level" }
+            logger.notice("'log-level' has changed, but --log-level overrides it")
+        }
+        if new.gateway != old.gateway { HoldfastNode.warn(of: new.gateway, logger) }
+        http.apply(new.gateway, connectionsMax: new.limits.httpConnectionsMax)
+        if new.limits != old.limits { apply(OpenFiles.process.fit(new.limits, logger)) }
+        logger.notice(
+            "the configuration was read again",
+            metadata: ["applied": "\(changed.isEmpty ? "nothing" : changed.joined(separator: ","))"]
+        )
+        reportPending(in: new)
+        return true
+    }
+
+    private static func isLive(_ key: String) -> Bool {
+        key == "log-level" || key.hasPrefix("gateway.") || key.hasPrefix("limits.")
+    }
+
+    private func apply(_ limits: ServerLimits) {
+        context.limits = limits
+        for reactor in reactors { reactor.loop.execute { reactor.apply(limits) } }
+    }
+
+    /// Reports the settings that differ from those at startup, and were not applied.
+    private func reportPending(in new: ClusterConfiguration) {
+        let name = context.localNode.name
+        let pending = new.differences(from: context.configuration, for: name)
+            .filter { !Self.isLive($0) }
+        context.reloadStatus.withLockedValue { $0.pending = pending }
+        let identity = ["cluster-id", "groups", "nodes[\(name)].id"]
+        let (fixed, others) = (
+            pending.filter(identity.contains), pending.filter { !identity.contains($0) }
+        )
+        if !others.isEmpty {
+            logger.warning(
+                "these settings have changed, but need a restart",
+                metadata: ["settings": "\(others.joined(separator: ","))"]
+            )
+        }
+        guard !fixed.isEmpty else { return }
+        logger.error(
+            "these settings cannot change for this node's data: a restart with them would fail",
+            metadata: ["settings": "\(fixed.joined(separator: ","))"]
+        )
+    }
+}
+
+extension Reactor {
+    /// Applies new limits, to open connections too. Connections beyond a lower `clientsMax` stay.
+    func apply(_ limits: ServerLimits) {
+        self.limits = limits
+        reader = limits.reader
+        for connection in connections.values {
+            connection.parser.limits = limits.forParser
+            connection.pipeline.bounds.requestsMax = limits.requestsPerClientMax
+        }
+    }
+}
+
+extension ServerLimits {
+    var reader: RequestReader {
+        RequestReader(secrets: SystemSecrets(), bounds: RequestBounds(valueBytesMax: valueBytesMax))
+    }
+
+    /// The margin lets the reader, whose error names the setting, refuse most long values.
+    var forParser: RequestLimits { RequestLimits(argumentBytesMax: valueBytesMax + 1_024) }
+}
