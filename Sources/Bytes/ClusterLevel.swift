@@ -3,8 +3,9 @@
 // Until then the cluster can return to the previous release.
 //
 //     1   the first release, commit dde46be
-//     2   adds the level to the state and to snapshots; adds users; exempts the policy `default`
-//         from the limit on policies
+//     2   commit e5f5478: adds the level to the state and to snapshots; adds users; exempts the
+//         policy `default` from the limit on policies
+//     3   a user can have two passwords
 
 /// A cluster's level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
@@ -14,8 +15,9 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
 
     package static let first = ClusterLevel(rawValue: 1)
     package static let second = ClusterLevel(rawValue: 2)
+    package static let third = ClusterLevel(rawValue: 3)
     /// The highest level that this build supports. It supports all lower ones too.
-    package static let latest = second
+    package static let latest = third
 
     package static func < (left: ClusterLevel, right: ClusterLevel) -> Bool {
         left.rawValue < right.rawValue

@@ -362,6 +362,8 @@ package enum CommandTable {
             .init("add", 6, .admin, parser: RequestReader.addUser),
             .init("change", -4, .admin, parser: RequestReader.changeUser),
             .init("remove", -4, .admin, parser: RequestReader.removeUser),
+            .init("password", 6, .admin, parser: RequestReader.changePassword),
+            .init("salt", 4, .admin, parser: RequestReader.readSalt),
         ]
     )
 }

@@ -257,6 +257,8 @@ package enum LocalCommand: Sendable {
     /// The reply to `CLIENT HELP` and similar commands.
     case help([String])
     case users(UsersQuery)
+    /// The salt of a user's password.
+    case salt(user: [UInt8])
     case slowLog(SlowLogCommand)
     case latency(LatencyQuery)
 }

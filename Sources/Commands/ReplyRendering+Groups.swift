@@ -37,10 +37,11 @@ extension ReplyWriter {
     mutating func writeUsers(_ users: [User]) {
         array(users.count)
         for user in users {
-            map(3)
+            map(4)
             pair("name", user.name)
             pair("role", user.role.name)
             pair("state", user.isEnabled ? "on" : "off")
+            pair("passwords", Int64(user.verifiers.count))
         }
     }
 

@@ -142,6 +142,11 @@ extension ReplyWriter {
         case .unknownPolicy: error("ERR no such policy; see HOLDFAST POLICY LIST")
         case .tooManyUsers:
             error("LIMIT there are already \(Limits.users) users; remove one first")
+        case .tooManyPasswords:
+            error(
+                "LIMIT the user has two passwords already; first run 'holdfast users password' "
+                    + "with --discard-old or --discard-new"
+            )
         case .tooManyPolicies:
             error("LIMIT there are already \(Limits.policies) policies; reuse an existing name")
         case .policyChangeInProgress:

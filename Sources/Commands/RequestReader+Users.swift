@@ -5,6 +5,8 @@
 //     HOLDFAST USERS ADD name role verifier
 //     HOLDFAST USERS CHANGE name [ROLE role] [STATE ON|OFF] [VERIFIER verifier]
 //     HOLDFAST USERS REMOVE name
+//     HOLDFAST USERS PASSWORD name ADD verifier | DISCARD OLD | DISCARD NEW
+//     HOLDFAST USERS SALT name
 //
 // The first group stores the users. A node forwards `LIST` to it with `SLOT 0`, and a change as
 // `HOLDFAST LOG`. `ADD` takes no `SLOT`, which would skip the check that the node has keys.
@@ -68,6 +70,23 @@ extension RequestReader {
         let (slot, end) = try trailingSlot(frame)
         guard end == 4 else { throw .arity("holdfast|users|remove") }
         return try Self.operation(.command(.remove(try userName(frame, 3))), slot)
+    }
+
+    func changePassword(_ frame: RequestFrame) throws(RequestError) -> Operation {
+        let name = try userName(frame, 3)
+        let step: PasswordStep
+        if frame.equals(4, "ADD") {
+            step = .add(try verifier(frame, 5))
+        } else if frame.equals(4, "DISCARD"), frame.equals(5, "OLD") || frame.equals(5, "NEW") {
+            step = frame.equals(5, "OLD") ? .discardOld : .discardNew
+        } else {
+            throw .syntax
+        }
+        return .multiGroup(.users(.command(.password(of: name, step))))
+    }
+
+    func readSalt(_ frame: RequestFrame) throws(RequestError) -> Operation {
+        .local(.salt(user: Array(try userName(frame, 3))))
     }
 
     private static func operation(

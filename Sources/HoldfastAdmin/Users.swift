@@ -11,6 +11,7 @@ package struct Users: Sendable {
         package var name: String
         package var role: String
         package var isEnabled: Bool
+        package var passwordCount: UInt64
     }
 
     /// The reason why a request failed.
@@ -36,7 +37,12 @@ package struct Users: Sendable {
         return items.compactMap { item in
             let fields = ReplyFields(item)
             guard let name = fields.text("name"), let role = fields.text("role") else { return nil }
-            return Listed(name: name, role: role, isEnabled: fields.text("state") == "on")
+            return Listed(
+                name: name,
+                role: role,
+                isEnabled: fields.text("state") == "on",
+                passwordCount: fields.number("passwords") ?? 1
+            )
         }
     }
 
@@ -54,6 +60,39 @@ package struct Users: Sendable {
     /// Returns `false` if the user does not exist.
     package func remove(_ name: String) async throws(Failure) -> Bool {
         try await send(["REMOVE", name]) != .null
+    }
+
+    /// Adds a second password, whose hash `verifier` computes with the salt of the first, if that
+    /// has one. Returns `false` if the user does not exist.
+    package func addPassword(
+        of name: String,
+        verifier: (_ salt: String?) -> String
+    ) async throws(Failure) -> Bool {
+        var salt: String?
+        if case .bulk(let bytes) = try await sendAtThirdLevel(["SALT", name]) {
+            salt = String(decoding: bytes, as: UTF8.self)
+        }
+        return try await sendAtThirdLevel(["PASSWORD", name, "ADD", verifier(salt)]) != .null
+    }
+
+    /// Leaves a user with one password. Returns `false` if the user does not exist.
+    package func discardPassword(of name: String, isOld: Bool) async throws(Failure) -> Bool {
+        try await sendAtThirdLevel(["PASSWORD", name, "DISCARD", isOld ? "OLD" : "NEW"]) != .null
+    }
+
+    /// Sends a command that nodes of earlier releases do not know.
+    private func sendAtThirdLevel(_ arguments: [String]) async throws(Failure) -> RESPValue {
+        do throws(Failure) {
+            return try await send(arguments)
+        } catch {
+            guard case .refused(let text) = error, text.hasPrefix("ERR unknown subcommand") else {
+                throw error
+            }
+            throw .refused(
+                "OLDLEVEL this needs cluster level 3, and a node runs an older release; nothing "
+                    + "was done. Upgrade all nodes, then run 'holdfast upgrade finalize'"
+            )
+        }
     }
 
     /// Sends the command to the first node of this cluster that answers. Tries the next node only

@@ -34,10 +34,11 @@ extension Replica {
 
     /// The members that do not support a level, as far as this node knows.
     private func members(below level: ClusterLevel) -> [NodeID] {
-        raft.membership.members.map(\.id).filter { id in
-            let supportedLevel = id == raft.id ? highestLevel : peerLevels[id] ?? .first
-            return supportedLevel < level
-        }
+        raft.membership.members.map(\.id).filter { supportedLevel(of: $0) < level }
+    }
+
+    private func supportedLevel(of id: NodeID) -> ClusterLevel {
+        id == raft.id ? highestLevel : peerLevels[id] ?? .first
     }
 
     /// Whether the cluster is in protected mode: it serves only local clients until a user is
@@ -51,17 +52,20 @@ extension Replica {
         return machine.isClosed || isNewCluster && startsInProtectedMode && isStartingUp
     }
 
-    /// Raises the level of a new cluster once all members are connected and support it. If the
-    /// cluster serves only local clients, logs that too. Call this only on the leader.
+    /// Raises the level of a new cluster, once all members are connected, to the highest that all
+    /// support. That happens only once: a later upgrade must remain reversible. If the cluster
+    /// serves only local clients, logs that too. Call this only on the leader.
     mutating func raiseLevelIfNew() {
-        guard isNewCluster, machine.level < highestLevel, !raft.isTransferring,
+        guard isNewCluster, machine.level == .first, !raft.isTransferring,
             space != .exhausted
         else { return }
-        guard levelProposalTerm != raft.term, members(below: highestLevel).isEmpty else { return }
+        let levels = raft.membership.members.map { supportedLevel(of: $0.id) }
+        let level = levels.reduce(highestLevel, min)
+        guard levelProposalTerm != raft.term, level > .first else { return }
         levelProposalTerm = raft.term
         let isClosed = isClosed
         proposals.enqueue(
-            bootstrapCommands: [.raiseLevel(highestLevel)] + (isClosed ? [.user(.close)] : [])
+            bootstrapCommands: [.raiseLevel(level)] + (isClosed ? [.user(.close)] : [])
         )
     }
 }
@@ -72,6 +76,7 @@ extension Command {
         switch self {
         case .raiseLevel(let level): level
         case .audited(let command, by: _): command.level
+        case .user(.password): .third
         case .user, .report: .second
         case .create, .touch, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
             .rotate, .lock, .unlock, .misuse, .challenge, .prove, .setPolicy, .endPolicy, .set,

@@ -29,24 +29,56 @@ package struct PasswordVerifier: Hashable, Sendable {
         return (password, PasswordVerifier(text: "sha256$" + sha256Digest(Array(password.utf8))))
     }
 
-    /// Creates a verifier for a password that a person has chosen. Takes about 100 ms.
-    package static func scrypt(password: [UInt8]) -> PasswordVerifier {
-        let salt = SystemRandom.bytes(16).hexadecimal
+    /// Creates a verifier for a password that a person has chosen. Takes about 100 ms. A user's
+    /// second password gets the `salt` of the first, so that one hash checks both.
+    package static func scrypt(password: [UInt8], salt: String? = nil) -> PasswordVerifier {
+        let salt = salt ?? SystemRandom.bytes(16).hexadecimal
         return PasswordVerifier(text: "scrypt$\(salt)$" + scryptDigest(password, salt))
     }
 
     /// Whether `matches` takes too long to run on an event loop.
     package var isSlow: Bool { text.hasPrefix("scrypt$") }
 
+    /// `nil` unless the verifier is slow.
+    package var salt: String? { isSlow && parts.count == 3 ? parts[1] : nil }
+
+    private var parts: [String] {
+        text.utf8.split(separator: UInt8(ascii: "$"), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+    }
+
     /// Returns whether the password is correct. Digests are compared in constant time.
     package func matches(_ password: [UInt8]) -> Bool {
-        let parts = text.split(separator: "$", omittingEmptySubsequences: false).map(String.init)
-        switch (parts.first, parts.count) {
-        case ("sha256", 2): return Self.sha256Digest(password).equalsInConstantTime(parts[1])
-        case ("scrypt", 3):
-            return Self.scryptDigest(password, parts[1]).equalsInConstantTime(parts[2])
-        default: return false
+        Self.first(of: [self], matching: password) != nil
+    }
+
+    /// Returns the verifier of the password. Computes one slow hash for each distinct salt.
+    package static func first(
+        of verifiers: [PasswordVerifier],
+        matching password: [UInt8]
+    ) -> PasswordVerifier? {
+        first(of: verifiers, matching: password, slowHash: scryptDigest)
+    }
+
+    static func first(
+        of verifiers: [PasswordVerifier],
+        matching password: [UInt8],
+        slowHash: (_ password: [UInt8], _ salt: String) -> String
+    ) -> PasswordVerifier? {
+        var digests: [String: String] = [:]
+        for verifier in verifiers {
+            let parts = verifier.parts
+            let digest: String
+            switch (parts.first, parts.count) {
+            case ("sha256", 2): digest = sha256Digest(password)
+            case ("scrypt", 3):
+                digest = digests[parts[1]] ?? slowHash(password, parts[1])
+                digests[parts[1]] = digest
+            default: continue
+            }
+            if digest.equalsInConstantTime(parts[parts.count - 1]) { return verifier }
         }
+        return nil
     }
 
     private static func sha256Digest(_ password: [UInt8]) -> String {

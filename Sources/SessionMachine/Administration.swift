@@ -60,9 +60,16 @@ extension SessionMachine {
                 let new = users.user(named: change.name)
             else { break }
             if new.role != old.role { emit(.roleChanged, new.name, new.role.name) }
-            if new.verifier != old.verifier { emit(.passwordChanged, new.name) }
+            if new.verifiers != old.verifiers { emit(.passwordChanged, new.name) }
             guard new.isEnabled != old.isEnabled else { break }
             emit(new.isEnabled ? .userEnabled : .userDisabled, new.name)
+        case .user(.password(let name, let step)):
+            guard users != before.users else { break }
+            switch step {
+            case .add: emit(.passwordChanged, name, "second password added")
+            case .discardOld: emit(.passwordChanged, name, "old password discarded")
+            case .discardNew: emit(.passwordChanged, name, "new password discarded")
+            }
         case .setPolicy, .endPolicy: reportPolicy(change, since: before.policies, requester)
         case .raiseLevel:
             if level != before.level { emit(.levelRaised, Array("\(level)".utf8)[...]) }

@@ -72,6 +72,8 @@ package enum Refusal: Equatable, Sendable {
     case tooManyPolicies
     /// `Limits.users` is reached.
     case tooManyUsers
+    /// The user has two passwords already.
+    case tooManyPasswords
     /// The previous policy change is still being applied to all sessions; a retry will succeed.
     case policyChangeInProgress
     /// The request lacks a value to which the policy binds sessions.

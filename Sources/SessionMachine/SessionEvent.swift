@@ -55,6 +55,7 @@ package struct SessionEvent: Equatable, Sendable {
         case userRemoved = 33
         case userEnabled = 34
         case userDisabled = 35
+        /// `reason` names the `PasswordStep`; it is empty if the password was replaced at once.
         case passwordChanged = 36
         case roleChanged = 37
         /// `reason` has the settings as written in the request.

@@ -171,7 +171,7 @@ package struct SnapshotDecoder: Sendable {
         let lastEventID = try body.readEventID()
         machine.events = try EventLog(lastID: lastEventID, lastDroppedID: try body.readEventID())
         machine.policies = try PolicyTable(from: &body, at: clusterLevel)
-        if clusterLevel > .first { machine.users = try UserTable(from: &body) }
+        if clusterLevel > .first { machine.users = try UserTable(from: &body, at: clusterLevel) }
         try body.expectEnd()
         self.machine = machine
     }

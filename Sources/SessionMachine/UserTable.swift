@@ -31,12 +31,27 @@ package struct User: Equatable, Sendable {
     package var isEnabled = true
     /// The hash against which a password is checked.
     package var verifier: ArraySlice<UInt8>
+    /// The hash of the previous password, while that is still valid.
+    package var oldVerifier: ArraySlice<UInt8>?
 
     package init(name: ArraySlice<UInt8>, role: UserRole, verifier: ArraySlice<UInt8>) {
         self.name = name
         self.role = role
         self.verifier = verifier
     }
+
+    /// The hashes of all valid passwords, the newest first.
+    package var verifiers: [ArraySlice<UInt8>] { [verifier] + (oldVerifier.map { [$0] } ?? []) }
+}
+
+/// A step in changing a password without locking out the clients that have the previous one.
+package enum PasswordStep: Equatable, Sendable {
+    /// Makes this verifier the new password, and keeps the present one valid.
+    case add(ArraySlice<UInt8>)
+    /// Completes the change. Does nothing if the user has one password.
+    case discardOld
+    /// Undoes the change. Does nothing if the user has one password.
+    case discardNew
 }
 
 /// A change to an existing user; `nil` keeps a property.
@@ -44,6 +59,7 @@ package struct ChangeUser: Equatable, Sendable {
     package var name: ArraySlice<UInt8>
     package var role: UserRole?
     package var isEnabled: Bool?
+    /// Replaces both passwords, if the user has two.
     package var verifier: ArraySlice<UInt8>?
 
     package init(name: ArraySlice<UInt8>) { self.name = name }
@@ -56,6 +72,8 @@ package enum UserCommand: Equatable, Sendable {
     case remove(ArraySlice<UInt8>)
     /// Restricts each node to local clients until the first user is added.
     case close
+    /// Requires cluster level 3.
+    case password(of: ArraySlice<UInt8>, PasswordStep)
 }
 
 struct UserTable: Equatable, Sendable {
@@ -76,6 +94,7 @@ struct UserTable: Equatable, Sendable {
         case .change(let change): self.change(change)
         case .remove(let name): remove(name)
         case .close: close()
+        case .password(let name, let step): changePassword(of: name, step)
         }
     }
 
@@ -95,7 +114,28 @@ struct UserTable: Equatable, Sendable {
         guard let index = index(of: change.name) else { return .notStored }
         if let role = change.role { all[index].role = role }
         if let isEnabled = change.isEnabled { all[index].isEnabled = isEnabled }
-        if let verifier = change.verifier { all[index].verifier = Array(verifier)[...] }
+        if let verifier = change.verifier {
+            (all[index].verifier, all[index].oldVerifier) = (Array(verifier)[...], nil)
+        }
+        return .ok
+    }
+
+    private mutating func changePassword(of name: ArraySlice<UInt8>, _ step: PasswordStep)
+        -> Outcome
+    {
+        guard let index = index(of: name) else { return .notStored }
+        var user = all[index]
+        switch step {
+        case .add(let verifier):
+            guard verifier != user.verifier else { return .ok }
+            // Clients may use either password, so neither is dropped unasked.
+            guard user.oldVerifier == nil else { return .refused(.tooManyPasswords) }
+            (user.verifier, user.oldVerifier) = (Array(verifier)[...], user.verifier)
+        case .discardOld: user.oldVerifier = nil
+        case .discardNew:
+            (user.verifier, user.oldVerifier) = (user.oldVerifier ?? user.verifier, nil)
+        }
+        all[index] = user
         return .ok
     }
 
@@ -115,7 +155,9 @@ struct UserTable: Equatable, Sendable {
 
 // Names and verifiers are length-prefixed. The table, in a snapshot:
 //
-//     isClosed u8 | number of users, varint | name | role u8 | verifier | isEnabled u8 | ...
+//     isClosed u8 | number of users, varint | name | role u8 | verifier | flags u8 | ...
+//
+// Flag 1: the user is enabled. Flag 2, from cluster level 3 on: the old verifier follows.
 //
 // A `UserCommand`, in the log, by its first byte:
 //
@@ -123,6 +165,9 @@ struct UserTable: Equatable, Sendable {
 //     2 change   name | role u8 | isEnabled u8 | verifier
 //     3 remove   name
 //     4 close
+//     5 add a password     name | verifier
+//     6 discard the old    name
+//     7 discard the new    name
 
 extension UserTable {
     func encode(into writer: inout ByteWriter) {
@@ -130,16 +175,21 @@ extension UserTable {
         writer.writeCount(all.count)
         for user in all {
             user.encode(into: &writer)
-            writer.write(user.isEnabled)
+            let flags: UInt8 = (user.isEnabled ? 1 : 0) | (user.oldVerifier == nil ? 0 : 2)
+            writer.write(flags)
+            if let old = user.oldVerifier { writer.writeLengthPrefixed(old) }
         }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
         isClosed = try reader.readFlag()
         let count = try reader.readCount(limit: Limits.users)
         for _ in 0..<count {
             var user = try User(from: &reader)
-            user.isEnabled = try reader.readFlag()
+            let flags = try reader.readUInt8()
+            guard flags <= (level < .third ? 1 : 3) else { throw .unknownTag(flags) }
+            user.isEnabled = flags & 1 != 0
+            if flags & 2 != 0 { user.oldVerifier = Array(try reader.readVerifier())[...] }
             if let last = all.last, !last.name.lexicographicallyPrecedes(user.name) {
                 throw .invalid("users out of order")
             }
@@ -171,6 +221,13 @@ extension UserCommand {
             writer.write(3 as UInt8)
             writer.writeLengthPrefixed(name)
         case .close: writer.write(4 as UInt8)
+        case .password(let name, .add(let verifier)):
+            writer.write(5 as UInt8)
+            writer.writeLengthPrefixed(name)
+            writer.writeLengthPrefixed(verifier)
+        case .password(let name, let step):
+            writer.write(UInt8(step == .discardOld ? 6 : 7))
+            writer.writeLengthPrefixed(name)
         }
     }
 
@@ -181,6 +238,9 @@ extension UserCommand {
         case 2: self = .change(try ChangeUser(from: &reader))
         case 3: self = .remove(try reader.readUserName())
         case 4: self = .close
+        case 5: self = .password(of: try reader.readUserName(), .add(try reader.readVerifier()))
+        case 6: self = .password(of: try reader.readUserName(), .discardOld)
+        case 7: self = .password(of: try reader.readUserName(), .discardNew)
         default: throw .unknownTag(kind)
         }
     }

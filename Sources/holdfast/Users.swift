@@ -97,20 +97,21 @@ struct PasswordOptions: ParsableArguments {
     )
     var newPasswordFile: String?
 
-    /// Returns the password and its verifier. `password` is `nil` if it came from the file.
-    func resolve() -> (password: String?, verifier: String) {
+    /// Returns the password, which is `nil` if it came from the file, and a function that returns
+    /// its verifier. That needs no salt unless it is to share one.
+    func resolve() -> (password: String?, verifier: (_ salt: String?) -> String) {
         guard let newPasswordFile else {
             let new = PasswordVerifier.generate()
-            return (new.password, new.verifier.text)
+            return (new.password, { _ in new.verifier.text })
         }
         let password = readPassword(newPasswordFile)
         guard password.utf8.count >= 12 else {
             fail(.usage("the password is shorter than 12 bytes"))
         }
-        return (nil, PasswordVerifier.scrypt(password: Array(password.utf8)).text)
+        return (nil, { PasswordVerifier.scrypt(password: Array(password.utf8), salt: $0).text })
     }
 
-    static func show(_ name: String, _ password: String?, json: Bool) {
+    static func show(_ name: String, _ password: String?, json: Bool, isSecond: Bool = false) {
         guard let password else {
             return printOutput(json ? "{\"name\":\(name.quoted)}" : "\(name): done")
         }
@@ -120,8 +121,10 @@ struct PasswordOptions: ParsableArguments {
             : "the password of \(name), shown only now: \(password)"
         printOutput(
             [line],
-            adviceIfLost: "the new password is in effect but lost: set another with "
-                + "'holdfast users password'"
+            adviceIfLost: "the new password is in effect but lost: "
+                + (isSecond
+                    ? "remove it with 'holdfast users password --discard-new'"
+                    : "set another with 'holdfast users password'")
         )
     }
 }
@@ -146,7 +149,7 @@ struct UsersAdd: AsyncParsableCommand {
         let role = role.name
         try await options.apply(
             { users throws(Users.Failure) in
-                try await users.add(name, role: role, verifier: secret.verifier)
+                try await users.add(name, role: role, verifier: secret.verifier(nil))
             },
             orReport: "the user '\(name)' exists already; 'holdfast users password' sets a new "
                 + "password",
@@ -163,8 +166,27 @@ struct UsersAdd: AsyncParsableCommand {
 struct UsersPassword: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "password",
-        abstract: "Sets a new password for a user, and closes the user's connections."
+        abstract: "Sets a new password for a user, and closes the user's connections.",
+        discussion: """
+            To change a password without an outage, add the new one with --retain-current, give it \
+            to all clients, and then run this with --discard-old. Without these flags the new \
+            password replaces both.
+            """
     )
+
+    enum Step: EnumerableFlag {
+        case retainCurrent, discardOld, discardNew
+
+        static func help(for step: Step) -> ArgumentHelp? {
+            switch step {
+            case .retainCurrent: "Keep the present password valid too, and close no connection."
+            case .discardOld: "Set no password: end the older of two, and its connections."
+            case .discardNew: "Set no password: end the newer of two, and its connections."
+            }
+        }
+    }
+
+    @Flag var step: Step?
 
     @OptionGroup var options: UserOptions
     @OptionGroup var password: PasswordOptions
@@ -172,10 +194,38 @@ struct UsersPassword: AsyncParsableCommand {
     @Argument(help: "The user's name.")
     var name: String
 
+    func validate() throws {
+        guard password.newPasswordFile == nil || step == nil || step == .retainCurrent else {
+            throw ValidationError("--discard-old and --discard-new take no --new-password-file")
+        }
+    }
+
     func run() async throws {
-        let secret = password.resolve()
-        try await options.change(name, ["VERIFIER", secret.verifier]) {
-            PasswordOptions.show(name, secret.password, json: options.json)
+        switch step {
+        case nil:
+            let secret = password.resolve()
+            try await options.change(name, ["VERIFIER", secret.verifier(nil)]) {
+                PasswordOptions.show(name, secret.password, json: options.json)
+            }
+        case .retainCurrent?:
+            let secret = password.resolve()
+            try await options.apply(
+                { users throws(Users.Failure) in
+                    try await users.addPassword(of: name, verifier: secret.verifier)
+                },
+                orReport: UserOptions.unknown(name),
+                show: {
+                    PasswordOptions.show(name, secret.password, json: options.json, isSecond: true)
+                }
+            )
+        case .discardOld?, .discardNew?:
+            try await options.apply(
+                { users throws(Users.Failure) in
+                    try await users.discardPassword(of: name, isOld: step == .discardOld)
+                },
+                orReport: UserOptions.unknown(name),
+                show: { options.show(name, "has one password") }
+            )
         }
     }
 }
@@ -269,13 +319,15 @@ struct UsersList: AsyncParsableCommand {
         guard !options.json else {
             let items = users.map { user in
                 "{\"name\":\(user.name.quoted),\"role\":\(user.role.quoted)"
-                    + ",\"enabled\":\(user.isEnabled)}"
+                    + ",\"enabled\":\(user.isEnabled),\"passwords\":\(user.passwordCount)}"
             }
             return printOutput("{\"users\":[\(items.joined(separator: ","))]}")
         }
         if users.isEmpty { printOutput("no users: clients need not log in") }
         for user in users {
-            printOutput(user.name.padded(24) + user.role + (user.isEnabled ? "" : "   disabled"))
+            let state = user.isEnabled ? "" : "   disabled"
+            let passwords = user.passwordCount > 1 ? "   two passwords" : ""
+            printOutput(user.name.padded(24) + user.role + state + passwords)
         }
     }
 }

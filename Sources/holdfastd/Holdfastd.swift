@@ -140,7 +140,7 @@ struct Holdfastd: AsyncParsableCommand {
     }
 }
 
-/// Reloads the configuration, the keys and the certificates on SIGHUP, after the operator has changed them.
+/// Reloads the configuration, the keys and the certificates on SIGHUP.
 private struct Reload: Service {
     let node: HoldfastNode
     let hangups: UnixSignalsSequence

@@ -1,23 +1,33 @@
 // Opens data that a released commit has stored: in place, and from its backup. The data in
 // Tests/ClusterTests/Released was written by the commit after which the file is named.
 
+import ClusterConfig
 import Foundation
 import HoldfastClient
+import HoldfastWire
+import Links
 import Testing
 
 @Suite("Data of released commits")
 struct ReleasedDataTests {
-    private static let commits = ["dde46be"]
+    private static let commits = ["dde46be", "e5f5478"]
 
     /// The content of the data, as recorded by the commit that has written it.
     private struct Expected: Decodable {
         struct Session: Decodable {
             var id: String
-            var subject: String
-            var fields: [String: String]
             var status: String
-            var aal: Int
+            /// These are missing for the earlier ids of a session that was rotated many times.
+            var subject: String?
+            var fields: [String: String]?
+            var aal: Int?
             var ip: String?
+        }
+
+        struct User: Decodable {
+            var role: String
+            var password: String
+            var enabled: Bool
         }
 
         var values: [String: String]
@@ -25,6 +35,8 @@ struct ReleasedDataTests {
         /// Keys that were deleted.
         var gone: [String]
         var policies: [String]
+        /// `nil` for the first release.
+        var users: [String: User]?
     }
 
     /// The unpacked files of a commit.
@@ -84,6 +96,7 @@ struct ReleasedDataTests {
                 yaml.split(separator: "\n").first { $0.hasPrefix("cluster-id: ") }
             )
             try cluster.reconfigure("cluster-id: 11111111222233334444555555555555", String(id))
+            try cluster.readConfigurationAgain()
             for name in cluster.names {
                 let data = release.directory + "/data/" + name
                 try FileManager.default.moveItem(atPath: data, toPath: cluster.data(name))
@@ -102,13 +115,18 @@ struct ReleasedDataTests {
     private func finalize(_ cluster: TestCluster, _ release: Release) async throws {
         let options = ["--config", cluster.configurationPath]
         let status = try cluster.holdfast(["upgrade", "status", "--json"] + options)
-        #expect(status.text.contains("\"level\":1,\"latest\":2"), "\(status.text)")
+        let level = release.expected.users == nil ? 1 : 2
+        #expect(status.text.contains("\"level\":\(level),\"latest\":3"), "\(status.text)")
+        let second = try cluster.holdfast(
+            ["users", "password", "shop", "--retain-current"] + options
+        )
+        #expect(second.code == 1 && second.text.contains("upgrade finalize"), "\(second.text)")
         #expect(try cluster.terminate("n3") == 0)
         let early = try cluster.holdfast(["upgrade", "finalize"] + options)
         #expect(early.code == 1 && early.text.contains("n3"), "\(early.text)")
         try cluster.start("n3", environment: release.environment)
         try await cluster.waitUntilReady()
-        for text in ["the cluster is at level 2", "the cluster is at level 2"] {
+        for text in ["the cluster is at level 3", "the cluster is at level 3"] {
             let done = try cluster.holdfast(["upgrade", "finalize"] + options)
             #expect(done.code == 0 && done.text.contains(text), "\(done.text)")
         }
@@ -131,14 +149,40 @@ struct ReleasedDataTests {
     /// Compares the whole content of the cluster with the expected one.
     private func expect(_ release: Release, in cluster: TestCluster) async throws {
         let expected = release.expected
-        try await cluster.withClient { client in
+        for (name, user) in expected.users ?? [:] {
+            let client = try RawClient(port: cluster.port(of: "n2"))
+            client.send(command: ["AUTH", name, user.password])
+            #expect(
+                client.line()?.hasPrefix(user.enabled ? "+OK" : "-WRONGPASS") == true,
+                "\(name)"
+            )
+            let list = try cluster.holdfast([
+                "users", "list", "--json", "--config", cluster.configurationPath,
+            ])
+            #expect(list.text.contains("\"\(name)\",\"role\":\"\(user.role)\""), "\(list.text)")
+        }
+        let shop = expected.users?["shop"].map {
+            HoldfastClient.Credentials(user: "shop", password: $0.password)
+        }
+        try await cluster.withClient(as: shop) { client in
             for (key, value) in expected.values {
                 #expect(try await client.get(key) == Array(value.utf8), "\(key)")
             }
             for key in expected.gone { #expect(try await client.get(key) == nil, "\(key)") }
             for session in expected.sessions { try await expect(session, client) }
-            #expect(try await client.policies.list().map(\.policy.name) == expected.policies)
         }
+        // No user of the data may read the policies; the cluster's keys may.
+        let configuration = cluster.configuration
+        let policies = try await NodeProbe.send(
+            configuration.nodes[0],
+            ["HOLDFAST", "POLICY", "LIST"],
+            using: Encryption(configuration),
+            timeout: .seconds(60)
+        )
+        guard case .array(let items) = policies else {
+            throw ProcessFailure(description: "\(policies)")
+        }
+        #expect(items.map { ReplyFields($0).text("name") } == expected.policies)
     }
 
     private func expect(_ session: Expected.Session, _ client: HoldfastClient) async throws {
@@ -149,7 +193,7 @@ struct ReleasedDataTests {
             #expect(session.status == "valid", "\(token)")
             #expect(found.state.subject == session.subject)
             #expect(found.assurance == session.aal)
-            #expect(found.fields == session.fields.mapValues { Array($0.utf8) }, "\(token)")
+            #expect(found.fields == session.fields?.mapValues { Array($0.utf8) }, "\(token)")
         case .revoked: #expect(session.status == "revoked", "\(token)")
         case let other: Issue.record("\(token) is \(other), not \(session.status)")
         }

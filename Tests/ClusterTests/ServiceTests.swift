@@ -60,6 +60,7 @@ struct ServiceTests {
         let node = NodeProcess()
         defer { node.end(by: SIGKILL) }
         try node.start(Array(cluster.arguments("n1").dropLast(2)), log: cluster.log("n1"))
+        try await cluster.waitUntilReady()
         try await cluster.waitUntilWritable(at: "n1")
         func reload(_ old: String, _ new: String, until metric: String) async throws {
             try cluster.reconfigure(old, new)

@@ -15,7 +15,7 @@ import Testing
 final class TestCluster {
     let directory: String
     /// The nodes that it starts with.
-    let configuration: ClusterConfiguration
+    private(set) var configuration: ClusterConfiguration
     /// These nodes, and those that may be added.
     private(set) var grown: ClusterConfiguration
     let configurationPath: String
@@ -94,6 +94,11 @@ final class TestCluster {
         }
         try yaml.replacing(old, with: new)
             .write(toFile: configurationPath, atomically: true, encoding: .utf8)
+    }
+
+    /// Makes `configuration` follow `reconfigure`: a login with the keys needs the cluster's id.
+    func readConfigurationAgain() throws {
+        configuration = try ClusterConfiguration(path: configurationPath)
     }
 
     /// Replaces a node in the grown configuration by a new one with the same addresses.

@@ -13,7 +13,8 @@ struct UserRequestTests {
         for line in [
             "HOLDFAST USERS LIST", "holdfast users add ann APP sha256$\(digest)",
             "HOLDFAST USERS ADD ann operator scrypt$00$\(digest)",
-            "HOLDFAST USERS CHANGE ann state off",
+            "HOLDFAST USERS CHANGE ann state off", "HOLDFAST USERS PASSWORD ann discard new",
+            "HOLDFAST USERS PASSWORD ann ADD sha256$\(digest)", "HOLDFAST USERS SALT ann",
             "HOLDFAST USERS CHANGE ann ROLE check VERIFIER sha256$\(digest) STATE ON",
             "HOLDFAST USERS REMOVE ann", "HOLDFAST USERS REMOVE ann SLOT 0", "ACL WHOAMI",
             "acl list",
@@ -31,6 +32,8 @@ struct UserRequestTests {
             ("HOLDFAST USERS ADD \u{e9}va app sha256$\(digest)", "visible ASCII"),
             ("HOLDFAST USERS ADD  app sha256$\(digest)", "visible ASCII"),
             ("HOLDFAST USERS CHANGE ann STATE maybe", "syntax error"),
+            ("HOLDFAST USERS PASSWORD ann ADD secret", "invalid password verifier"),
+            ("HOLDFAST USERS PASSWORD ann DISCARD both", "syntax error"),
             ("HOLDFAST USERS CHANGE ann ROLE", "syntax error"),
             ("HOLDFAST USERS ADD ann app sha256$\(digest) SLOT 0", "wrong number of arguments"),
             ("HOLDFAST USERS CHANGE SLOT 0", "wrong number of arguments"),

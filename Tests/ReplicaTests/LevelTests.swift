@@ -122,6 +122,27 @@ struct LevelTests {
         #expect(group[leader].raft.log.last.index == last, "one entry is enough")
     }
 
+    @Test("a new cluster with a node of level 2 starts there, and stays until it is raised")
+    func mixedCluster() {
+        var group = Group()
+        for id in group.ids { group.turn(id) { replica, _ in replica.isNewCluster = true } }
+        let leader = group.elect()
+        for levels in [[ClusterLevel.second, .third], [.third, .third]] {
+            Self.greet(&group, leader, levels)
+            group.tickAll(count: 5)
+            group.settle()
+            #expect(Self.levels(group) == [.second, .second, .second])
+        }
+        let user = User(name: [97], role: .app, verifier: [1])
+        #expect(group.write(.user(.add(user)), at: leader) == .ok)
+        let second = Command.user(.password(of: user.name, .add([2])))
+        let token = group.submit(.write(second), at: leader)
+        group.settle()
+        #expect(group.answers.words([token]) == [.levelTooLow])
+        #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
+        #expect(group.write(second, at: leader) == .ok)
+    }
+
     @Test(
         "a new cluster starts closed, unless it was open for a long time",
         arguments: [(isUsed: false, ticks: 400), (true, 0), (true, 400)]

@@ -1,10 +1,27 @@
 // Tests that password verifiers match only their password.
 
-import Secrets
 import Testing
+
+@testable import Secrets
 
 @Suite("Password verifiers")
 struct PasswordVerifierTests {
+    @Test("two passwords with one salt cost one slow hash, also if the password is wrong")
+    func sharedSalt() {
+        let verifiers = ["scrypt$00$new", "scrypt$00$old"].map { PasswordVerifier($0.utf8) }
+        #expect(verifiers[0].salt == "00" && PasswordVerifier.generate().verifier.salt == nil)
+        for (password, index) in [("new", 0), ("old", 1), ("wrong", nil)] as [(String, Int?)] {
+            var count = 0
+            let found = PasswordVerifier.first(of: verifiers, matching: Array(password.utf8)) {
+                bytes,
+                _ in
+                count += 1
+                return String(decoding: bytes, as: UTF8.self)
+            }
+            #expect(found == index.map { verifiers[$0] } && count == 1)
+        }
+    }
+
     @Test("a generated password matches its verifier, which does not contain it")
     func generated() {
         let (password, verifier) = PasswordVerifier.generate()

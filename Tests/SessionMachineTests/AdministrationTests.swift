@@ -38,6 +38,8 @@ struct AdministrationTests {
         end.note.reason = bytes("stolen laptops")
         let commands: [Command] = [
             .raiseLevel(.latest), .user(.add(ann)), .user(.change(change)), .user(.change(enable)),
+            .user(.password(of: ann.name, .add(bytes("secret-3")))),
+            .user(.password(of: ann.name, .discardOld)),
             .setPolicy(SessionPolicy(name: bytes("web"), revision: 1)), .endPolicy(end),
             .user(.remove(ann.name)),
         ]
@@ -58,8 +60,10 @@ struct AdministrationTests {
                 "\($0.kind) \(String(decoding: $0.subject + [32] + $0.reason, as: UTF8.self))"
             }
                 == [
-                    "levelRaised 2 ", "userAdded ann app", "roleChanged ann operator",
+                    "levelRaised 3 ", "userAdded ann app", "roleChanged ann operator",
                     "passwordChanged ann ", "userDisabled ann ", "userEnabled ann ",
+                    "passwordChanged ann second password added",
+                    "passwordChanged ann old password discarded",
                     "policySet web IDLE 60", "policyEnded web stolen laptops", "userRemoved ann ",
                 ]
         )

@@ -52,7 +52,7 @@ struct CommandCodecTests {
             encoded(.attest(Attestation(index: 9, votes: [vote])))
                 == [65, 9, 1, 2, 1, 2, 3, 4, 5, 6, 7, 8]
         )
-        #expect(encoded(.raiseLevel(.latest)) == [66, 2])
+        #expect(encoded(.raiseLevel(.second)) == [66, 2])
         #expect(encoded(.persist(key("k"))) == [37, 1, 0x6b])
         #expect(
             encoded(.set(SetValue(key: key("k"), value: bytes("v"))))

@@ -15,6 +15,7 @@ import HoldfastWire
 import Links
 import NIOCore
 import RaftCore
+import Replica
 import SessionMachine
 
 extension ClientConnection {
@@ -71,8 +72,21 @@ extension ClientConnection {
                     + "configuration"
             )
         }
+        if case .command(let command) = request, isAboveAMember(Command.user(command).level) {
+            return fail(Reactor.oldLevelError(needing: Command.user(command).level))
+        }
         let arguments = (0..<frame.count).map { frame.bytes($0) }
         beginAll(.single, groups: 0..<1) { _ in (request.action, arguments) }
+    }
+
+    /// Whether group 0 is below the level, and has a member of an older release, which could not
+    /// parse the request as the leader. Otherwise the leader decides: this node may be behind.
+    private func isAboveAMember(_ level: ClusterLevel) -> Bool {
+        let group = reactor.node.board.snapshot()[0]
+        return group.level < level
+            && group.membership.members.contains {
+                (reactor.node.admissions.level(of: $0.id) ?? level) < level
+            }
     }
 
     /// Sends each group its part. A `SLOT` argument identifies the group if the part is forwarded.

@@ -49,6 +49,12 @@ extension ClientConnection {
             for line in lines { writer.status(line) }
         case .upgradeStatus: writeLevels()
         case .users(let query): answer(query)
+        case .salt(let name):
+            if let salt = reactor.node.users.salt(of: name) {
+                writer.bulk(salt)
+            } else {
+                writer.null()
+            }
         case .slowLog(let command): answer(command)
         case .latency(let query): answer(query)
         // `ClientConnection` passes these to other handlers: their replies may have to wait.

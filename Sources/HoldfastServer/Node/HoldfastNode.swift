@@ -44,13 +44,7 @@ package struct HoldfastNode: Service {
     ) async throws(StartError) -> HoldfastNode {
         let configuration = try options.load()
         LogOutput.level = options.level(in: configuration)
-        let (localNode, reason) = try options.choice(in: configuration).require()
-        logger.notice(
-            "starting",
-            metadata: [
-                "config": "\(options.path)", "node": "\(localNode.name)", "because": "\(reason)",
-            ]
-        )
+        let localNode = try options.localNode(in: configuration, logger)
         // Raises the limit of open files.
         _ = OpenFiles.process
         let directory = options.directory(of: localNode, logger)

@@ -65,6 +65,19 @@ package struct NodeOptions: Sendable {
         return NodeChoice(on: .this, in: configuration)
     }
 
+    /// Returns the node to start, and logs why it is this one.
+    func localNode(
+        in configuration: ClusterConfiguration,
+        _ logger: Logger
+    ) throws(StartError) -> NodeConfiguration {
+        let (node, reason) = try choice(in: configuration).require()
+        logger.notice(
+            "starting",
+            metadata: ["config": "\(path)", "node": "\(node.name)", "because": "\(reason)"]
+        )
+        return node
+    }
+
     func level(in configuration: ClusterConfiguration) -> Logger.Level {
         logLevel ?? Logger.Level(rawValue: configuration.logLevel.rawValue) ?? .info
     }

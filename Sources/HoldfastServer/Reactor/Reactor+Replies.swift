@@ -5,6 +5,7 @@
 // any point, so the lease is checked after the reply is encoded, but before it is sent. If the
 // lease has ended by then, the reply is discarded and the read is submitted again.
 
+import Bytes
 import ClusterConfig
 import Commands
 import HoldfastWire
@@ -100,9 +101,7 @@ extension Reactor {
         case .noMemory:
             return "OOM the memory of node \(node.localNode.name) is full (limits.max-memory); "
                 + "nothing was done. End sessions, or raise the limit on every node"
-        case .levelTooLow(let needed):
-            return "OLDLEVEL this needs cluster level \(needed); nothing was done. When all nodes "
-                + "run this release, 'holdfast upgrade finalize' raises the level"
+        case .levelTooLow(let needed): return Self.oldLevelError(needing: needed)
         case .levelUnsupported(let nodes):
             let names = nodes.map { "\($0.rawValue)" }.joined(separator: ", ")
             return
@@ -110,6 +109,11 @@ extension Reactor {
                 + "Upgrade or start them, or remove them from the cluster"
         case .unknown: return "UNAVAILABLE no quorum answered in time; the outcome is unknown"
         }
+    }
+
+    static func oldLevelError(needing level: ClusterLevel) -> String {
+        "OLDLEVEL this needs cluster level \(level); nothing was done. When all nodes run this "
+            + "release, 'holdfast upgrade finalize' raises the level"
     }
 
     /// Resubmits the reads whose lease expired before the reply was complete.

@@ -9,6 +9,7 @@ import SessionMachine
 /// The identity that a client has proven.
 enum Identity {
     case anonymous
+    /// The user, with only the password of this login.
     case user(User)
     /// Another node, or the operator's tool: it has the secret keys that all nodes share.
     case cluster
@@ -61,7 +62,7 @@ extension ClientConnection {
             // A request may have been waiting for the list of users.
             serveLater()
         case .user(let user):
-            if reactor.node.users.user(named: Array(user.name)) == user { return }
+            if reactor.node.users.isCurrent(user) { return }
             identity = .anonymous
             closeAfterRunningRequests()
         }

@@ -20,12 +20,12 @@ final class UserDirectory: Sendable {
         /// The groups from which this node was removed.
         var removals: Set<GroupID> = []
         /// The slow checks that run or wait, with the callers that wait for each.
-        var checks: [SlowCheck: [EventLoopPromise<Bool>]] = [:]
+        var checks: [SlowCheck: [EventLoopPromise<PasswordVerifier?>]] = [:]
     }
 
     private struct SlowCheck: Hashable {
         var password: PasswordFingerprinter.Fingerprint
-        var verifier: PasswordVerifier
+        var verifiers: [PasswordVerifier]
     }
 
     private let state = NIOLockedValueBox(State())
@@ -77,8 +77,21 @@ final class UserDirectory: Sendable {
 
     // MARK: Passwords
 
+    /// Whether a login, as `check` has returned it, still holds: the user is unchanged, and still
+    /// has that password. Adding or discarding the other password does not end it.
+    func isCurrent(_ login: User) -> Bool {
+        guard let user = user(named: Array(login.name)) else { return false }
+        return user.verifiers.contains(login.verifier) && user.login(by: login.verifier) == login
+    }
+
+    /// Returns the salt for a user's second password; `nil` if the first has none.
+    func salt(of name: [UInt8]) -> String? {
+        user(named: name).flatMap { PasswordVerifier($0.verifier).salt }
+    }
+
     enum PasswordCheck {
-        /// `nil`: the name or the password is wrong, or the user is disabled.
+        /// The user, with only the password that has matched. `nil`: the name or the password is
+        /// wrong, or the user is disabled.
         case checked(User?)
         /// Another thread runs the check.
         case later(EventLoopFuture<User?>)
@@ -96,19 +109,26 @@ final class UserDirectory: Sendable {
     ///     slow verifier          none, if this password has matched before  at once
     ///     slow verifier          otherwise on another thread                later
     ///     unknown or disabled    another user's slow verifier, as a decoy   refused
+    ///
+    /// Two slow verifiers of a user have one salt, and so take one check.
     func check(_ name: [UInt8], _ password: [UInt8], on loop: any EventLoop) -> PasswordCheck {
         let user = user(named: name).flatMap { $0.isEnabled ? $0 : nil }
-        // With a decoy `user` is `nil`, so the login is refused even if the password matches.
-        guard let verifier = user.map({ PasswordVerifier($0.verifier) }) ?? slowVerifier else {
-            return .checked(nil)
+        var slow: [PasswordVerifier] = []
+        for stored in user?.verifiers ?? [] {
+            let verifier = PasswordVerifier(stored)
+            if verifier.isSlow ? isVerified(password, verifier) : verifier.matches(password) {
+                return .checked(user?.login(by: stored))
+            }
+            if verifier.isSlow { slow.append(verifier) }
         }
-        if !verifier.isSlow || isVerified(password, verifier) {
-            // A slow verifier gets here only if the password is already known to match.
-            let found = verifier.isSlow || verifier.matches(password) ? user : nil
-            return found == nil && slowVerifier != nil ? refuseLater(on: loop) : .checked(found)
+        if slow.isEmpty {
+            guard let decoy = slowVerifier else { return .checked(nil) }
+            guard user == nil else { return refuseLater(on: loop) }
+            // With a decoy `user` is `nil`, so the login is refused even if the password matches.
+            slow = [decoy]
         }
         let limit = user == nil ? Limits.unknownUserChecksMax : Limits.passwordChecksMax
-        guard let match = startSlowCheck(password, verifier, on: loop, limit) else {
+        guard let match = startSlowCheck(password, slow, on: loop, limit) else {
             // Too many checks wait. If only the lower limit for unknown users is reached, imitate a
             // check: `tooMany` would reveal that the name does not exist.
             let checks = state.withLockedValue { $0.checks.count }
@@ -116,9 +136,11 @@ final class UserDirectory: Sendable {
             return refuseLater(on: loop)
         }
         return .later(
-            match.map { isMatch in
+            match.map { verifier -> User? in
+                guard let verifier, let login = user?.login(by: ArraySlice(verifier.text.utf8))
+                else { return nil }
                 // The user may have changed meanwhile.
-                isMatch && self.user(named: name) == user ? user : nil
+                return self.isCurrent(login) ? login : nil
             }
         )
     }
@@ -130,7 +152,7 @@ final class UserDirectory: Sendable {
 
     /// Any of the users' slow verifiers.
     private var slowVerifier: PasswordVerifier? {
-        all.lazy.map { PasswordVerifier($0.verifier) }.first(where: \.isSlow)
+        all.lazy.flatMap(\.verifiers).map { PasswordVerifier($0) }.first(where: \.isSlow)
     }
 
     /// Whether a password is known to match a slow verifier.
@@ -139,41 +161,52 @@ final class UserDirectory: Sendable {
         return state.withLockedValue { $0.verified[verifier] == fingerprint }
     }
 
-    /// Checks a password against a slow verifier on another thread, once for all connections that
-    /// send it at the same time. Returns `nil` if too many other checks wait: each takes a
-    /// processor for a tenth of a second.
+    /// Checks a password against slow verifiers on another thread, once for all connections that
+    /// send it at the same time, and finds the one that matches. Returns `nil` if too many other
+    /// checks wait: each takes a processor for a tenth of a second.
     private func startSlowCheck(
         _ password: [UInt8],
-        _ verifier: PasswordVerifier,
+        _ verifiers: [PasswordVerifier],
         on loop: any EventLoop,
         _ limit: Int
-    ) -> EventLoopFuture<Bool>? {
+    ) -> EventLoopFuture<PasswordVerifier?>? {
         let check = SlowCheck(
             password: fingerprinter.fingerprint(of: password),
-            verifier: verifier
+            verifiers: verifiers
         )
-        let joined: (answer: EventLoopFuture<Bool>, isFirst: Bool)? = state.withLockedValue {
-            state in
-            let isFirst = state.checks[check] == nil
-            guard !isFirst || state.checks.count < limit else { return nil }
-            let promise = loop.makePromise(of: Bool.self)
-            state.checks[check, default: []].append(promise)
-            return (promise.futureResult, isFirst)
-        }
+        let joined: (answer: EventLoopFuture<PasswordVerifier?>, isFirst: Bool)? =
+            state.withLockedValue {
+                state in
+                let isFirst = state.checks[check] == nil
+                guard !isFirst || state.checks.count < limit else { return nil }
+                let promise = loop.makePromise(of: PasswordVerifier?.self)
+                state.checks[check, default: []].append(promise)
+                return (promise.futureResult, isFirst)
+            }
         if joined?.isFirst == true {
             // Work is cancelled only when the process ends.
             NIOThreadPool.singleton.submit { work in
-                self.finish(check, work == .active && verifier.matches(password))
+                guard work == .active else { return self.finish(check, nil) }
+                self.finish(check, PasswordVerifier.first(of: verifiers, matching: password))
             }
         }
         return joined?.answer
     }
 
-    private func finish(_ check: SlowCheck, _ isMatch: Bool) {
+    private func finish(_ check: SlowCheck, _ match: PasswordVerifier?) {
         let waiting = state.withLockedValue { state in
-            if isMatch { state.verified[check.verifier] = check.password }
+            if let match { state.verified[match] = check.password }
             return state.checks.removeValue(forKey: check) ?? []
         }
-        for promise in waiting { promise.succeed(isMatch) }
+        for promise in waiting { promise.succeed(match) }
+    }
+}
+
+extension User {
+    /// Returns the user with only one of the passwords.
+    fileprivate func login(by verifier: ArraySlice<UInt8>) -> User {
+        var login = self
+        (login.verifier, login.oldVerifier) = (verifier, nil)
+        return login
     }
 }
