@@ -1,0 +1,162 @@
+"""Three machines with the package, under a real systemd: operation, an upgrade under load, removal."""
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from clients import Application, add_application
+from common import Paths, expect, run, wait_for
+from machine import Machine, machines
+
+CONFIGURATION = "etc/holdfast/holdfast.yaml"
+
+
+@contextmanager
+def installed(paths: Paths, package: Path) -> Iterator[list[Machine]]:
+    with machines(paths, "alpha", "beta", "gamma") as cluster:
+        for machine in cluster:
+            machine.install(package)
+            expect(machine.unit("ActiveState") == "inactive", "the installation started the service")
+        yield cluster
+
+
+def start(cluster: list[Machine]) -> Application:
+    """Follows docs/operations/install.md."""
+    first = cluster[0]
+    first.run("holdfast", "init", *(machine.host.address for machine in cluster))
+    for machine in cluster[1:]:
+        files = [machine.upload(first.tree / "etc/holdfast" / name) for name in ("holdfast.yaml", "keys")]
+        machine.run("install", "-g", "holdfast", "-m", "640", *files, "/etc/holdfast")
+    for machine in cluster:
+        machine.run("runuser", "-u", "holdfast", "--", "holdfastd", "--check")
+        # Returns when the node reports that it is ready, which must not depend on the machines after it.
+        machine.run("systemctl", "enable", "--now", "holdfast")
+    wait_until_ready(cluster)
+    return add_application(first.run)
+
+
+def wait_until_ready(cluster: list[Machine]) -> None:
+    wait_for("the cluster", lambda: cluster[0].attempt("holdfast", "ready").returncode == 0)
+
+
+def addresses(cluster: list[Machine]) -> list[str]:
+    return [machine.host.address for machine in cluster]
+
+
+def operate(paths: Paths) -> str:
+    with installed(paths, paths.package) as cluster:
+        first, second, third = cluster
+        check_start_without_configuration(first)
+        # On this machine a forbidden system call kills the node instead of failing unseen, and the watchdog is impatient.
+        drop_in = third.tree / "etc/systemd/system/holdfast.service.d/test.conf"
+        drop_in.parent.mkdir()
+        drop_in.write_text("[Service]\nSystemCallErrorNumber=kill\nWatchdogSec=10s\n")
+        third.run("systemctl", "daemon-reload")
+        application = start(cluster)
+        with application.load(addresses(cluster)):
+            check_sandbox(first)
+            # Makes the nodes write snapshots.
+            first.run("holdfast", "backup", "/root/backup")
+            check_reload(third)
+            check_restart(first, "KILL")
+            wait_until_ready(cluster)
+            second.shut_down()
+            second.boot()
+            wait_for("the node to start with its machine", lambda: second.unit("ActiveState") == "active")
+            wait_until_ready(cluster)
+            expect(third.unit("NRestarts") == "0", "the node made a forbidden system call, or did not feed the watchdog")
+            check_restart(third, "STOP")
+            wait_until_ready(cluster)
+        application.expect_sessions(third.host.address)
+        for machine in cluster:
+            complaint = re.search(r".*(cannot be locked|fewer clients|not permitted|Read-only|ballast).*", machine.journal())
+            expect(not complaint, f"the unit hinders the node: {complaint and complaint[0]}")
+    return f"three nodes under systemd: sandbox, reload, crash, reboot, watchdog; {len(application.sessions)} logins kept"
+
+
+def check_start_without_configuration(machine: Machine) -> None:
+    expect(machine.attempt("systemctl", "start", "holdfast").returncode != 0, "a start without a configuration succeeded")
+    state = machine.unit("SubState"), machine.unit("ExecMainStatus")
+    expect(state == ("failed", "78"), f"without a configuration the service is {state}, not failed with 78")
+    expect(CONFIGURATION in machine.journal(), "the log does not name the missing configuration")
+
+
+def check_sandbox(machine: Machine) -> None:
+    process = f"/proc/{machine.unit('MainPID')}"
+    status = dict(line.split(":", 1) for line in machine.run("cat", f"{process}/status").splitlines())
+    expect(status["Uid"].split()[0] == machine.run("id", "-u", "holdfast") != "0", "the node does not run as 'holdfast'")
+    expect(int(status["CapBnd"], 16) == 0 and int(status["NoNewPrivs"]) == 1, "the node can gain privileges")
+    expect(int(status["Seccomp"]) == 2, "the node has no system call filter")
+    expect(int(status["VmLck"].split()[0]) > 0, "the node has not locked its keys in memory")
+    mounts = [line.split() for line in machine.run("cat", f"{process}/mounts").splitlines()]
+    expect([mount[3][:2] for mount in mounts if mount[1] == "/"][-1] == "ro", "the node can write to the root file system")
+
+
+def check_reload(machine: Machine) -> None:
+    pid, before = machine.unit("MainPID"), machine.journal()
+    with (machine.tree / CONFIGURATION).open("a") as file:
+        file.write("limits: {clients: 5000}\n")
+    machine.run("systemctl", "reload", "holdfast")
+    wait_for("the node to apply a setting", lambda: "limits" in machine.journal().removeprefix(before))
+    wait_for("the reload to end", lambda: machine.unit("ActiveState") == "active")
+    expect(machine.unit("MainPID") == pid, "a reload restarted the node")
+
+
+def check_restart(machine: Machine, signal: str) -> None:
+    pid = machine.unit("MainPID")
+    machine.run("systemctl", "kill", f"--signal={signal}", "holdfast")
+    wait_for(f"a restart after SIG{signal}", lambda: machine.unit("MainPID") != pid and machine.unit("SubState") == "running")
+
+
+def with_lower_version(paths: Paths) -> Path:
+    """Returns the same package with a lower version, from which apt can upgrade."""
+    tree, package = paths.work / "previous", paths.work / "holdfast_previous.deb"
+    run("dpkg-deb", "--raw-extract", paths.package, tree)
+    run("sed", "-i", "s/^Version: .*/&~previous/", tree / "DEBIAN/control")
+    run("dpkg-deb", "-Znone", "--build", tree, package)
+    return package
+
+
+def upgrade(paths: Paths) -> str:
+    with installed(paths, with_lower_version(paths)) as cluster:
+        application = start(cluster)
+
+        def program(machine: Machine) -> str:
+            return machine.run("readlink", f"/proc/{machine.unit('MainPID')}/exe")
+
+        with application.load(addresses(cluster)):
+            # As unattended upgrades would: on all machines, and without asking the cluster.
+            for machine in cluster:
+                expect("can-stop" in machine.install(paths.package), "the upgrade does not say that a restart is due")
+                expect(program(machine).endswith("(deleted)"), "the upgrade restarted the node")
+            for number, machine in enumerate(cluster, 1):
+                wait_for("can-stop", lambda: machine.attempt("holdfast", "can-stop", f"n{number}").returncode == 0)
+                machine.run("systemctl", "restart", "holdfast")
+                expect(program(machine) == "/usr/bin/holdfastd", "the node does not run the new program")
+                expect("Failed with result" not in machine.journal(), "the node did not stop cleanly")
+                application.wait_for_logins()
+            wait_until_ready(cluster)
+        cluster[0].run("holdfast", "upgrade", "finalize")
+        for address in addresses(cluster):
+            application.expect_sessions(address)
+    return f"all {len(application.sessions)} logins that were acknowledged during the upgrade are valid"
+
+
+def reinstall(paths: Paths) -> str:
+    with installed(paths, paths.package) as cluster:
+        application = start(cluster)
+        with application.load(addresses(cluster)):
+            pass
+        for removal, state in ("remove", "enabled"), ("purge", "disabled"):
+            for machine in cluster:
+                output = machine.run("apt-get", removal, "-y", "holdfast")
+                expect("/etc/holdfast" in output and "/var/lib/holdfast" in output, f"'{removal}' does not say what stays")
+                expect(machine.unit("MainPID") == "0", f"the node still runs after '{removal}'")
+                expect(not (machine.tree / "usr/bin/holdfastd").exists(), f"the program is there after '{removal}'")
+            for machine in cluster:
+                machine.install(paths.package)
+                expect(machine.unit("UnitFileState") == state, f"after '{removal}' and 'install' the service is not {state}")
+                machine.run("systemctl", "enable", "--now", "holdfast")
+            wait_until_ready(cluster)
+            application.expect_sessions(cluster[0].host.address)
+    return f"{len(application.sessions)} sessions survive 'remove' and 'purge' on all machines"
