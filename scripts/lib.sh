@@ -54,7 +54,7 @@ build() {
 # They also contain jemalloc, which is faster than the C library's allocator and returns the memory of compacted logs.
 # The client's traits are off: no program uses them.
 build_release() {
-    local parts
+    local parts frontend=()
     need libjemalloc-dev
     mkdir -p "$BUILD_DIR/parts"
     parts=$(realpath "$BUILD_DIR/parts")
@@ -64,19 +64,39 @@ build_release() {
     # The linker finds this before the shared library, which the machines of a cluster may not have.
     ln -sf "$(clang -print-file-name=libyaml.a)" "$parts/" || return
     precompile_headers "$parts" || return
+    if install_frontend "$parts" >"$parts/frontend.log" 2>&1; then
+        frontend=(-Xswiftc -driver-use-frontend-path -Xswiftc "$parts/bin/swift-frontend")
+    else
+        say "warning: this toolchain refuses scripts/swift-frontend, so the build takes longer; see $parts/frontend.log"
+    fi
     build -Xswiftc -cross-module-optimization -c release --static-swift-stdlib --disable-default-traits \
         -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$parts/jemalloc.o" -Xswiftc "-L$parts" \
-        -Xcxx -include-pch -Xcxx "$parts/standard.pch" "$@"
+        -Xcxx -include-pch -Xcxx "$parts/standard.pch" "${frontend[@]}" "$@"
+}
+
+# install_frontend DIR: puts scripts/swift-frontend into DIR/bin, and fails unless it can build a program. The driver
+# looks for the toolchain's libraries beside that directory.
+install_frontend() {
+    local real
+    real=$(swiftc -driver-print-jobs -typecheck - </dev/null | sed -n '1s|/swift-frontend -frontend .*||p')
+    [ -d "$real" ] && install -D "$ROOT/scripts/swift-frontend" "$1/bin/swift-frontend" \
+        && ln -sfn "$real" "$1/bin/real" && ln -sfn "$real/../lib" "$1/lib" \
+        && swiftc -driver-use-frontend-path "$1/bin/swift-frontend" -static-stdlib - -o "$1/probe" <<<'print(1)'
 }
 
 # precompile_headers DIR: writes DIR/standard.pch. Each of BoringSSL's 500 files would otherwise parse these headers,
-# which takes a third of their time. The file is replaced only if it differs, since that recompiles them all.
+# which takes a quarter of their time.
 precompile_headers() {
     printf '#include <%s>\n' algorithm array atomic iterator limits memory new optional string string_view \
-        type_traits utility variant >"$1/standard.h"
+        type_traits utility variant | write_if_changed "$1/standard.h"
     clang -x c++-header -std=c++17 -O2 -fblocks -fPIC -fpch-instantiate-templates -Xclang -fno-pch-timestamp \
-        "$1/standard.h" -o "$1/standard.new" || return
-    cmp -s "$1/standard.new" "$1/standard.pch" || mv "$1/standard.new" "$1/standard.pch"
+        "$1/standard.h" -o - | write_if_changed "$1/standard.pch"
+}
+
+# write_if_changed FILE: writes standard input to FILE. An unchanged file keeps its time, so nothing is compiled again.
+write_if_changed() {
+    cat >"$1.new" && [ -s "$1.new" ] || return
+    if cmp -s "$1.new" "$1"; then rm "$1.new"; else mv "$1.new" "$1"; fi
 }
 
 # quietly LOG COMMAND...: runs a build with its output in LOG. Shows one line of progress on a terminal, and the errors
