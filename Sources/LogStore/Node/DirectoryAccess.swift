@@ -40,8 +40,8 @@ package struct DirectoryAccess {
         if let owner = rightfulUser {
             throw refusal(
                 "\(path) belongs to user \(owner), who could not open the files that root would "
-                    + "create in it. Start the node as that user: by its service, or with "
-                    + "'sudo -u \(owner.sudoWord)'."
+                    + "create in it. Start the node as that user: by its service, or with: "
+                    + "sudo -u \(owner.sudoWord) holdfastd"
             )
         }
         try require(path, R_OK | W_OK | X_OK)
@@ -65,11 +65,14 @@ package struct DirectoryAccess {
                     + path.shellWord
             )
         }
-        let alternative =
-            file == path && !owner.isRoot ? "Start the node as \(owner), or give" : "Give"
+        // A mistyped path may be a directory of the system, which must keep its owner.
+        let advice =
+            file == path
+            ? "Correct 'data' or the node's user. Only if the directory is for this node alone, run"
+            : "Run"
         throw refusal(
             "\(file) belongs to user \(owner), and user \(user), who runs this, may not \(verb) "
-                + "it. \(alternative) the data to this user: chown -R \(user) \(path.shellWord)"
+                + "it. \(advice): chown -R \(user) \(path.shellWord)"
         )
     }
 
