@@ -129,18 +129,16 @@ final class NodeContext: Sendable {
         _ version: CodecVersion,
         _ extraMetadata: Logger.Metadata
     ) {
-        guard admissions.shouldLog(.unsupportedByPeer, of: peer, at: MonotonicClock.now()) else {
-            return
-        }
+        // A peer without a link, such as one that starts or stops, counts as the oldest version.
+        guard admissions.level(of: peer) != nil, admissions.version(of: peer) == version,
+            admissions.shouldLog(.unsupportedByPeer, of: peer, at: MonotonicClock.now())
+        else { return }
         let metadata: Logger.Metadata = [
             "peer": "\(peer.rawValue)", "group": "\(group.rawValue)",
             "version": "\(version.rawValue)",
         ]
         logger.warning(
-            """
-            dropped a message that the peer does not support: the peer has not sent its version \
-            yet, or runs an older release
-            """,
+            "dropped a message that the peer does not support: it runs an older release",
             metadata: metadata.merging(extraMetadata) { $1 }
         )
     }
