@@ -13,7 +13,7 @@ def check(paths: Paths) -> str:
     checked = run("sha256sum", "--check", "SHA256SUMS", cwd=paths.dist)
     for file in paths.package, symbols, paths.only("holdfast-*.tar.gz"):
         expect(f"{file.name}: OK" in checked, f"SHA256SUMS lacks {file.name}")
-    run("lintian", "--allow-root", "--fail-on", "error", "--show-overrides", paths.package, symbols, seconds=900)
+    run("lintian", "--allow-root", "--fail-on", "error", paths.package, symbols, seconds=900)
     tree = paths.work
     for package in paths.package, symbols:
         run("dpkg-deb", "--extract", package, tree)

@@ -140,13 +140,15 @@ def start(cluster: StatefulSet) -> Application:
 
 
 def roll(cluster: StatefulSet, application: Application) -> None:
+    drain = int(documents(MANIFESTS / "holdfast.yaml")[0]["timing"]["drain"].removesuffix("s"))
     for pod in reversed(cluster.pods):
+        earliest_exit = time.monotonic() + drain
         pod.terminate()
         wait_for("a pod that stops to be unready", lambda: not cluster.passes(pod, "readiness"))
         # A Service still sends it clients for a moment.
-        time.sleep(1)
         application.log_in(pod.host.address)
         pod.expect_clean_exit(cluster.pod["terminationGracePeriodSeconds"])
+        expect(time.monotonic() >= earliest_exit, f"{pod.name} did not wait for 'timing.drain'")
         pod.start()
         cluster.wait_until_ready()
 
@@ -160,10 +162,9 @@ def replace_lost_volume(cluster: StatefulSet, files: dict[str, str]) -> None:
     code = lost.wait()
     expect(code == 65, f"a pod that lost its volume exited with {code}, not 65")
     cluster.project(files | {"holdfast.yaml": files["holdfast.yaml"].replace("    id: 2\n", "    id: 4\n    join: true\n")})
-    cluster.volume(lost.name, "data")
     lost.start()
     wait_for("the new node to be alive", lambda: cluster.passes(lost, "startup"))
-    lost.run("holdfast", "members", "replace", "--node", "2", "--by", lost.name)
+    lost.run("holdfast", "members", "replace", "--node", lost.name, "--by", lost.name)
     cluster.wait_until_ready()
     # The new node must be a full member: the cluster survives without another one.
     wait_for("can-stop", lambda: first.attempt("holdfast", "can-stop", first.name).returncode == 0)

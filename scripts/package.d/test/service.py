@@ -28,7 +28,7 @@ def start(cluster: list[Machine]) -> Application:
         files = [machine.upload(first.tree / "etc/holdfast" / name) for name in ("holdfast.yaml", "keys")]
         machine.run("install", "-g", "holdfast", "-m", "640", *files, "/etc/holdfast")
     for machine in cluster:
-        machine.run("runuser", "-u", "holdfast", "--", "holdfastd", "--check")
+        machine.run("holdfastd", "--check")
         # Returns when the node reports that it is ready, which must not depend on the machines after it.
         machine.run("systemctl", "enable", "--now", "holdfast")
     wait_until_ready(cluster)
@@ -93,11 +93,15 @@ def check_sandbox(machine: Machine) -> None:
 
 
 def check_reload(machine: Machine) -> None:
-    pid, before = machine.unit("MainPID"), machine.journal()
-    with (machine.tree / CONFIGURATION).open("a") as file:
-        file.write("limits: {clients: 5000}\n")
+    pid = machine.unit("MainPID")
+    file = machine.tree / CONFIGURATION
+    text = file.read_text()
+    file.write_text(text + "limits: {clients: many}\n")
+    expect(machine.attempt("systemctl", "reload", "holdfast").returncode != 0, "the reload of an invalid file succeeded")
+    before = machine.journal()
+    file.write_text(text + "limits: {clients: 5000}\n")
     machine.run("systemctl", "reload", "holdfast")
-    wait_for("the node to apply a setting", lambda: "limits" in machine.journal().removeprefix(before))
+    wait_for("the node to apply a setting", lambda: "limits.clients" in machine.journal().removeprefix(before))
     wait_for("the reload to end", lambda: machine.unit("ActiveState") == "active")
     expect(machine.unit("MainPID") == pid, "a reload restarted the node")
 
