@@ -56,6 +56,7 @@ package final class StagedDirectory {
 
     /// Moves the files to the target, durably. The store at `path` must be closed.
     package func commit() throws(LogStoreError) {
+        if let owner = DirectoryAccess(target).rightfulUser { try giveFiles(to: owner) }
         for name in try Self.names(in: path) where "/" + name != DataDirectory.identityName {
             try move("/" + name)
         }
@@ -64,6 +65,16 @@ package final class StagedDirectory {
         try DataDirectory.sync(target)
         // Beside an identity, an empty staging directory does no harm.
         rmdir(path)
+    }
+
+    /// Lets root restore for the package's service.
+    private func giveFiles(to owner: SystemUser) throws(LogStoreError) {
+        // The staging directory stays root's, so that nobody else can exchange a file meanwhile.
+        for directory in [path + DataDirectory.snapshotsName, path] {
+            for name in try Self.names(in: directory) where !owner.take(directory + "/" + name) {
+                throw .systemError("chown of \(directory)/\(name)")
+            }
+        }
     }
 
     private func move(_ name: String) throws(LogStoreError) {

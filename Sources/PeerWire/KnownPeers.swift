@@ -159,17 +159,21 @@ extension Admission.Refusal {
         case .otherOrigin(let id, _, .restored):
             """
             this node was restored from a backup, and node \(id.rawValue) was not. If node \
-            \(id.rawValue) is new, stop it, move its data directory away, and run 'holdfast \
-            restore' for it with the same backup and flags as here, or start it with --join or \
-            'join: true'. If it is in use, this node needs another 'cluster-id'
+            \(id.rawValue) has run in this cluster and lost its disk, do not restore it again: \
+            replace it ('holdfast members replace'). If node \(id.rawValue) is new, stop it, \
+            move its data directory away, and run 'holdfast restore' for it with the same backup \
+            and flags as here, or start it with --join or 'join: true'. If it is in use, this \
+            node needs another 'cluster-id'
             """
         case .otherOrigin(let id, _, _):
             """
             node \(id.rawValue) was restored from a backup, and this node was not. If this node's \
-            data is in another directory, start it with that. If this node is new, stop it, move \
-            its data directory away, and run 'holdfast restore' for it with the same backup and \
-            flags as for node \(id.rawValue), or start it with --join or 'join: true'. If this \
-            node is in use, node \(id.rawValue) needs another 'cluster-id'
+            data is in another directory, start it with that. If it has run in this cluster and \
+            lost its disk, do not restore it again: replace it ('holdfast members replace'). If \
+            this node is new, stop it, move its data directory away, and run 'holdfast restore' \
+            for it with the same backup and flags as for node \(id.rawValue), or start it with \
+            --join or 'join: true'. If this node is in use, node \(id.rawValue) needs another \
+            'cluster-id'
             """
         case .firstLevelOnly(let id, let groups):
             """

@@ -96,14 +96,16 @@ extension KeySourceError: CustomStringConvertible {
             "\(path) is not a regular file. Name the keys file itself."
         case .otherOwner(let path, let owner):
             "\(path) belongs to user \(owner). Run this as that user, or give the file to the user "
-                + "who runs this: chown USER \(path.shellWord)"
+                + "who runs this: " + (Self.packageRemedy(path) ?? "chown USER \(path.shellWord)")
         case .openToOthers(let path, let mode):
             "\(path) is open to users other than its owner (mode \(String(mode, radix: 8))), and "
-                + "everyone who has read it has the keys. Run: chmod 600 \(path.shellWord)"
+                + "everyone who has read it has the keys. Run: "
+                + (Self.packageRemedy(path) ?? "chmod 600 \(path.shellWord)")
                 + Self.mountedSecretHint
         case .notReadable(let path, let user):
-            "\(path) cannot be read by user \(user), who runs this. Run: chown \(user) "
-                + "\(path.shellWord)\(Self.mountedSecretHint)"
+            "\(path) cannot be read by user \(user), who runs this. Run: "
+                + (Self.packageRemedy(path) ?? "chown \(user) \(path.shellWord)")
+                + Self.mountedSecretHint
         case .closedDirectory(let path, let user):
             "\(path) cannot be read by user \(user), who runs this and may not enter a directory "
                 + "on its path ('namei -l \(path.shellWord)' shows which). Run this as the node's "
@@ -127,6 +129,14 @@ extension KeySourceError: CustomStringConvertible {
                 errorOutput
             )
         }
+    }
+
+    /// The package's service reads its keys through its group, and must not be able to change them.
+    private static func packageRemedy(_ path: String) -> String? {
+        guard path.utf8.starts(with: "/etc/holdfast/".utf8), getgrnam("holdfast") != nil else {
+            return nil
+        }
+        return "chown root:holdfast \(path.shellWord) && chmod 640 \(path.shellWord)"
     }
 
     private static let mountedSecretHint =

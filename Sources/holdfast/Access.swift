@@ -30,9 +30,12 @@ extension KnownCluster {
 extension ClusterStatus {
     /// What to check if TLS fails with all nodes.
     var accessAdvice: String? {
-        guard nodes.allSatisfy({ ProbeError(description: $0.problem ?? "").isDistrust }) else {
-            return nil
+        let errors = nodes.map { ProbeError(description: $0.problem ?? "") }
+        if errors.allSatisfy(\.isDenial) {
+            return "every node refuses the login: check --user and the password, or that the "
+                + "nodes have the active key of this keys file"
         }
+        guard errors.allSatisfy(\.isDistrust) else { return nil }
         return "TLS fails with every node: check --ca, or the keys and 'cluster-id' of the "
             + "configuration"
     }

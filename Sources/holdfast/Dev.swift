@@ -71,6 +71,10 @@ struct Dev: AsyncParsableCommand {
             throw ValidationError("--port must be from 0 to 65000")
         }
         guard data != "" else { throw ValidationError("--data is empty") }
+        // Otherwise an empty variable would make a CI job run forever.
+        guard !command.isEmpty || CommandLine.arguments.last != "--" else {
+            throw ValidationError("no command follows '--'")
+        }
     }
 
     func run() async throws {

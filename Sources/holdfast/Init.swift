@@ -124,6 +124,14 @@ private struct NextSteps {
         let first = cluster.nodes[0]
         var steps = [["Keep a copy of the keys apart from the data: nothing else can decrypt it."]]
         if hostCount > 1 { steps.append(copyStep) }
+        if isForService, let data = first.dataDirectory, data != NewCluster.defaultData {
+            steps.append([
+                "On each machine, create the data directory, and let the service write to it:",
+                "sudo install -d -o holdfast -g holdfast -m 700 \(data.shellWord)",
+                "sudo systemctl edit holdfast    # under [Service]: ReadWritePaths="
+                    + data.shellWord,
+            ])
+        }
         steps += [
             startStep,
             [

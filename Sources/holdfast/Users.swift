@@ -97,6 +97,9 @@ struct PasswordOptions: ParsableArguments {
     )
     var newPasswordFile: String?
 
+    @Flag(help: "Print only the generated password, as --password-file reads it.")
+    var quiet = false
+
     /// Returns the password, which is `nil` if it came from the file, and a function that returns
     /// its verifier. That needs no salt unless it is to share one.
     func resolve() -> (password: String?, verifier: (_ salt: String?) -> String) {
@@ -111,14 +114,15 @@ struct PasswordOptions: ParsableArguments {
         return (nil, { PasswordVerifier.scrypt(password: Array(password.utf8), salt: $0).text })
     }
 
-    static func show(_ name: String, _ password: String?, json: Bool, isSecond: Bool = false) {
+    func show(_ name: String, _ password: String?, json: Bool, isSecond: Bool = false) {
         guard let password else {
+            guard json || !quiet else { return }
             return printOutput(json ? "{\"name\":\(name.quoted)}" : "\(name): done")
         }
         let line =
             json
             ? "{\"name\":\(name.quoted),\"password\":\(password.quoted)}"
-            : "the password of \(name), shown only now: \(password)"
+            : quiet ? password : "the password of \(name), shown only now: \(password)"
         printOutput(
             [line],
             adviceIfLost: "the new password is in effect but lost: "
@@ -153,7 +157,7 @@ struct UsersAdd: AsyncParsableCommand {
             },
             orReport: "the user '\(name)' exists already; 'holdfast users password' sets a new "
                 + "password",
-            show: { PasswordOptions.show(name, secret.password, json: options.json) }
+            show: { password.show(name, secret.password, json: options.json) }
         )
         guard name.utf8.contains(UInt8(ascii: ":")) else { return }
         reportError(
@@ -205,7 +209,7 @@ struct UsersPassword: AsyncParsableCommand {
         case nil:
             let secret = password.resolve()
             try await options.change(name, ["VERIFIER", secret.verifier(nil)]) {
-                PasswordOptions.show(name, secret.password, json: options.json)
+                password.show(name, secret.password, json: options.json)
             }
         case .retainCurrent?:
             let secret = password.resolve()
@@ -215,7 +219,7 @@ struct UsersPassword: AsyncParsableCommand {
                 },
                 orReport: UserOptions.unknown(name),
                 show: {
-                    PasswordOptions.show(name, secret.password, json: options.json, isSecond: true)
+                    password.show(name, secret.password, json: options.json, isSecond: true)
                 }
             )
         case .discardOld?, .discardNew?:
@@ -323,7 +327,10 @@ struct UsersList: AsyncParsableCommand {
             }
             return printOutput("{\"users\":[\(items.joined(separator: ","))]}")
         }
-        if users.isEmpty { printOutput("no users: clients need not log in") }
+        if users.isEmpty {
+            printOutput("no users: clients need not log in")
+            printOutput("a cluster with 'transport' may then serve only those on its own machines")
+        }
         for user in users {
             let state = user.isEnabled ? "" : "   disabled"
             let passwords = user.passwordCount > 1 ? "   two passwords" : ""

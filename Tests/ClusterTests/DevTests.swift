@@ -108,6 +108,7 @@ final class DevTests {
         #expect(result.code == 7 && result.text.contains("redis://127.0.0.1:"), "\(result)")
         let missing = try files.holdfast(dev + ["no-such-program"], environment: environment)
         #expect(missing.code == 127, "\(missing)")
+        #expect(try files.holdfast(dev, environment: environment).code == 64)
         #expect(try FileManager.default.contentsOfDirectory(atPath: temporary) == [])
     }
 

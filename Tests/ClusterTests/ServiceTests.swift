@@ -209,5 +209,10 @@ struct ServiceTests {
             #expect(chown(data + "/" + name, user, user) == 0)
         }
         #expect(try filesBelow(data) == before)
+        // Root may use a new directory of another user, as in a container with a mounted one.
+        for name in try FileManager.default.contentsOfDirectory(atPath: data) {
+            try FileManager.default.removeItem(atPath: data + "/" + name)
+        }
+        try expect(["--check"], 0, "(the only node): the keys are usable; \(data) holds no data")
     }
 }

@@ -4,6 +4,7 @@
 import Foundation
 import HoldfastClient
 import HoldfastServer
+import Links
 import Testing
 
 @Suite("Nodes whose logs are cut", .serialized)
@@ -159,6 +160,8 @@ struct SnapshotTests {
             let complaints = try (cluster.words("n1") + cluster.words("n2"))
             #expect(complaints.contains("node 3 came back with another disk"))
             #expect(complaints.contains("holdfast members replace"))
+            let reports = await ClusterStatus.fetch(cluster.configuration).nodes
+            #expect(reports.contains { $0.refuses == [3] })
             try await write(client, rounds: 6..<8)
 
             try cluster.putInPlace(of: "n3", "n4", id: 4)

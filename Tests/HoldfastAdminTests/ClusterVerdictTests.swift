@@ -37,6 +37,15 @@ struct ClusterVerdictTests {
         )
     }
 
+    @Test("a node that its peers refuse is not up, and not counted, whatever it reports itself")
+    func refused() {
+        let status = status(["1 2 refuses_disks_of:3", "1 2 refuses_disks_of:3", "1 2"])
+        let condition = "refused by n1, n2: put its previous disk back, or replace it"
+        #expect(status.nodes.map(\.condition) == ["up", "up", condition])
+        #expect(status.notReadyReasons == ["n3 is \(condition)"])
+        #expect(ClusterVerdict(status).text == "Serving; one more failure stops it")
+    }
+
     private func line(_ status: ClusterStatus) -> String {
         let verdict = ClusterVerdict(status)
         return "\(verdict.level): \(verdict.text)"

@@ -22,6 +22,7 @@ extension NodeContext {
         report.clusterID = configuration.cluster.text
         report.uptimeSeconds = uptimeSeconds
         report.uptimeMilliseconds = now.milliseconds(since: startedAt)
+        report.refuses = admissions.peersWithOtherDisks.map(\.rawValue)
         report.waitsFor = awaitedNodes.map(\.name)
         report.reload = reloadStatus.withLockedValue { $0 }
         report.isStopping = board.isStopping

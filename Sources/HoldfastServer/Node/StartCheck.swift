@@ -103,8 +103,15 @@ package struct StartCheck {
         } catch {
             throw .reason(FatalReason(error))
         }
-        let first = recovery.first == .join ? "waits to be added" : "founds the cluster"
-        let data = hasData ? "has its data" : "is new, so the node \(first)"
+        let data =
+            if hasData, !access.isUnconfirmed {
+                "has its data"
+            } else if recovery.first == .join {
+                "holds no data, so the node waits to be added"
+            } else {
+                "holds no data, which is right only for a new cluster (if this node has served "
+                    + "before, mount its disk or replace it)"
+            }
         return "\(Self.secrets(of: configuration)); \(directory) \(data); \(ports)"
     }
 

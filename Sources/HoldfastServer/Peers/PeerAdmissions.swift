@@ -23,6 +23,8 @@ final class PeerAdmissions: Sendable {
         /// `nil` if the node's data is not from a backup.
         var restored: RestoreRecord?
         var versions: PeerVersions
+        /// Known peers that were refused for another disk, and not admitted since.
+        var otherDisks: Set<NodeID> = []
         /// The events that were logged recently, the oldest first.
         var recentlyLogged: [(kind: Report, node: NodeID?, at: Instant)] = []
     }
@@ -68,7 +70,16 @@ final class PeerAdmissions: Sendable {
         state.withLockedValue { state in
             var next = state.known
             let admission = next.admit(hello)
+            if case .refused(.otherIncarnation) = admission { state.otherDisks.insert(hello.node) }
             return admission == .known && next != state.known ? .new : admission
+        }
+    }
+
+    /// The peers that are refused because they came back with another disk. One that has a link is
+    /// left out: the refused process was a second one with its id.
+    var peersWithOtherDisks: [NodeID] {
+        state.withLockedValue { state in
+            state.otherDisks.filter { state.versions.level(of: $0) == nil }.sorted()
         }
     }
 
@@ -148,7 +159,12 @@ final class PeerAdmissions: Sendable {
     // MARK: Versions
 
     /// Notes that a link from the peer has opened.
-    func opened(by hello: Hello) { state.withLockedValue { $0.versions.opened(by: hello) } }
+    func opened(by hello: Hello) {
+        state.withLockedValue { state in
+            state.versions.opened(by: hello)
+            state.otherDisks.remove(hello.node)
+        }
+    }
 
     /// Notes that a link from the peer has closed.
     func closed(by node: NodeID) { state.withLockedValue { $0.versions.closed(by: node) } }

@@ -18,6 +18,8 @@ package struct ClusterStatus: Sendable {
         for (index, node) in self.nodes.enumerated() {
             let isMember = mayBeMember(node)
             self.nodes[index].isMember = isMember
+            let refusers = self.nodes.filter { $0.refuses.contains(node.id) }.map(\.name)
+            self.nodes[index].refusedBy = refusers
         }
     }
 
@@ -108,7 +110,9 @@ package struct ClusterStatus: Sendable {
             }
             if let problem = node.problem {
                 if !memberGroups.isEmpty { reasons.append("\(node.name): \(problem)") }
-            } else if !node.waitsFor.isEmpty || (node.isStopping && !memberGroups.isEmpty) {
+            } else if !node.waitsFor.isEmpty
+                || ((node.isStopping || !node.refusedBy.isEmpty) && !memberGroups.isEmpty)
+            {
                 reasons.append("\(node.name) is \(node.condition)")
             } else {
                 let stale = memberGroups.filter { group in
@@ -173,6 +177,10 @@ extension NodeReport {
             return groups.contains { $0.applied > 0 } ? "removed" : "not added yet"
         }
         var parts = isStopping ? ["stopping"] : []
+        if !refusedBy.isEmpty {
+            let names = refusedBy.joined(separator: ", ")
+            parts.append("refused by \(names): put its previous disk back, or replace it")
+        }
         if !waitsFor.isEmpty {
             parts.append("new: waits for \(waitsFor.joined(separator: ", "))")
         }

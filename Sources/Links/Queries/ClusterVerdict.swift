@@ -105,6 +105,7 @@ private struct GroupHealth {
     private var working: [NodeReport] {
         nodes.filter { node in
             knowsLeader(node) && node.repairing == 0 && node.disk != .stalled && node.disk != .full
+                && node.refusedBy.isEmpty
         }
     }
 

@@ -41,6 +41,10 @@ package struct NodeReport: Sendable {
     package var certificateSeconds: Int64?
     /// The names of the nodes that a new node waits for before it bootstraps its cluster.
     package var waitsFor: [String] = []
+    /// The ids of the peers that this node refuses, because they came back with another disk.
+    package var refuses: [UInt64] = []
+    /// The names of the nodes that refuse this one. Only `ClusterStatus` can know them.
+    package var refusedBy: [String] = []
     /// Whether the node was asked to stop, and only serves until its balancers have noticed that.
     package var isStopping = false
     /// `nil` in a report that was parsed from INFO.
@@ -147,6 +151,9 @@ extension NodeReport {
         if let certificateSeconds {
             lines.append("tls_cert_expires_in_seconds:\(certificateSeconds)")
         }
+        if !refuses.isEmpty {
+            lines.append("refuses_disks_of:\(refuses.map(String.init).joined(separator: ","))")
+        }
         if !waitsFor.isEmpty { lines.append("waits_for:\(waitsFor.joined(separator: ","))") }
         if let reload {
             lines += [
@@ -198,6 +205,7 @@ extension NodeReport {
         sealingKey = info["sealing_key"] ?? ""
         sealingKeysInUse = info["sealing_keys_in_use"] ?? ""
         certificateSeconds = info["tls_cert_expires_in_seconds"].flatMap { Int64($0) }
+        refuses = (info["refuses_disks_of"] ?? "").split(separator: ",").compactMap { UInt64($0) }
         waitsFor = (info["waits_for"] ?? "").split(separator: ",").map(String.init)
         isStopping = info["stopping"] == "1"
         restored = info["restored"]

@@ -20,15 +20,17 @@ package struct DirectoryAccess {
 
     package init(_ path: String) { self.path = path }
 
-    /// The directory's owner, if this process is root's and the node is that user's. Root could use
-    /// the directory, but would leave files in it that the owner cannot open. `nil` also if root
-    /// has created the node.
+    /// The directory's owner, if this process is root's and the node is that user's: the user has
+    /// created the node, or is the package's. Root could use the directory, but would leave files
+    /// in it that the owner cannot open. Root may use other users' directories, as containers do.
     package var rightfulUser: SystemUser? {
-        guard user.isRoot, let owner = SystemUser(owning: path), !owner.isRoot,
-            SystemUser(owning: path + DataDirectory.identityName)?.isRoot != true
-        else { return nil }
-        return owner
+        guard user.isRoot, let owner = SystemUser(owning: path), !owner.isRoot else { return nil }
+        let creator = SystemUser(owning: path + DataDirectory.identityName)
+        return owner.isOfPackage || creator?.isRoot == false ? owner : nil
     }
+
+    /// Whether the node has only ever waited for the others to agree that the cluster is new.
+    package var isUnconfirmed: Bool { access(path + "/founding", F_OK) == 0 }
 
     /// Throws unless this process can create the directory, or use it and all of the node's files.
     package func require() throws(StartError) {

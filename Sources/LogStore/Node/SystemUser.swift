@@ -10,6 +10,12 @@ package struct SystemUser: Hashable, Sendable, CustomStringConvertible {
 
     package var isRoot: Bool { id == 0 }
 
+    /// Whether the package's service runs as this user.
+    var isOfPackage: Bool { entry?.name == "holdfast" }
+
+    /// Makes the user the owner of a file. Returns `false`, with `errno`, if that fails.
+    func take(_ path: String) -> Bool { lchown(path, id, entry?.group ?? gid_t.max) == 0 }
+
     /// The user's name or, without one, the id.
     package var description: String { entry?.name ?? "\(id)" }
 

@@ -43,6 +43,15 @@ def addresses(cluster: list[Machine]) -> list[str]:
     return [machine.host.address for machine in cluster]
 
 
+def check_restore_by_root(machine: Machine) -> None:
+    configuration = (machine.tree / CONFIGURATION).read_text()
+    (machine.tree / "etc/holdfast/new.yaml").write_text(re.sub(r"cluster-id: .*", "cluster-id: " + "1" * 32, configuration))
+    machine.run("install", "-d", "-o", "holdfast", "-m", "700", "/srv/restored")
+    machine.run("holdfast", "restore", "/root/backup", "--config=/etc/holdfast/new.yaml", "--node=n1", "--data=/srv/restored")
+    foreign = machine.run("find", "/srv/restored", "!", "-user", "holdfast")
+    expect(not foreign, f"the service cannot use these restored files: {foreign}")
+
+
 def operate(paths: Paths) -> str:
     with installed(paths, paths.package) as cluster:
         first, second, third = cluster
@@ -68,8 +77,9 @@ def operate(paths: Paths) -> str:
             check_restart(third, "STOP")
             wait_until_ready(cluster)
         application.expect_sessions(third.host.address)
+        check_restore_by_root(first)
         for machine in cluster:
-            complaint = re.search(r".*(cannot be locked|fewer clients|not permitted|Read-only|ballast).*", machine.journal())
+            complaint = re.search(r".*(cannot be locked|fewer clients|not permitted|Read-only|ballast|Failed to set).*", machine.journal())
             expect(not complaint, f"the unit hinders the node: {complaint and complaint[0]}")
     return f"three nodes under systemd: sandbox, reload, crash, reboot, watchdog; {len(application.sessions)} logins kept"
 
