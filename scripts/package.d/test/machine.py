@@ -5,7 +5,7 @@ import signal
 import subprocess
 import uuid
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import trees
@@ -22,6 +22,18 @@ def own_control_groups() -> list[Path]:
     return [group for group in groups if group.exists()]
 
 
+def remove_control_group(group: Path) -> bool:
+    """Kills the processes of a machine's group. Returns whether the group is gone."""
+    for directory, _, _ in os.walk(group, topdown=False):
+        # A process may end at any moment, and a group stays busy until its last one has.
+        with suppress(OSError):
+            for pid in map(int, Path(directory, "cgroup.procs").read_text().split()):
+                if pid > 0:
+                    os.kill(pid, signal.SIGKILL)
+            os.rmdir(directory)
+    return not group.exists()
+
+
 class Machine:
     def __init__(self, paths: Paths, name: str, host: Host) -> None:
         self.name, self.host = name, host
@@ -30,6 +42,7 @@ class Machine:
         (self.tree / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {name}\n")
         self.supervisor: subprocess.Popen[bytes] | None = None
         self.init = 0
+        self.has_booted = False
         # Machines in one control group would take each other's services for their own.
         group = f"holdfast-test-{uuid.uuid4().hex}"
         self.groups = [parent / group for parent in own_control_groups()]
@@ -55,23 +68,21 @@ class Machine:
             return False
 
         wait_for(f"{self.name} to boot", is_up)
+        self.has_booted = True
 
     def shut_down(self) -> None:
-        if not self.supervisor:
-            return
         try:
-            if self.init:
+            # A machine that still boots may miss the signal.
+            if self.supervisor and self.has_booted:
                 self.attempt("journalctl", "--boot", "--no-pager", "--unit=holdfast")
-            self.supervisor.terminate()
-            self.supervisor.wait(120)
+                self.supervisor.terminate()
+                self.supervisor.wait(120)
         finally:
-            for pid in children(self.supervisor.pid):
-                os.kill(pid, signal.SIGKILL)
-            self.supervisor.wait(60)
-            self.supervisor, self.init = None, 0
-            for group in self.groups:
-                for directory, _, _ in os.walk(group, topdown=False):
-                    os.rmdir(directory)
+            if self.supervisor:
+                self.supervisor.kill()
+                self.supervisor.wait()
+            self.supervisor, self.has_booted = None, False
+            wait_for(f"the processes of {self.name} to end", lambda: all(map(remove_control_group, self.groups)))
 
     def inside(self) -> list[Word]:
         return ["nsenter", f"--target={self.init}", "--all", "env", "-i", "-C", "/root", f"PATH={PATH}"]

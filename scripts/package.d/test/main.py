@@ -73,7 +73,8 @@ def main() -> int:
             return 64
     # Trees must be readable for their users.
     os.umask(0o022)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in signal.SIGINT, signal.SIGTERM:
+        signal.signal(number, interrupt)
     try:
         results = [run_stage(name, Paths(Path(dist), Path(cache))) for name in names or STAGES]
     except KeyboardInterrupt:
@@ -83,5 +84,24 @@ def main() -> int:
     return 0 if all(results) else 1
 
 
+def reap(child: int) -> int:
+    """Does the work of process 1 until the child ends: a machine cannot halt while one of its orphans is a zombie."""
+    # Ctrl-C reaches the child by itself.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, lambda number, _: os.kill(child, number))
+    while True:
+        pid, status = os.wait()
+        if pid == child:
+            return os.waitstatus_to_exitcode(status)
+
+
+def interrupt(*_: object) -> None:
+    """Ends the test. Further signals must not end its cleanup."""
+    for number in signal.SIGINT, signal.SIGTERM:
+        signal.signal(number, lambda *_: None)
+    raise KeyboardInterrupt
+
+
 if __name__ == "__main__":
-    sys.exit(main())
+    worker = os.fork()
+    sys.exit(reap(worker) if worker else main())
