@@ -21,7 +21,7 @@ struct ServiceTests {
         let script = "test -z \"$NOTIFY_SOCKET$WATCHDOG_USEC\" && cat \(cluster.keysPath)"
         try cluster.reconfigure("keys-file: keys", "keys-command: [sh, -c, '\(script)']")
         let new = try check("n1", cluster)
-        #expect(new.code == 0 && new.text.contains("is new"), "\(new.text)")
+        #expect(new.code == 0 && new.text.contains("holds no data"), "\(new.text)")
         #expect(!FileManager.default.fileExists(atPath: cluster.data("n1")))
 
         let socket = NotifySocket(isAbstract: true)

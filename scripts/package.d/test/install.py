@@ -53,7 +53,9 @@ def archive(paths: Paths) -> str:
             f"tar -xf {file} -C /usr/local --strip-components=1 --no-overwrite-dir",
             "useradd --system --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast",
             "install -d -g holdfast -m 2750 /etc/holdfast",
+            "install -d -o holdfast -g holdfast -m 700 /var/lib/holdfast",
             f"holdfast init {machine.host.address}",
+            "holdfastd --check",
             "systemctl enable --now holdfast",
         ):
             machine.run(*command.split())
