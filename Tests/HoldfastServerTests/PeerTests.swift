@@ -371,6 +371,14 @@ struct PeerTests {
                 body: .snapshotChunk(chunk)
             )
             try await reactor.loop.submit {
+                reactor.link(to: peer)?.send(message, group: GroupID(1))
+            }.get()
+            // The peer has not named its version yet.
+            #expect(bench.words.all(with: "does not support").isEmpty)
+            var old = bench.hello(of: peer)
+            old.version = .v1
+            bench.node.admissions.opened(by: old)
+            try await reactor.loop.submit {
                 for _ in 0..<3 { reactor.link(to: peer)?.send(message, group: GroupID(1)) }
                 reactor.link(to: peer)?.close()
             }.get()
