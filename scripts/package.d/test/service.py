@@ -79,7 +79,8 @@ def operate(paths: Paths) -> str:
         application.expect_sessions(third.host.address)
         check_restore_by_root(first)
         for machine in cluster:
-            complaint = re.search(r".*(cannot be locked|fewer clients|not permitted|Read-only|ballast|Failed to set).*", machine.journal())
+            words = "cannot be locked|fewer clients|not permitted|Read-only|ballast|Failed to set"
+            complaint = re.search(f".*({words}).*", machine.journal())
             expect(not complaint, f"the unit hinders the node: {complaint and complaint[0]}")
     return f"three nodes under systemd: sandbox, reload, crash, reboot, watchdog; {len(application.sessions)} logins kept"
 
