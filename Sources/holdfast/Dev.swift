@@ -230,7 +230,7 @@ private struct DevRun {
     }
 
     private func pause() async {
-        // The main task is never cancelled.
+        // One loop watches children, signals and readiness, so it polls. It is never cancelled.
         try? await Task.sleep(for: Self.pollInterval)
     }
 }

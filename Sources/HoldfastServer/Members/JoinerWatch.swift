@@ -31,6 +31,7 @@ struct JoinerWatch {
                     reactor.apply(effect, of: agreement)
                 }
             }
+            // A joining node sends nothing unasked, so this polls. Cancellation ends the loop.
         } while (try? await Task.sleep(for: Limits.joinerPollInterval)) != nil
     }
 }

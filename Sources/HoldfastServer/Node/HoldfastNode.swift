@@ -250,6 +250,7 @@ package struct HoldfastNode: Service {
             "stopping: not ready, but still serving",
             metadata: ["for-ms": "\(timing.drain)"]
         )
+        // No balancer reports that it has noticed. A cancelled task stops the node at once.
         try? await Task.sleep(for: .milliseconds(timing.drain))
     }
 

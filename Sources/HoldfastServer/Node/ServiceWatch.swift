@@ -26,6 +26,7 @@ struct ServiceWatch {
         var watch = self
         repeat {
             watch.report()
+            // The watchdog expects a message in each interval. Cancellation ends the loop.
         } while (try? await Task.sleep(for: .microseconds(microseconds))) != nil
     }
 
