@@ -132,14 +132,6 @@ class Mutation:
         """Returns the mutated text of each affected file of `tree`, by name. Writes nothing."""
         return {name: self.mutated(name, (tree / name).read_text()) for name in self.files}
 
-    def surroundings(self, tree):
-        """Returns the tokens of the declarations that the mutation changes, without comments and layout."""
-        words = []
-        for edit in self.edits:
-            found, scopes = edit.scopes((tree / edit.file).read_text())
-            words += [token.text for scope in scopes for token in found[scope.first : scope.end]]
-        return words
-
     def plant(self, tree):
         """Applies the mutation to the files of `tree`."""
         for name, text in self.planted(tree).items():
