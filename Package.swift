@@ -1,13 +1,142 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// The settings of every target. Warnings are errors.
-let settings: [SwiftSetting] = [
-    .swiftLanguageMode(.v6),
-    .enableUpcomingFeature("ExistentialAny"),
-    .enableUpcomingFeature("MemberImportVisibility"),
-    .enableUpcomingFeature("InternalImportsByDefault"),
-    .treatAllWarnings(as: .error),
+/// The other packages. Ranges, so that an application can choose its own versions. Each lower bound
+/// is the oldest version with which Holdfast was built and tested.
+let packages: [(repository: String, from: Version, products: String)] = [
+    ("apple/swift-argument-parser", "1.8.2", "ArgumentParser"),
+    ("apple/swift-asn1", "1.7.4", "SwiftASN1"),
+    ("apple/swift-certificates", "1.21.1", "X509"),
+    ("apple/swift-configuration", "1.4.0", "Configuration"),
+    ("apple/swift-crypto", "4.5.2", "Crypto CryptoExtras"),
+    ("apple/swift-distributed-tracing", "1.7.3", "InMemoryTracing Tracing"),
+    ("apple/swift-log", "1.16.2", "Logging"),
+    ("apple/swift-metrics", "2.13.0", "Metrics MetricsTestKit"),
+    ("apple/swift-nio", "2.101.2", "NIOConcurrencyHelpers NIOCore NIOEmbedded NIOPosix NIOTLS"),
+    ("apple/swift-nio-ssl", "2.37.6", "NIOSSL"),
+    ("hummingbird-project/hummingbird", "2.28.1", "Hummingbird"),
+    ("swift-server/swift-service-lifecycle", "2.13.0", "ServiceLifecycle UnixSignals"),
+]
+
+/// The import graph: each module with all that it may import (`scripts/tidy.py` checks that). A
+/// module imports only modules above it. `Name?` depends on the trait of that name.
+let product: [Target] = [
+    .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
+    .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
+    .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
+    .target(name: "CChecksum"),
+    .target(name: "CAllocator"),
+
+    // Without clocks, sockets and disks.
+    library("Bytes", "CChecksum"),
+    library("RaftCore", ""),
+    library("PeerWire", "Bytes RaftCore NIOCore"),
+    library("HoldfastWire", "Bytes NIOCore"),
+    library("StateMachine", "Bytes"),
+    library("Replica", "Bytes RaftCore StateMachine"),
+
+    // The parts of a node.
+    library("Randomness", ""),
+    library("Commands", "Bytes HoldfastWire Randomness StateMachine Crypto CryptoExtras"),
+    library("NodeBasics", "Bytes RaftCore"),
+    library("Sealing", "Bytes Randomness Crypto"),
+    library("LogStore", "Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing"),
+    library("NodeData", "Bytes LogStore NodeBasics PeerWire RaftCore Sealing StateMachine"),
+    library("ClusterConfig", "Bytes CYAML RaftCore Sealing NIOCore"),
+    library("HoldfastTLS", "Bytes NIOCore NIOSSL"),
+    library(
+        "Transport",
+        "ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing",
+        "Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509"
+    ),
+    library(
+        "ClusterStatus",
+        "Bytes ClusterConfig HoldfastWire NodeBasics RaftCore Transport NIOCore NIOPosix"
+    ),
+    library(
+        "HoldfastServer",
+        "Bytes ClusterConfig ClusterStatus Commands HoldfastWire LogStore NodeBasics NodeData",
+        "PeerWire RaftCore Replica Sealing StateMachine Transport",
+        "Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle"
+    ),
+
+    // For applications.
+    library(
+        "HoldfastClient",
+        "Bytes HoldfastTLS HoldfastWire Configuration? Metrics? Tracing?",
+        "Logging NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL ServiceLifecycle"
+    ),
+    library(
+        "HoldfastHummingbird",
+        "HoldfastClient HoldfastWire Hummingbird Logging NIOConcurrencyHelpers"
+    ),
+    library(
+        "HoldfastTesting",
+        "Bytes Commands HoldfastClient HoldfastWire StateMachine NIOConcurrencyHelpers NIOCore"
+    ),
+
+    // The programs.
+    library(
+        "HoldfastAdmin",
+        "Bytes ClusterConfig ClusterStatus Commands HoldfastWire LogStore NodeBasics NodeData",
+        "PeerWire RaftCore Sealing StateMachine Transport Crypto NIOCore NIOPosix"
+    ),
+    program(
+        "holdfastd",
+        "CAllocator ClusterConfig HoldfastServer NodeBasics",
+        "ArgumentParser Logging ServiceLifecycle UnixSignals"
+    ),
+    program(
+        "holdfast",
+        "Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient LogStore",
+        "NodeBasics RaftCore Sealing StateMachine Transport ArgumentParser Logging UnixSignals"
+    ),
+    program(
+        "devices-example",
+        "HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging",
+        path: "docs/examples/Devices"
+    ),
+]
+product.first { $0.name == "HoldfastServer" }?.resources =
+    words("dashboard.html dashboard.css dashboard.js elements.js rates.js charts.js lists.js")
+    .map { .embedInCode("Http/Dashboard/\($0)") }
+
+/// What tests and scripts use, in Tests/Tools.
+let tools: [Target] = [
+    .target(name: "DiskFaults"),
+    library("Checkers", ""),
+    library("Simulation", "Bytes Checkers PeerWire RaftCore Replica StateMachine NIOCore"),
+    program("simulate", "Simulation ArgumentParser"),
+    program("check-history", "Checkers ArgumentParser"),
+    program("chaos-client", "HoldfastClient Logging"),
+]
+for tool in tools { tool.path = "Tests/Tools/\(tool.name)" }
+
+/// The tests of a module can also import what that module imports.
+let suites: [Target] = [
+    library("TestKit", "RaftCore Logging", path: "Tests/TestKit"),
+    tests("Bytes", "TestKit"),
+    tests("RaftCore", "TestKit", exclude: ["Transcripts"]),
+    tests("PeerWire", ""),
+    tests("HoldfastWire", "RaftCore"),
+    tests("StateMachine", "TestKit"),
+    tests("Replica", "TestKit"),
+    tests("Commands", ""),
+    tests("Sealing", "TestKit"),
+    tests("LogStore", "TestKit"),
+    tests("ClusterConfig", ""),
+    tests("HoldfastServer", "TestKit NIOEmbedded"),
+    tests("HoldfastClient", "HoldfastTesting InMemoryTracing MetricsTestKit"),
+    tests("HoldfastHummingbird", "HoldfastTesting TestKit NIOEmbedded"),
+    tests("HoldfastAdmin", "TestKit"),
+    tests("Checkers", ""),
+    tests("Simulation", "", exclude: ["failed-seeds.txt"]),
+    .testTarget(
+        name: "ClusterTests",
+        dependencies: imports(["HoldfastTesting TestKit devices-example holdfast holdfastd"]),
+        exclude: ["Released"],
+        swiftSettings: settings()
+    ),
 ]
 
 let package = Package(
@@ -19,491 +148,114 @@ let package = Package(
         .library(name: "HoldfastHummingbird", targets: ["HoldfastHummingbird"]),
         // For the tests of applications.
         .library(name: "HoldfastTesting", targets: ["HoldfastTesting"]),
-        // Test-only: injects disk faults.
+        // Preloaded into nodes under test. Only a product can be a shared library.
         .library(name: "DiskFaults", type: .dynamic, targets: ["DiskFaults"]),
     ],
     traits: [
         .default(enabledTraits: ["Configuration", "Metrics", "Tracing"]),
-        .trait(
-            name: "Configuration",
-            description: "HoldfastClient reads its settings by swift-configuration."
-        ),
+        .trait(name: "Configuration", description: "HoldfastClient reads swift-configuration."),
         .trait(name: "Metrics", description: "HoldfastClient measures its calls."),
         .trait(name: "Tracing", description: "HoldfastClient makes a span of each call."),
     ],
-    // Ranges, so that an application can choose its own versions. Each lower bound is the oldest
-    // version with which the package was built and tested.
-    dependencies: [
-        .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.8.2"),
-        .package(url: "https://github.com/apple/swift-asn1.git", from: "1.7.4"),
-        .package(url: "https://github.com/apple/swift-certificates.git", from: "1.21.1"),
-        .package(
-            url: "https://github.com/apple/swift-configuration.git",
-            from: "1.4.0",
-            traits: []
-        ),
-        .package(url: "https://github.com/apple/swift-crypto.git", from: "4.5.2"),
-        .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.7.3"),
-        .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-metrics.git", from: "2.13.0"),
-        .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.6"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1"),
-        .package(
-            url: "https://github.com/swift-server/swift-service-lifecycle.git",
-            from: "2.13.0"
-        ),
-    ],
-    targets: [
-        // Row 0: pure modules that import no other Holdfast module.
-        .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
-        .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
-        .target(name: "CChecksum"),
-        .target(name: "CAllocator"),
-        .target(name: "Bytes", dependencies: ["CChecksum"], swiftSettings: settings),
-        .target(name: "Randomness", swiftSettings: settings),
-        .target(name: "RaftCore", swiftSettings: settings),
-        .target(name: "Checkers", swiftSettings: settings),
-
-        // Row 1.
-        .target(
-            name: "Sealing",
-            dependencies: [
-                "Bytes", "Randomness", .product(name: "Crypto", package: "swift-crypto"),
-            ],
-            swiftSettings: settings
-        ),
-        .target(name: "SessionMachine", dependencies: ["Bytes"], swiftSettings: settings),
-
-        .target(
-            name: "HoldfastWire",
-            dependencies: ["Bytes", .product(name: "NIOCore", package: "swift-nio")],
-            swiftSettings: settings
-        ),
-        .target(
-            name: "HoldfastTLS",
-            dependencies: [
-                "Bytes", .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-            ],
-            swiftSettings: settings
-        ),
-
-        // Row 2.
-        .target(
-            name: "LogStore",
-            dependencies: [
-                "Bytes", "CLZ4", "CLogStore", "PeerWire", "RaftCore", "Sealing", "SessionMachine",
-            ],
-            swiftSettings: settings
-        ),
-        .target(
-            name: "Commands",
-            dependencies: ["Bytes", "HoldfastWire", "SessionMachine"],
-            swiftSettings: settings
-        ),
-        .target(
-            name: "Secrets",
-            dependencies: [
-                "Bytes", "Commands", "HoldfastWire", "Randomness", "SessionMachine",
-                .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "CryptoExtras", package: "swift-crypto"),
-            ],
-            swiftSettings: settings
-        ),
-        .target(
-            name: "Replica",
-            dependencies: ["Bytes", "RaftCore", "SessionMachine"],
-            swiftSettings: settings
-        ),
-        .target(
-            name: "PeerWire",
-            dependencies: [
-                "Bytes", "RaftCore", .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-
-        // Row 3.
-        .target(
-            name: "ClusterConfig",
-            dependencies: [
-                "Bytes", "CYAML", "Commands", "RaftCore", "Sealing",
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-        .target(
-            name: "Links",
-            dependencies: [
-                "Bytes", "ClusterConfig", "HoldfastTLS", "HoldfastWire", "LogStore", "RaftCore",
-                "Sealing",
-                .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "NIOTLS", package: "swift-nio"),
-                .product(name: "SwiftASN1", package: "swift-asn1"),
-                .product(name: "X509", package: "swift-certificates"),
-            ],
-            swiftSettings: settings
-        ),
-
-        // Row 4.
-        .target(
-            name: "HoldfastServer",
-            dependencies: [
-                "Bytes", "ClusterConfig", "Commands", "HoldfastWire", "Links", "LogStore",
-                "PeerWire", "RaftCore", "Replica", "Sealing", "Secrets", "SessionMachine",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ],
-            resources: [
-                .embedInCode("Http/Dashboard/dashboard.html"),
-                .embedInCode("Http/Dashboard/dashboard.css"),
-                .embedInCode("Http/Dashboard/dashboard.js"),
-                .embedInCode("Http/Dashboard/elements.js"),
-                .embedInCode("Http/Dashboard/rates.js"),
-                .embedInCode("Http/Dashboard/charts.js"),
-                .embedInCode("Http/Dashboard/lists.js"),
-            ],
-            swiftSettings: settings
-        ),
-        .target(
-            name: "HoldfastAdmin",
-            dependencies: [
-                "Bytes", "ClusterConfig", "Commands", "HoldfastWire", "Links", "LogStore",
-                "PeerWire", "RaftCore", "Sealing", "SessionMachine",
-                .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-        .target(
-            name: "HoldfastClient",
-            dependencies: [
-                "Bytes", "HoldfastTLS", "HoldfastWire",
-                .product(
-                    name: "Configuration",
-                    package: "swift-configuration",
-                    condition: .when(traits: ["Configuration"])
-                ),
-                .product(name: "Logging", package: "swift-log"),
-                .product(
-                    name: "Metrics",
-                    package: "swift-metrics",
-                    condition: .when(traits: ["Metrics"])
-                ),
-                .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(
-                    name: "Tracing",
-                    package: "swift-distributed-tracing",
-                    condition: .when(traits: ["Tracing"])
-                ),
-            ],
-            swiftSettings: settings
-        ),
-
-        .target(
-            name: "HoldfastHummingbird",
-            dependencies: [
-                "HoldfastClient", "HoldfastWire",
-                .product(name: "Hummingbird", package: "hummingbird"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-        .executableTarget(
-            name: "devices-example",
-            dependencies: [
-                "HoldfastClient", "HoldfastHummingbird",
-                .product(name: "Configuration", package: "swift-configuration"),
-                .product(name: "Hummingbird", package: "hummingbird"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            path: "docs/examples/Devices",
-            swiftSettings: settings
-        ),
-        .target(
-            name: "HoldfastTesting",
-            dependencies: [
-                "Bytes", "Commands", "HoldfastClient", "HoldfastWire", "Secrets", "SessionMachine",
-                .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-
-        .target(
-            name: "Simulation",
-            dependencies: [
-                "Bytes", "Checkers", "PeerWire", "RaftCore", "Replica", "SessionMachine",
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-
-        // Row 5: argument parsing only.
-        .executableTarget(
-            name: "holdfastd",
-            dependencies: [
-                "CAllocator", "ClusterConfig", "HoldfastServer", "LogStore",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-            ],
-            swiftSettings: settings
-        ),
-        .executableTarget(
-            name: "holdfast",
-            dependencies: [
-                "Bytes", "ClusterConfig", "Commands", "HoldfastAdmin", "HoldfastClient", "Links",
-                "LogStore", "RaftCore", "Sealing", "Secrets", "SessionMachine",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-            ],
-            swiftSettings: settings
-        ),
-        .executableTarget(
-            name: "simulate",
-            dependencies: [
-                "Simulation",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ],
-            swiftSettings: settings
-        ),
-
-        .executableTarget(
-            name: "check-history",
-            dependencies: [
-                "Checkers", .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ],
-            swiftSettings: settings
-        ),
-        .executableTarget(
-            name: "chaos-client",
-            dependencies: ["HoldfastClient", .product(name: "Logging", package: "swift-log")],
-            swiftSettings: settings
-        ),
-
-        // Preloaded into nodes under test.
-        .target(name: "DiskFaults", path: "Tests/DiskFaults"),
-
-        // Helpers shared by test targets; no product depends on them.
-        .target(
-            name: "TestKit",
-            dependencies: ["RaftCore", .product(name: "Logging", package: "swift-log")],
-            path: "Tests/TestKit",
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "HoldfastServerTests",
-            dependencies: [
-                "ClusterConfig", "Commands", "HoldfastServer", "HoldfastTLS", "HoldfastWire",
-                "Links", "LogStore", "PeerWire", "RaftCore", "Replica", "Sealing", "SessionMachine",
-                "TestKit",
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "X509", package: "swift-certificates"),
-                .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "HoldfastAdminTests",
-            dependencies: [
-                "Bytes", "ClusterConfig", "HoldfastAdmin", "HoldfastWire", "Links", "RaftCore",
-                "Sealing", "TestKit",
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "ClusterConfigTests",
-            dependencies: ["ClusterConfig", "RaftCore", "Sealing"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "ClusterTests",
-            dependencies: [
-                "ClusterConfig", "HoldfastAdmin", "HoldfastClient", "HoldfastServer",
-                "HoldfastTesting", "HoldfastWire", "RaftCore",
-                "Sealing", "TestKit", "devices-example", "holdfast", "holdfastd",
-                .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "SwiftASN1", package: "swift-asn1"),
-                .product(name: "X509", package: "swift-certificates"),
-            ],
-            exclude: ["Released"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "HoldfastClientTests",
-            dependencies: [
-                "HoldfastClient", "HoldfastTesting", "HoldfastWire",
-                .product(name: "Configuration", package: "swift-configuration"),
-                .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "MetricsTestKit", package: "swift-metrics"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "Tracing", package: "swift-distributed-tracing"),
-            ],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "HoldfastHummingbirdTests",
-            dependencies: [
-                "HoldfastClient", "HoldfastHummingbird", "HoldfastTesting", "TestKit",
-                .product(name: "Hummingbird", package: "hummingbird"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "HoldfastWireTests",
-            dependencies: [
-                "Bytes", "HoldfastWire", "RaftCore",
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "SecretsTests",
-            dependencies: [
-                "Commands", "HoldfastWire", "Secrets",
-                .product(name: "Crypto", package: "swift-crypto"),
-            ],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "CommandsTests",
-            dependencies: ["Bytes", "Commands", "HoldfastWire", "SessionMachine"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "LogStoreTests",
-            dependencies: ["Bytes", "LogStore", "RaftCore", "Sealing", "TestKit"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "SealingTests",
-            dependencies: [
-                "Bytes", "Sealing", "TestKit", .product(name: "Crypto", package: "swift-crypto"),
-            ],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "PeerWireTests",
-            dependencies: ["PeerWire"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "SessionMachineTests",
-            dependencies: ["Bytes", "SessionMachine", "TestKit"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "ReplicaTests",
-            dependencies: ["Bytes", "RaftCore", "Replica", "SessionMachine", "TestKit"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "RaftCoreTests",
-            dependencies: ["RaftCore", "TestKit"],
-            exclude: ["Transcripts"],
-            swiftSettings: settings
-        ),
-        .testTarget(name: "CheckersTests", dependencies: ["Checkers"], swiftSettings: settings),
-        .testTarget(
-            name: "SimulationTests",
-            dependencies: [
-                "Bytes", "Checkers", "PeerWire", "RaftCore", "Replica", "SessionMachine",
-                "Simulation",
-            ],
-            exclude: ["failed-seeds.txt"],
-            swiftSettings: settings
-        ),
-        .testTarget(
-            name: "BytesTests",
-            dependencies: ["Bytes", "TestKit"],
-            swiftSettings: settings
-        ),
-    ]
+    dependencies: packages.map { repository, version, products in
+        let url = "https://github.com/\(repository).git"
+        // Its default trait would bring a JSON reader that Holdfast does not need.
+        if products == "Configuration" { return .package(url: url, from: version, traits: []) }
+        return .package(url: url, from: version)
+    },
+    targets: product + tools + suites
 )
 
-/// Modules without clocks, sockets and disks, and their tests.
-let pure: Set = [
-    "CChecksum", "Bytes", "RaftCore", "SessionMachine", "Replica", "PeerWire", "Checkers",
-    "Simulation", "simulate", "check-history", "TestKit", "BytesTests", "RaftCoreTests",
-    "SessionMachineTests", "ReplicaTests", "PeerWireTests", "CheckersTests", "SimulationTests",
-]
+// With HOLDFAST_PROGRAMS=1 one `swift build` compiles just the two programs, side by side:
+// `--product` can name only one.
+if Context.environment["HOLDFAST_PROGRAMS"] == "1" { keepOnly("holdfast holdfastd") }
 
-/// With HOLDFAST_PURE=1 the package contains only these modules, which build much faster:
-/// `scripts/mutate` builds them once for each mutation.
-if Context.environment["HOLDFAST_PURE"] == "1" {
-    package.products = []
-    package.traits = []
-    package.targets.removeAll { !pure.contains($0.name) }
-    package.dependencies.removeAll { dependency in
-        guard case .sourceControl(_, let location, _) = dependency.kind else { return false }
-        let needed = ["swift-argument-parser.git", "swift-log.git", "swift-nio.git"]
-        return !needed.contains { location.hasSuffix($0) }
-    }
-}
-
-extension Package {
-    /// Removes all targets except `roots` and those that they import.
-    func keepOnly(_ roots: [String]) {
-        var needed = roots
-        var kept: Set<String> = []
-        while let name = needed.popLast() {
-            guard kept.insert(name).inserted else { continue }
-            let dependencies = targets.first { $0.name == name }?.dependencies ?? []
-            for case .byNameItem(let other, _) in dependencies { needed.append(other) }
-        }
-        products.removeAll { !roots.contains($0.name) }
-        targets.removeAll { !kept.contains($0.name) }
-    }
-}
-
-/// With HOLDFAST_PROGRAMS=1 one `swift build` compiles just the two programs, side by side:
-/// `--product` can name only one.
-if Context.environment["HOLDFAST_PROGRAMS"] == "1" { package.keepOnly(["holdfast", "holdfastd"]) }
-
-/// With HOLDFAST_NO_HUMMINGBIRD=1 an application does not fetch Hummingbird and its dependencies. A
-/// trait cannot do this: it would take `HoldfastHummingbird` from applications with `traits: []`.
+// With HOLDFAST_NO_HUMMINGBIRD=1 an application does not fetch Hummingbird and its dependencies. A
+// trait cannot do this: it would take `HoldfastHummingbird` from applications with `traits: []`.
 if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
-    package.keepOnly(["HoldfastClient", "HoldfastTesting"])
+    keepOnly("HoldfastClient HoldfastTesting")
 }
 
-/// With HOLDFAST_TEST=1 (set by `scripts/test`) these modules are optimized in debug builds too,
-/// with assertions on, because their tests are CPU-bound. Optimizing the test targets would cost
-/// more time than it saves.
+// With HOLDFAST_PURE=1 there are only the simulator and the tests of the modules that it runs:
+// `scripts/mutate` builds them once for each mutation.
+if Context.environment["HOLDFAST_PURE"] == "1" {
+    keepOnly("simulate BytesTests PeerWireTests RaftCoreTests ReplicaTests StateMachineTests")
+    package.traits = []
+    package.dependencies = zip(package.dependencies, packages).compactMap { dependency, known in
+        words(known.products).contains(where: words("ArgumentParser Logging NIOCore").contains)
+            ? dependency : nil
+    }
+}
+
+// With HOLDFAST_TEST=1 (set by `scripts/test`) these modules are optimized in debug builds too,
+// with assertions on, because their tests are CPU-bound. Optimizing the test targets would cost
+// more time than it saves.
 if Context.environment["HOLDFAST_TEST"] == "1" {
-    for target in package.targets
-    where pure.contains(target.name) && !target.isTest && target.swiftSettings != nil {
+    let optimized = needed(by: "simulate check-history TestKit")
+    for target in package.targets where optimized.contains(target.name) {
         target.swiftSettings?.append(
             .unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))
         )
     }
+}
+
+func settings() -> [SwiftSetting] {
+    words("ExistentialAny MemberImportVisibility InternalImportsByDefault").map {
+        .enableUpcomingFeature($0)
+    } + [.swiftLanguageMode(.v6), .treatAllWarnings(as: .error)]
+}
+
+func words(_ text: String) -> [String] { text.split(separator: " ").map(String.init) }
+
+func imports(_ lines: [String]) -> [Target.Dependency] {
+    lines.flatMap(words).map { word in
+        let name = word.filter { $0 != "?" }
+        guard let other = packages.first(where: { words($0.products).contains(name) }) else {
+            return .byName(name: name)
+        }
+        let package = String(other.repository.drop { $0 != "/" }.dropFirst())
+        guard word != name else { return .product(name: name, package: package) }
+        return .product(name: name, package: package, condition: .when(traits: [name]))
+    }
+}
+
+func library(_ name: String, _ uses: String..., path: String? = nil) -> Target {
+    .target(name: name, dependencies: imports(uses), path: path, swiftSettings: settings())
+}
+
+func program(_ name: String, _ uses: String..., path: String? = nil) -> Target {
+    .executableTarget(
+        name: name,
+        dependencies: imports(uses),
+        path: path,
+        swiftSettings: settings()
+    )
+}
+
+func tests(_ module: String, _ uses: String, exclude: [String] = []) -> Target {
+    let all = imports([module, uses])
+    return .testTarget(
+        name: module + "Tests",
+        dependencies: all,
+        exclude: exclude,
+        swiftSettings: settings()
+    )
+}
+
+/// Returns the names of these targets and of all that they import.
+@MainActor func needed(by roots: String) -> Set<String> {
+    var waiting = words(roots)
+    var found: Set<String> = []
+    while let name = waiting.popLast() {
+        guard found.insert(name).inserted else { continue }
+        let dependencies = package.targets.first { $0.name == name }?.dependencies ?? []
+        for case .byNameItem(let other, _) in dependencies { waiting.append(other) }
+    }
+    return found
+}
+
+@MainActor func keepOnly(_ roots: String) {
+    let kept = needed(by: roots)
+    package.products.removeAll { !words(roots).contains($0.name) }
+    package.targets.removeAll { !kept.contains($0.name) }
 }

@@ -7,73 +7,24 @@ Out: `file:line: what is wrong`, then a count.
 Exit code 1 when anything was found. `--self-test` runs the rules on examples that violate them, and fails
 unless each is reported, so that a rule cannot stop working unnoticed.
 """
+import functools
+import json
 import pathlib
 import re
+import subprocess
 import sys
+import tempfile
 
 WIDTH = 100
 FILE_LINES_MAX = 600
 FUNCTION_LINES_MAX = 70
 
-# What each module may import, besides the standard library. Every module must be listed.
-IMPORTS = {
-    "Bytes": {"CChecksum"},
-    "RaftCore": set(),
-    "HoldfastWire": {"Bytes", "NIOCore"},
-    "Randomness": {"Glibc"},
-    "HoldfastTLS": {"Bytes", "Darwin", "Glibc", "Musl", "NIOCore", "NIOSSL"},
-    "SessionMachine": {"Bytes"},
-    "Sealing": {"Bytes", "Crypto", "FoundationEssentials", "Glibc", "Randomness", "Synchronization"},
-    "Replica": {"Bytes", "RaftCore", "SessionMachine"},
-    "PeerWire": {"Bytes", "RaftCore", "NIOCore"},
-    "HoldfastServer": {
-        "Bytes", "ClusterConfig", "Commands", "HoldfastWire", "Links", "LogStore", "PeerWire", "RaftCore",
-        "Replica", "Sealing", "Secrets", "SessionMachine", "Glibc", "Logging", "Metrics",
-        "NIOConcurrencyHelpers", "NIOCore", "NIOPosix", "ServiceLifecycle", "Synchronization",
-    },
-    "ClusterConfig": {"Bytes", "Commands", "RaftCore", "Sealing", "Glibc", "NIOCore", "CYAML"},
-    "Links": {
-        "Bytes", "ClusterConfig", "HoldfastWire", "LogStore", "RaftCore", "Sealing", "Crypto", "FoundationEssentials", "Glibc", "Logging",
-        "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "SwiftASN1", "Synchronization", "X509", "HoldfastTLS",
-    },
-    "HoldfastAdmin": {
-        "Bytes", "ClusterConfig", "Commands", "HoldfastWire", "Links", "LogStore", "PeerWire", "RaftCore",
-        "Sealing", "SessionMachine", "Crypto", "FoundationEssentials", "Glibc", "NIOCore", "NIOPosix", "Synchronization",
-    },
-    "Checkers": set(),
-    "Simulation": {
-        "Bytes", "Checkers", "PeerWire", "RaftCore", "Replica", "SessionMachine", "NIOCore",
-    },
-    "simulate": {"Simulation", "ArgumentParser", "Glibc"},
-    "check-history": {"Checkers", "ArgumentParser", "FoundationEssentials"},
-    "chaos-client": {"HoldfastClient", "FoundationEssentials", "Glibc", "Logging"},
-    "LogStore": {
-        "Bytes", "CLZ4", "CLogStore", "PeerWire", "RaftCore", "Sealing", "SessionMachine", "Glibc", "FoundationEssentials",
-        "Synchronization",
-    },
-    "Commands": {"Bytes", "HoldfastWire", "SessionMachine"},
-    "Secrets": {"Bytes", "Commands", "HoldfastWire", "Randomness", "SessionMachine", "Crypto", "CryptoExtras"},
-    "HoldfastClient": {
-        "Bytes", "HoldfastWire", "Configuration", "FoundationEssentials", "Logging", "Metrics", "Tracing", "NIOConcurrencyHelpers", "NIOCore",
-        "NIOPosix", "NIOSSL", "ServiceLifecycle", "Synchronization", "Glibc", "Musl", "HoldfastTLS", "Darwin", "Foundation",
-    },
-    "HoldfastHummingbird": {
-        "HoldfastClient", "HoldfastWire", "FoundationEssentials", "HTTPTypes", "Hummingbird",
-        "Logging", "NIOConcurrencyHelpers", "Foundation",
-    },
-    "HoldfastTesting": {
-        "Bytes", "Commands", "HoldfastClient", "HoldfastWire", "NIOConcurrencyHelpers", "NIOCore", "Secrets",
-        "SessionMachine",
-    },
-    "holdfastd": {
-        "ClusterConfig", "HoldfastServer", "LogStore", "ArgumentParser", "Logging", "ServiceLifecycle", "UnixSignals",
-    },
-    "holdfast": {
-        "Bytes", "ClusterConfig", "Commands", "HoldfastAdmin", "HoldfastClient", "Links", "LogStore", "RaftCore",
-        "Sealing", "Secrets", "SessionMachine", "ArgumentParser", "Glibc", "Logging", "Synchronization", "UnixSignals",
-    },
-}
-PURE = {"Bytes", "RaftCore", "SessionMachine", "Replica", "Checkers", "Simulation"}
+# A module may import its dependencies in Package.swift and, unless it is pure, these modules of the platform.
+PLATFORM = {"Darwin", "FoundationEssentials", "Glibc", "Musl", "Synchronization"}
+# Apple's platforms have no FoundationEssentials, and Hummingbird's interface uses HTTPTypes.
+MORE_IMPORTS = {"HoldfastClient": {"Foundation"}, "HoldfastHummingbird": {"Foundation", "HTTPTypes"}}
+WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire"}
+PURE = {"Bytes", "RaftCore", "StateMachine", "Replica", "Checkers", "Simulation"}
 # word -> what to use instead, in pure modules
 PURE_BANNED = {
     r"\bDate\(\)": "the time that the input carries",
@@ -105,6 +56,21 @@ MODULE_BANNED = {
 FUNCTION = re.compile(r"^(\s*)(?:@\w+(?:\([^)]*\))?\s+)*(?:[a-z]+(?:\([a-z]+\))?\s+)*(?:func\b|init[?(<])")
 
 
+@functools.cache
+def imports():
+    """Returns what each module may import."""
+    with tempfile.TemporaryDirectory() as scratch:
+        command = ["swift", "package", "--scratch-path", scratch, "dump-package"]
+        manifest = subprocess.run(command, cwd=pathlib.Path(__file__).parent.parent, stdout=subprocess.PIPE, check=True)
+    allowed = {}
+    for target in json.loads(manifest.stdout)["targets"]:
+        name = target["name"]
+        declared = {details[0] for dependency in target["dependencies"] for details in dependency.values()}
+        platform = set() if name in PURE | WITHOUT_PLATFORM else PLATFORM
+        allowed[name] = declared | platform | MORE_IMPORTS.get(name, set())
+    return allowed
+
+
 def strip(line):
     """Returns the line without its comment and the contents of its strings. Approximate, but enough for word rules."""
     line = re.sub(r'"(?:\\.|[^"\\])*"', '""', line)
@@ -115,7 +81,7 @@ def check(path, text):
     """Yields (line number, message) for each breach in one file."""
     parts = pathlib.PurePosixPath(path).parts
     lines = text.split("\n")
-    module = parts[1] if parts[0] == "Sources" else None
+    module = parts[1] if parts[0] == "Sources" else parts[2] if parts[1] == "Tools" else None
     if module is not None and not lines[0].startswith("//"):
         yield 1, "a file opens with its design in a few lines of comment"
     if len(lines) - 1 > FILE_LINES_MAX:
@@ -138,7 +104,7 @@ def check_words(module, number, line):
     if module is None:
         return
     imported = re.match(r"\s*(?:@\w+(?:\(\w+\))?\s+)?(?:\w+\s+)?import\s+(?:\w+\s+)?(\w+)", code)
-    if imported and imported[1] not in IMPORTS.get(module, set()):
+    if imported and imported[1] not in imports().get(module, set()):
         yield number, f"{module} may not import {imported[1]}"
     for pattern, instead in MODULE_BANNED.get(module, {}).items():
         if re.search(pattern, code):
@@ -179,7 +145,7 @@ def check_page(text, tests):
 
 # The first table of LOG_PAGE must quote every warning and error that the LOGGING modules log, or its beginning.
 LOG_PAGE = "docs/OPERATIONS.md"
-LOGGING = {"HoldfastServer", "Links", "holdfastd"}
+LOGGING = {"ClusterStatus", "HoldfastServer", "Transport", "holdfastd"}
 TEXT = r'"((?:\\.|[^"\\])*)"'
 LOG_CALL = re.compile(
     r"(?:logger\??\.error\(|\.(?:warning|critical)\(|\blog\(\s*\.(?:warning|error|critical),)"
@@ -242,7 +208,7 @@ def self_test():
             sys.exit(f"tidy: the rule «{wanted}» did not report its example; found {found}")
     if not list(check_page("```swift\nlet a = 1\n```", "let a = 2")):
         sys.exit("tidy: code of a page that no test has was not seen")
-    source = {"Sources/Links/A.swift": 'logger.warning(\n    """\n    a \\\n    b\n    """\n)'}
+    source = {"Sources/Transport/A.swift": 'logger.warning(\n    """\n    a \\\n    b\n    """\n)'}
     if len(list(check_log("| `a c` | x |\n", source))) != 2 or list(check_log("| `a b` | x |\n", source)):
         sys.exit(f"tidy: {LOG_PAGE} and the log texts of the sources were not compared")
     if len(list(check_test_names('"a" "b"', '@Test("a")'))) != 1:
@@ -279,8 +245,8 @@ def main():
             print(f"{page.relative_to(root).as_posix()}:{number}: {message}")
             breaches += 1
     modules = {p.name for p in (root / "Sources").iterdir() if any(p.glob("*.swift"))}
-    for module in sorted(modules - set(IMPORTS)):
-        print(f"Sources/{module}: not in the table of imports in scripts/tidy.py")
+    for module in sorted(modules - set(imports())):
+        print(f"Sources/{module}: not in Package.swift")
         breaches += 1
     print(f"tidy: {len(files)} files and {len(pages)} pages, {breaches} breaches")
     if not files or breaches:

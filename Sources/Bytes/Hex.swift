@@ -37,3 +37,11 @@ package enum Hex {
         }
     }
 }
+
+extension FixedWidthInteger where Self: UnsignedInteger {
+    /// All hexadecimal digits, with leading zeros.
+    package var hexadecimal: String {
+        let digits = String(self, radix: 16)
+        return String(repeating: "0", count: Self.bitWidth / 4 - digits.utf8.count) + digits
+    }
+}

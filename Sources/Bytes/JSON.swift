@@ -64,8 +64,7 @@ package enum JSON: Sendable, ExpressibleByDictionaryLiteral, ExpressibleByArrayL
                 quoted += "\\\(scalar)"
             } else if TerminalText.isTerminalControl(scalar) {
                 for unit in String(scalar).utf16 {
-                    let digits = String(unit, radix: 16)
-                    quoted += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+                    quoted += "\\u" + unit.hexadecimal
                 }
             } else {
                 quoted.unicodeScalars.append(scalar)

@@ -2,7 +2,6 @@
 // anything starts. Files, hosts and ports that the configuration names are checked when used.
 
 import Bytes
-import Commands
 import RaftCore
 import Sealing
 
@@ -371,7 +370,7 @@ extension ClusterConfiguration {
         var node = NodeConfiguration(
             name: try item.requiredWord("name"),
             id: NodeID(
-                UInt64(try item.requiredNumber("id", in: 1...RequestBounds.nodeIDMax))
+                UInt64(try item.requiredNumber("id", in: 1...ClusterLimits.nodeIDMax))
             ),
             host: try item.requiredHost("host"),
             listen: try item.host("listen"),

@@ -4,7 +4,7 @@
 // per group in the order of the groups, and returns `nil` if a part is malformed.
 
 package import HoldfastWire
-import SessionMachine
+import StateMachine
 
 package enum GroupReplies {
     /// Merges lists of policies: each policy at its highest revision, with the number of groups

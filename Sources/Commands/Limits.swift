@@ -2,7 +2,7 @@
 // limits, so that an invalid request is rejected here if possible, with an error that says what to
 // do.
 
-import SessionMachine
+import StateMachine
 
 /// Limits of a request.
 package struct RequestBounds: Sendable {
@@ -20,9 +20,6 @@ package struct RequestBounds: Sendable {
     package static let agentBytesMax = 1_024
     /// Maximum length of a connection's name, which CLIENT LIST returns for each connection.
     package static let clientNameBytesMax = 256
-    /// Maximum node id, also enforced in the configuration. Ids only increase and are never reused,
-    /// so a mistyped id near the maximum of the type would prevent adding nodes.
-    package static let nodeIDMax = 1_000_000_000
     /// Maximum length of a SCAN pattern. Matching a key takes O(pattern length * key length) steps.
     package static let patternBytesMax = 256
     /// Maximum COUNT of a SCAN call; larger values are clamped, because the call blocks the group.

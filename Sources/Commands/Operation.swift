@@ -17,7 +17,7 @@
 
 package import Bytes
 package import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 /// A valid request. The rare cases are indirect, to keep the enum small.
 package enum Operation: Sendable {

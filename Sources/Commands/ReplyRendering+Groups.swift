@@ -6,7 +6,7 @@
 // `map(n)` and `array(n)` write only a header: exactly n pairs or elements must follow.
 
 import HoldfastWire
-import SessionMachine
+import StateMachine
 
 extension ReplyWriter {
     /// Writes an array of maps, sorted by name. A missing limit is null. Times are in seconds.
@@ -58,7 +58,7 @@ extension ReplyWriter {
     }
 
     /// Writes whether the reader has missed events (1 or 0), its new position, and the events.
-    mutating func writeEvents(_ request: EventsAction, of machine: borrowing SessionMachine) {
+    mutating func writeEvents(_ request: EventsAction, of machine: borrowing StateMachine) {
         array(3)
         let last: EventID?
         switch request.position {

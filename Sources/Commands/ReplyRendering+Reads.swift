@@ -3,13 +3,13 @@
 // `map(n)` and `array(n)` write only a header: exactly n pairs or elements must follow.
 
 package import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 extension ReplyWriter {
     /// Writes the reply to a read of the current state.
     package mutating func writeReadResult(
         _ read: ReadAction,
-        from machine: borrowing SessionMachine,
+        from machine: borrowing StateMachine,
         now: MachineTime
     ) {
         switch read {

@@ -5,7 +5,7 @@
 // `map(n)` writes only a header: exactly n pairs must follow.
 
 package import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 extension ReplyWriter {
     /// Writes the reply to a session validation. `now` is the leader's clock.

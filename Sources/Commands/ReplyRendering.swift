@@ -8,7 +8,7 @@
 // client's protocol version, RESP2 or RESP3.
 
 package import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 extension ReplyWriter {
     /// Writes the reply to a write command that the state machine has applied.

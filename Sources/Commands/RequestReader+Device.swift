@@ -2,12 +2,13 @@
 // signature is checked here; the session's group checks whether the key and the challenge are valid
 // for the session.
 
+import Bytes
 import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 extension Challenge {
     /// The text that the device signs: 32 hexadecimal digits.
-    package var text: String { Self.digits(high) + Self.digits(low) }
+    package var text: String { high.hexadecimal + low.hexadecimal }
 
     package init?(_ text: String) {
         guard text.utf8.count == 32, text.allSatisfy(\.isHexDigit),
@@ -15,11 +16,6 @@ extension Challenge {
             let low = UInt64(text.suffix(16), radix: 16)
         else { return nil }
         self.init(high: high, low: low)
-    }
-
-    private static func digits(_ word: UInt64) -> String {
-        let digits = String(word, radix: 16)
-        return String(repeating: "0", count: 16 - digits.utf8.count) + digits
     }
 }
 

@@ -10,7 +10,7 @@
 
 import Bytes
 import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 extension EventID {
     /// Parses `index-ordinal`: a log index, and the number of the event within that entry.

@@ -8,7 +8,7 @@
 // applied twice.
 
 import HoldfastWire
-import SessionMachine
+import StateMachine
 
 extension RequestReader {
     /// `SESSION GET id [f ...]`

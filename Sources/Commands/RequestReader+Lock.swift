@@ -5,7 +5,7 @@
 // fencing number, which it passes to UNLOCK.
 
 import HoldfastWire
-import SessionMachine
+import StateMachine
 
 extension RequestReader {
     /// `SESSION LOCK id ms [REQ r [WAIT]]`

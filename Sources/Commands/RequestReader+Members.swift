@@ -5,6 +5,7 @@
 //     HOLDFAST MEMBERS PROMOTE group id
 //     HOLDFAST MEMBERS REMOVE group id
 
+import Bytes
 import HoldfastWire
 
 /// A membership command. The parser does not check that the group or the node exists.
@@ -56,7 +57,7 @@ extension RequestReader {
     /// Reads a node id. Ids start at 1.
     private func nodeID(_ frame: RequestFrame, _ index: Int) throws(RequestError) -> UInt64 {
         let id = try integer(frame, index)
-        guard (1...Int64(RequestBounds.nodeIDMax)).contains(id) else { throw .notInteger }
+        guard (1...Int64(ClusterLimits.nodeIDMax)).contains(id) else { throw .notInteger }
         return UInt64(id)
     }
 }

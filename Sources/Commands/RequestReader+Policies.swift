@@ -29,7 +29,7 @@
 // A client may not send SET or END with `SLOT`, because that could bypass the audit trail.
 
 import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 /// A `HOLDFAST POLICY` subcommand.
 package enum PolicyCommand: Sendable {

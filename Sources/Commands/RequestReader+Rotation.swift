@@ -3,7 +3,7 @@
 // encrypted with a key derived from the old secret: it cannot be recovered from the disk alone.
 
 import HoldfastWire
-import SessionMachine
+import StateMachine
 
 extension RequestReader {
     /// `SESSION ROTATE id [ID new] [GRACE s] [AAL n] [IP a AGENT ua]`

@@ -7,7 +7,7 @@
 
 import Bytes
 import HoldfastWire
-import SessionMachine
+import StateMachine
 
 extension RequestReader {
     /// `SESSION CREATE subject [ID id] [IDLE s] [TTL s] [POLICY name] [IP a] [AGENT ua] [DEVICE d]

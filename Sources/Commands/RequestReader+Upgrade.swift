@@ -9,7 +9,7 @@
 
 package import Bytes
 import HoldfastWire
-import SessionMachine
+import StateMachine
 
 extension RequestReader {
     func finalizeUpgrade(_ frame: RequestFrame) throws(RequestError) -> Operation {

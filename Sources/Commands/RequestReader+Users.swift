@@ -13,7 +13,7 @@
 
 import Bytes
 import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 /// A `HOLDFAST USERS` subcommand.
 package enum UsersRequest: Sendable {

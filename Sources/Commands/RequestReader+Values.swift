@@ -2,7 +2,7 @@
 // and error texts are those of Redis 7.0, except for the size limits in `RequestBounds`.
 
 import HoldfastWire
-import SessionMachine
+import StateMachine
 
 extension RequestReader {
     func get(_ frame: RequestFrame) throws(RequestError) -> Operation {

@@ -9,7 +9,7 @@
 
 package import Bytes
 package import HoldfastWire
-package import SessionMachine
+package import StateMachine
 
 /// Cryptographic functions for the parser, provided by the server.
 package protocol SessionSecrets: Sendable {

@@ -3,6 +3,7 @@
 
 import Glibc
 import LogStore
+import NodeBasics
 
 /// The end of a trail, from which a new file continues it.
 struct AuditPosition: Equatable {

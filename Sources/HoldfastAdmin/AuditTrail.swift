@@ -18,6 +18,7 @@ package import Bytes
 import Crypto
 import Glibc
 package import LogStore
+import NodeBasics
 
 /// Links each line to the previous one by its hash.
 struct AuditChain {

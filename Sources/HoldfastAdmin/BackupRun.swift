@@ -6,12 +6,14 @@
 // In: a cluster. Out: a complete and durable file, or none.
 
 import ClusterConfig
+package import ClusterStatus
 import Glibc
 import HoldfastWire
-package import Links
-package import LogStore
+import LogStore
+package import NodeBasics
 import RaftCore
-import SessionMachine
+import StateMachine
+import Transport
 
 /// The reason why the backup failed.
 package enum BackupError: Error {

@@ -3,11 +3,13 @@
 // checks are a superset of those at startup.
 
 import ClusterConfig
-package import LogStore
+import LogStore
+package import NodeBasics
+import NodeData
 import PeerWire
 import RaftCore
 package import Sealing
-import SessionMachine
+import StateMachine
 
 package struct DataCheck: Sendable {
     /// Data that is damaged or inconsistent.
@@ -65,7 +67,7 @@ package struct DataCheck: Sendable {
         do {
             report = try DirectoryCheck.run(path, keys: keys, progress: progress) {
                 (reader) throws(LogStoreError) in
-                _ = try SessionMachine.load(reader)
+                _ = try StateMachine.load(reader)
             }
         } catch {
             throw .reason(FatalReason(error))

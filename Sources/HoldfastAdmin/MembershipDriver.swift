@@ -16,8 +16,8 @@
 // `MembershipWatch` decides how long to continue.
 
 package import ClusterConfig
+package import ClusterStatus
 import HoldfastWire
-package import Links
 package import RaftCore
 import Sealing
 

@@ -14,11 +14,13 @@ package import ClusterConfig
 import Commands
 import Glibc
 import HoldfastWire
-package import LogStore
+import LogStore
+package import NodeBasics
+import NodeData
 import PeerWire
 import RaftCore
 import Sealing
-import SessionMachine
+import StateMachine
 
 package struct Restore {
     /// The sessions of the backup to end before the cluster starts.
@@ -143,8 +145,8 @@ package struct Restore {
     private func loadStateMachine(
         of group: GroupID,
         in backup: BackupReader
-    ) throws(LogStoreError) -> SessionMachine {
-        try SessionMachine.load(
+    ) throws(LogStoreError) -> StateMachine {
+        try StateMachine.load(
             from: { (consume) throws(LogStoreError) in try backup.sections(of: group, consume) },
             invalid: { backup.invalid(group, $0) }
         )
@@ -253,7 +255,7 @@ package struct Restore {
     /// result.
     private func endSessions(
         of group: GroupID,
-        _ machine: inout SessionMachine,
+        _ machine: inout StateMachine,
         _ summary: inout Summary
     ) {
         let note = RevocationNote(reason: Array("restore".utf8)[...])

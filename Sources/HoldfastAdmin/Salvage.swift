@@ -7,9 +7,11 @@
 
 import Bytes
 package import ClusterConfig
-package import LogStore
+import LogStore
+package import NodeBasics
+import NodeData
 import RaftCore
-import SessionMachine
+import StateMachine
 
 package struct Salvage {
     private let configuration: ClusterConfiguration
@@ -29,18 +31,18 @@ package struct Salvage {
     /// Writes the backup to `path`, which must not exist. Returns its size in bytes.
     package func run(to path: String) async throws(StartError) -> UInt64 {
         let keys = try configuration.atRest.loadKeys()
-        var machines: [GroupID: SessionMachine] = [:]
+        var machines: [GroupID: StateMachine] = [:]
         do {
             let contents = try DirectoryContents.read(
                 directory,
                 keys: keys,
                 progress: { progress("rows of the log", $0, $1) },
                 load: { (reader) throws(LogStoreError) in
-                    machines[reader.group] = try SessionMachine.load(reader)
+                    machines[reader.group] = try StateMachine.load(reader)
                 }
             )
             try check(contents)
-            var parts: [(mark: SnapshotMark, machine: SessionMachine)] = []
+            var parts: [(mark: SnapshotMark, machine: StateMachine)] = []
             for group in contents.groups {
                 progress("groups read", Int(group.group.rawValue), contents.groups.count)
                 // Yield, because the task that handles interrupts may need this thread.
@@ -106,7 +108,7 @@ package struct Salvage {
     /// Applies the entries after the snapshot, like a replica.
     private func apply(
         _ group: RecoveredGroup,
-        to machine: inout SessionMachine
+        to machine: inout StateMachine
     ) throws(DecodeError) -> SnapshotMark {
         // `DirectoryContents` returns only groups with a snapshot.
         var mark = group.snapshot!

@@ -1,7 +1,7 @@
 // Checks whether a node may be stopped now: each of its groups must keep a majority without it.
 
 import ClusterConfig
-package import Links
+package import ClusterStatus
 package import RaftCore
 
 package enum StopCheck {

@@ -2,8 +2,8 @@
 // it can be raised once every node supports the new one.
 
 import ClusterConfig
+package import ClusterStatus
 import HoldfastWire
-package import Links
 
 package struct UpgradeStatus: Sendable {
     package struct Node: Sendable {

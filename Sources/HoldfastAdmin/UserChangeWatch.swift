@@ -2,7 +2,7 @@
 // the change, but each node checks logins with its own copy of group 0, which may be behind.
 
 import ClusterConfig
-package import Links
+package import ClusterStatus
 
 package struct UserChangeWatch {
     /// How long a node that answers may take to apply the change. It usually takes a heartbeat.

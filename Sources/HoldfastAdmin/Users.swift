@@ -1,8 +1,8 @@
 // Reads and changes the users of a cluster through any of its nodes.
 
 import ClusterConfig
+package import ClusterStatus
 import HoldfastWire
-package import Links
 
 package struct Users: Sendable {
     private let cluster: KnownCluster

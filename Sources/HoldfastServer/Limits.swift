@@ -5,7 +5,7 @@
 // replies. A tick is the period of the Raft timer.
 
 import NIOCore
-import SessionMachine
+import StateMachine
 
 enum Limits {
     // MARK: Turns

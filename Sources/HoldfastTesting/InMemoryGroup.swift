@@ -6,13 +6,12 @@ import Bytes
 import Commands
 import HoldfastWire
 import NIOCore
-import Secrets
-import SessionMachine
+import StateMachine
 
 struct InMemoryGroup {
     var now: MachineTime
     var isReachable = true
-    private var machine: SessionMachine
+    private var machine: StateMachine
     private let reader = RequestReader(
         secrets: SystemSecrets(),
         bounds: RequestBounds(valueBytesMax: 1024 * 1024)
@@ -22,7 +21,7 @@ struct InMemoryGroup {
 
     init(now: MachineTime) {
         self.now = now
-        machine = SessionMachine(seed: HashSeed(low: 1, high: 2), level: .latest)
+        machine = StateMachine(seed: HashSeed(low: 1, high: 2), level: .latest)
     }
 
     /// Parses and executes one command, and returns its reply.

@@ -10,8 +10,7 @@ public import HoldfastClient
 import HoldfastWire
 import NIOConcurrencyHelpers
 import NIOCore
-import Secrets
-import SessionMachine
+import StateMachine
 
 /// An in-memory session store for tests.
 ///

@@ -7,6 +7,7 @@
 // - io: a call to the disk failed with an unknown result. The store cannot be used any more.
 
 package import Bytes
+import NodeBasics
 package import RaftCore
 package import Sealing
 

@@ -188,10 +188,7 @@ extension Admission.Refusal {
 
 extension Incarnation {
     /// Sixteen hexadecimal digits.
-    package var hexadecimal: String {
-        let digits = String(rawValue, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    package var hexadecimal: String { rawValue.hexadecimal }
 }
 
 // MARK: Encoding

@@ -16,7 +16,7 @@
 // second replica before the third reports, those two outvote the correct one.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// The digests of this replica's state machine after the latest checkpoints.
 struct Checkpoints: Sendable {

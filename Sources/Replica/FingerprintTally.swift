@@ -7,7 +7,7 @@
 // list is an `Attestation.Vote`, which has nothing to do with elections.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// The digests that the replicas of a group have reported to their leader.
 struct FingerprintTally: Sendable {

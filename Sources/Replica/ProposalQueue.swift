@@ -14,7 +14,7 @@
 
 import Bytes
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// The requests that wait for one entry.
 struct Waiters: Sendable {

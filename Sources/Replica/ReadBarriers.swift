@@ -3,7 +3,7 @@
 // and the state machine has applied all entries that were committed when they arrived.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// The waiting reads of a leader.
 struct ReadBarriers: Sendable {

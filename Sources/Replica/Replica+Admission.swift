@@ -4,7 +4,7 @@
 
 import Bytes
 import RaftCore
-import SessionMachine
+import StateMachine
 
 extension Replica {
     /// Admits, redirects or parks a request.

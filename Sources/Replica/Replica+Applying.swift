@@ -11,7 +11,7 @@
 
 import Bytes
 import RaftCore
-import SessionMachine
+import StateMachine
 
 extension Replica {
     /// Applies committed entries until none is left or this turn's budget is spent.
@@ -89,7 +89,7 @@ extension Replica {
         _ effects: inout ReplicaEffects
     ) {
         // Prefetch the keys and sessions that the commands use, so that CPU cache misses overlap.
-        if commands.count >= SessionMachine.prefetchCountMin { machine.prefetch(for: commands) }
+        if commands.count >= StateMachine.prefetchCountMin { machine.prefetch(for: commands) }
         for commandIndex in commands.indices {
             let command = commands[commandIndex]
             let outcome = machine.apply(command)

@@ -5,7 +5,7 @@
 // an attestation. A replica that applies the attestation stops if a majority has another digest.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 
 extension Replica {
     /// Records the state's digest at a checkpoint, or stops the replica if memory is corrupted.

@@ -11,7 +11,7 @@
 
 package import Bytes
 package import RaftCore
-import SessionMachine
+import StateMachine
 
 extension Replica {
     /// Stores the highest level that a peer supports, from its handshake; `nil` after its last link

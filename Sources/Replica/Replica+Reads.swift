@@ -3,13 +3,13 @@
 
 import Bytes
 import RaftCore
-package import SessionMachine
+package import StateMachine
 
 extension Replica {
     /// Lets `body` read the state machine in place. It is `mutating` only for exclusive access:
     /// without that, the compiler retains each table of the machine for every read.
     @inline(never)
-    package mutating func withMachine(_ body: (borrowing SessionMachine) -> Void) { body(machine) }
+    package mutating func withMachine(_ body: (borrowing StateMachine) -> Void) { body(machine) }
 
     /// Serves all reads that are ready. `now` is the time of day.
     mutating func serveReads(at now: MachineTime, _ effects: inout ReplicaEffects) {
@@ -26,7 +26,7 @@ extension Replica {
     }
 
     private mutating func prefetchSessions(of reads: [WaitingRequest]) {
-        guard reads.count >= SessionMachine.prefetchCountMin else { return }
+        guard reads.count >= StateMachine.prefetchCountMin else { return }
         let handles = reads.compactMap { waiting in
             if case .validate(let proof) = waiting.request { proof.handle } else { nil }
         }
@@ -65,7 +65,7 @@ extension Replica {
     }
 }
 
-extension SessionMachine {
+extension StateMachine {
     func validate(
         _ proof: SessionProof,
         now: MachineTime,

@@ -3,7 +3,7 @@
 // core decides when to use them.
 
 package import RaftCore
-package import SessionMachine
+package import StateMachine
 
 extension Replica {
     /// Asks the driver to write a snapshot if one is due. A leader may postpone the snapshot if it
@@ -67,7 +67,7 @@ extension Replica {
 
     /// Records that the snapshot at `mark` is complete and durable, with the state `machine`. It is
     /// ignored if this replica has committed later entries meanwhile.
-    package mutating func snapshotReceived(_ mark: SnapshotMark, _ machine: SessionMachine) {
+    package mutating func snapshotReceived(_ mark: SnapshotMark, _ machine: StateMachine) {
         raft.step(.snapshotReceived(mark), into: &raftEffects)
         if raftEffects.restore == mark {
             receivedSnapshot = SnapshotCapture(mark: mark, machine: machine)

@@ -27,13 +27,13 @@
 
 package import Bytes
 package import RaftCore
-package import SessionMachine
+package import StateMachine
 
 /// A group's replica on this node.
 package struct Replica: Sendable {
     package let group: GroupID
     package internal(set) var raft: RaftNode
-    package internal(set) var machine: SessionMachine
+    package internal(set) var machine: StateMachine
     /// The last entry that the state machine contains, applied or from a snapshot.
     package internal(set) var applied: LogIndex
     /// The last committed entry. Ahead of `applied` if a turn used up its `applyBudget`.
@@ -92,7 +92,7 @@ package struct Replica: Sendable {
     package init(
         group: GroupID,
         raft: RaftNode,
-        machine: SessionMachine,
+        machine: StateMachine,
         tuning: Tuning,
         highestLevel: ClusterLevel = .latest
     ) {

@@ -5,7 +5,7 @@
 
 package import Bytes
 package import RaftCore
-package import SessionMachine
+package import StateMachine
 
 /// The reason why the node must stop at once: if it continued, replicas could diverge.
 package enum StopReason: Hashable, Sendable {
@@ -52,9 +52,9 @@ extension StopReason: CustomStringConvertible {
 /// state machine (copy-on-write), so release it promptly.
 package struct SnapshotCapture: Sendable {
     package var mark: SnapshotMark
-    package var machine: SessionMachine
+    package var machine: StateMachine
 
-    package init(mark: SnapshotMark, machine: SessionMachine) {
+    package init(mark: SnapshotMark, machine: StateMachine) {
         self.mark = mark
         self.machine = machine
     }

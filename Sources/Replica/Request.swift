@@ -3,7 +3,7 @@
 
 package import Bytes
 package import RaftCore
-package import SessionMachine
+package import StateMachine
 
 /// Identifies a request in its answer. Unique among the unanswered requests of one replica.
 package struct RequestToken: RawRepresentable, Hashable, Sendable {

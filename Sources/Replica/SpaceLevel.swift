@@ -1,6 +1,6 @@
 // Decides which commands to refuse when disk space is low. The driver measures the free space.
 
-import SessionMachine
+import StateMachine
 
 /// The free space on a node's disk. Only a leader refuses commands because of it: a follower
 /// accepts all entries. A node whose space is `exhausted` also does not campaign.

@@ -10,7 +10,7 @@
 // The code is pure: clock readings are inputs.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// Collects the times that peers report until a majority agrees. Used by `SteadyClock`.
 struct StartingClock {

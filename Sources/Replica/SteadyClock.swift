@@ -17,7 +17,7 @@
 // The code is pure: clock readings are inputs.
 
 package import RaftCore
-package import SessionMachine
+package import StateMachine
 
 /// A time of day that, once steady, neither goes back nor follows jumps of the host's clock.
 package struct SteadyClock {

@@ -2,6 +2,8 @@
 // the right id: it is reported as a missing key. An id reveals nothing about the key, and may
 // appear in files, logs and replies.
 
+import Bytes
+
 /// The id of a master key: 64 bits of its hash. As text, 16 lower-case hexadecimal digits.
 package struct KeyID: Hashable, Sendable {
     package let rawValue: UInt64
@@ -20,8 +22,5 @@ extension KeyID: LosslessStringConvertible {
         guard description == text else { return nil }
     }
 
-    package var description: String {
-        let digits = String(rawValue, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    package var description: String { rawValue.hexadecimal }
 }

@@ -2,9 +2,9 @@
 // cluster. This only gives the clear error. `KnownCluster.identify` and the client library keep
 // each request away from other clusters.
 
+import ClusterStatus
 import Glibc
-import Links
-import LogStore
+import NodeBasics
 
 extension KnownCluster {
     /// Returns the status of the nodes. Ends the process if none accepts this command and any

@@ -7,6 +7,7 @@ import Glibc
 import HoldfastAdmin
 import HoldfastClient
 import LogStore
+import NodeBasics
 import Sealing
 
 struct AuditCommand: AsyncParsableCommand {

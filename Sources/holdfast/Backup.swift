@@ -3,10 +3,10 @@
 
 import ArgumentParser
 import ClusterConfig
+import ClusterStatus
 import Glibc
 import HoldfastAdmin
-import Links
-import LogStore
+import NodeBasics
 import Sealing
 import UnixSignals
 

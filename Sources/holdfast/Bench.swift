@@ -1,9 +1,9 @@
 // Implements `holdfast bench`: measures a cluster's throughput and latency.
 
 import ArgumentParser
+import ClusterStatus
 import HoldfastAdmin
-import Links
-import LogStore
+import NodeBasics
 
 struct Bench: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

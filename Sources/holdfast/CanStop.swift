@@ -2,9 +2,9 @@
 
 import ArgumentParser
 import ClusterConfig
+import ClusterStatus
 import HoldfastAdmin
-import Links
-import LogStore
+import NodeBasics
 import RaftCore
 
 struct CanStop: AsyncParsableCommand {

@@ -2,8 +2,8 @@
 
 import ArgumentParser
 import ClusterConfig
-import Links
-import LogStore
+import NodeBasics
+import Transport
 
 struct Certs: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,11 +3,12 @@
 
 public import ArgumentParser
 import ClusterConfig
+import ClusterStatus
 import Glibc
 import HoldfastAdmin
 public import HoldfastClient
-import Links
-import LogStore
+import NodeBasics
+import Transport
 
 /// The configuration file.
 struct ConfigurationOptions: ParsableArguments {

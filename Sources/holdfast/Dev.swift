@@ -3,10 +3,9 @@
 import ArgumentParser
 import Bytes
 import ClusterConfig
+import ClusterStatus
 import Glibc
 import HoldfastAdmin
-import Links
-import LogStore
 import Sealing
 import Synchronization
 import UnixSignals

@@ -3,8 +3,8 @@
 
 import ArgumentParser
 import ClusterConfig
+import ClusterStatus
 import HoldfastAdmin
-import Links
 
 @main
 struct Holdfast: AsyncParsableCommand {

@@ -5,7 +5,7 @@ import Bytes
 import ClusterConfig
 import Glibc
 import HoldfastAdmin
-import LogStore
+import NodeBasics
 import Sealing
 
 struct Init: ParsableCommand {

@@ -8,7 +8,7 @@
 
 import ArgumentParser
 import HoldfastAdmin
-import LogStore
+import NodeBasics
 import Sealing
 
 struct Keys: ParsableCommand {

@@ -2,10 +2,10 @@
 
 import ArgumentParser
 import ClusterConfig
+import ClusterStatus
 import Glibc
 import HoldfastAdmin
-import Links
-import LogStore
+import NodeBasics
 import RaftCore
 
 struct Members: AsyncParsableCommand {

@@ -3,8 +3,8 @@
 
 import ArgumentParser
 import ClusterConfig
+import ClusterStatus
 import HoldfastAdmin
-import Links
 import RaftCore
 
 struct MembersList: AsyncParsableCommand {

@@ -5,7 +5,7 @@
 import Bytes
 import Glibc
 import HoldfastAdmin
-import LogStore
+import NodeBasics
 
 /// Prints lines to standard output. If that fails, ends the process with exit code 74. A reader
 /// that closes the pipe, such as `head`, is not an error, unless the lines cannot be printed again:

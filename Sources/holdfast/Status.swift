@@ -2,8 +2,8 @@
 
 import ArgumentParser
 import Bytes
+import ClusterStatus
 import HoldfastAdmin
-import Links
 
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,9 +1,9 @@
 // Implements `holdfast top`: the current load of the nodes, on a terminal.
 
 import ArgumentParser
+import ClusterStatus
 import Glibc
 import HoldfastAdmin
-import Links
 
 struct Top: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,9 +3,9 @@
 // The cluster level is the version of the features in use.
 
 import ArgumentParser
+import ClusterStatus
 import HoldfastAdmin
-import Links
-import LogStore
+import NodeBasics
 
 struct Upgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -2,12 +2,11 @@
 // node, which gets only a verifier.
 
 import ArgumentParser
+import ClusterStatus
 import Commands
 import HoldfastAdmin
-import Links
-import LogStore
-import Secrets
-package import SessionMachine
+import NodeBasics
+package import StateMachine
 
 struct UsersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,7 +3,7 @@
 import ArgumentParser
 import ClusterConfig
 import HoldfastAdmin
-import LogStore
+import NodeBasics
 import Sealing
 
 struct Verify: ParsableCommand {

@@ -4,8 +4,8 @@
 import ArgumentParser
 import ClusterConfig
 import HoldfastServer
-import LogStore
 import Logging
+import NodeBasics
 import ServiceLifecycle
 import UnixSignals
 

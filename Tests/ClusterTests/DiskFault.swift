@@ -1,5 +1,5 @@
 // A fault of a node's disk. The library DiskFaults, with which the node is started, causes it: see
-// Tests/DiskFaults/include/disk_faults.h.
+// Tests/Tools/DiskFaults/include/disk_faults.h.
 
 import Foundation
 

@@ -4,10 +4,10 @@
 // each phase are tried, with one kind of fault for each in turn; HOLDFAST_TORTURE=1 tries every
 // call.
 
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("A node whose disk fails", .serialized)

@@ -2,11 +2,11 @@
 // acknowledged is lost, operators only have to free space, and until then sessions are validated
 // and revoked as long as possible.
 
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastClient
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("A disk that fills up", .serialized)

@@ -1,5 +1,5 @@
 // A disk of limited size under a node's directory, which the test makes smaller and larger while
-// the node runs: see DISK_FAULT_ROOM in Tests/DiskFaults/include/disk_faults.h.
+// the node runs: see DISK_FAULT_ROOM in Tests/Tools/DiskFaults/include/disk_faults.h.
 
 import Foundation
 

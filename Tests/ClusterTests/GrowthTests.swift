@@ -2,11 +2,11 @@
 // operator would.
 
 import ClusterConfig
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastClient
 import HoldfastServer
-import Links
 import RaftCore
 import Testing
 

@@ -2,12 +2,13 @@
 // while an operator follows the pages in docs/operations. No program is restarted.
 
 import ClusterConfig
+import ClusterStatus
 import Foundation
 import HoldfastClient
-import Links
 import Logging
 import Sealing
 import Testing
+import Transport
 
 @Suite("Long-running programs")
 struct LongRunningTests {

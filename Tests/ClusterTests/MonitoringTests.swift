@@ -1,7 +1,7 @@
 // Checks that the alert rules and the Grafana dashboard in docs/monitoring use existing metrics.
 
+import ClusterStatus
 import Foundation
-import Links
 import Testing
 
 @Suite("Alert rules and dashboards", .serialized)

@@ -2,10 +2,10 @@
 // configuration.
 
 import ClusterConfig
+import ClusterStatus
 import HoldfastAdmin
 import HoldfastServer
 import HoldfastWire
-import Links
 import Testing
 
 @Suite("A cluster that has moved", .serialized)

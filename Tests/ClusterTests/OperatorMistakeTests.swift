@@ -2,8 +2,8 @@
 // group only. Each is refused at once with its reason, or recorded.
 
 import ClusterConfig
+import ClusterStatus
 import Foundation
-import Links
 import Testing
 
 @Suite("An operator's mistakes", .serialized)

@@ -2,11 +2,12 @@
 // Tests/ClusterTests/Released was written by the commit after which the file is named.
 
 import ClusterConfig
+import ClusterStatus
 import Foundation
 import HoldfastClient
 import HoldfastWire
-import Links
 import Testing
+import Transport
 
 @Suite("Data of released commits")
 struct ReleasedDataTests {

@@ -2,10 +2,10 @@
 // or a snapshot from the others. It starts again, continues, and has everything in the end. By
 // default only a few calls are tried; HOLDFAST_TORTURE=1 tries each.
 
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("A node whose power is cut while it is repaired", .serialized)

@@ -3,10 +3,10 @@
 // lost. If a majority has lost its log, the cluster serves nothing rather than incomplete data; if
 // each node has lost another group, it serves all groups.
 
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("A log that is repaired from the others", .serialized)

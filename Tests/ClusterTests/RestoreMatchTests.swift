@@ -1,10 +1,10 @@
 // Nodes that were restored differently must decide nothing together, and each has to report that.
 
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastClient
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("Nodes that were restored differently", .serialized)

@@ -2,8 +2,8 @@
 // systemd, and as a user of its own.
 
 import ClusterConfig
+import ClusterStatus
 import Foundation
-import Links
 import TestKit
 import Testing
 

@@ -1,10 +1,10 @@
 // Snapshots in real processes: logs are cut, nodes start from the rest, and nodes that were offline
 // for too long receive snapshots.
 
+import ClusterStatus
 import Foundation
 import HoldfastClient
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("Nodes whose logs are cut", .serialized)

@@ -1,9 +1,9 @@
 // A node whose standard error is not read: `holdfastd 2>&1 | less`, or a log collector that hangs.
 
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("A node whose log is not read", .serialized)

@@ -1,16 +1,17 @@
 // A cluster of real processes on loopback, with its own ports and its own directory.
 
 import ClusterConfig
+import ClusterStatus
 import Foundation
 import Glibc
 import HoldfastAdmin
 import HoldfastClient
 import HoldfastServer
-import Links
 import Logging
 import Sealing
 import Synchronization
 import Testing
+import Transport
 
 final class TestCluster {
     let directory: String

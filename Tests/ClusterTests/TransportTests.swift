@@ -2,11 +2,11 @@
 // certificates are refused, and other connections continue.
 
 import ClusterConfig
+import ClusterStatus
 import Crypto
 import Foundation
 import HoldfastAdmin
 import HoldfastClient
-import Links
 import Logging
 import SwiftASN1
 import Testing

@@ -1,10 +1,10 @@
 // A sector of a node's disk becomes unreadable. Startup treats that as damage: with other nodes,
 // the data is fetched again; a single node names the file and keeps everything.
 
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("A disk with unreadable sectors", .serialized)

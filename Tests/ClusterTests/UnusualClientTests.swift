@@ -2,10 +2,10 @@
 // closed early, connections that are never closed, transactions.
 
 import ClusterConfig
+import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
-import Links
 import Testing
 
 @Suite("Unusual clients of a node", .serialized)

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("A node that starts with a wrong clock", .serialized)
 struct WrongClockTests {
-    /// Sets the clock two hours ahead, by Tests/DiskFaults/clock_faults.c.
+    /// Sets the clock two hours ahead, by Tests/Tools/DiskFaults/clock_faults.c.
     private static let ahead = [
         "LD_PRELOAD": NodeProcess.executable("libDiskFaults.so"), "CLOCK_FAULT_SECONDS": "7200",
     ]

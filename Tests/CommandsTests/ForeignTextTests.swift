@@ -2,7 +2,7 @@
 // keys. Also tests truncating text.
 
 import HoldfastWire
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import Commands

@@ -3,7 +3,7 @@
 
 import Commands
 import HoldfastWire
-import SessionMachine
+import StateMachine
 import Testing
 
 @Suite("Policies, events and device keys")

@@ -3,7 +3,7 @@
 import Bytes
 import Commands
 import HoldfastWire
-import SessionMachine
+import StateMachine
 import Testing
 
 /// Ids are a counter and digests the first bytes, so that the tests need no cryptography.

@@ -1,7 +1,7 @@
 // Tests parsing `HOLDFAST USERS`, and the commands that each role may send.
 
 import Commands
-import SessionMachine
+import StateMachine
 import Testing
 
 @Suite("Requests about users")

@@ -4,8 +4,8 @@ import ClusterConfig
 import RaftCore
 import Testing
 
+@testable import ClusterStatus
 @testable import HoldfastAdmin
-@testable import Links
 
 @Suite("The status of a cluster")
 struct ClusterStatusTests {

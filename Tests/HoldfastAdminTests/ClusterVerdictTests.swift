@@ -1,7 +1,7 @@
 // Tests the verdict on a cluster and its count of sessions, from the INFO replies of its nodes.
 
 import ClusterConfig
-import Links
+import ClusterStatus
 import RaftCore
 import Testing
 

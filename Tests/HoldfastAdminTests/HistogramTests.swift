@@ -1,6 +1,6 @@
 // Tests recording durations in buckets, and the percentiles.
 
-import Links
+import ClusterStatus
 import Testing
 
 @Suite("A histogram")

@@ -3,8 +3,8 @@ import Foundation
 import RaftCore
 import Testing
 
+@testable import ClusterStatus
 @testable import HoldfastAdmin
-@testable import Links
 
 private func behind(
     _ match: UInt64,

@@ -1,6 +1,5 @@
 import ClusterConfig
 import Foundation
-import LogStore
 import Sealing
 import TestKit
 import Testing

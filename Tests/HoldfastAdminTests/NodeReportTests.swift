@@ -2,7 +2,7 @@
 
 import Bytes
 import ClusterConfig
-import Links
+import ClusterStatus
 import RaftCore
 import Testing
 

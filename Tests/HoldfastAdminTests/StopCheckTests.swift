@@ -5,7 +5,7 @@ import HoldfastAdmin
 import RaftCore
 import Testing
 
-@testable import Links
+@testable import ClusterStatus
 
 @Suite("Whether a node can be stopped")
 struct StopCheckTests {

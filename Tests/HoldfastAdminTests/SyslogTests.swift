@@ -3,10 +3,10 @@
 import Bytes
 import Foundation
 import HoldfastAdmin
-import Links
 import NIOCore
 import TestKit
 import Testing
+import Transport
 
 @Suite("Syslog", .serialized)
 struct SyslogTests {

@@ -5,7 +5,7 @@ import Commands
 import HoldfastWire
 import NIOCore
 import NIOEmbedded
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import HoldfastServer

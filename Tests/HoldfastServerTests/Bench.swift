@@ -5,8 +5,6 @@ import ClusterConfig
 import Commands
 import Foundation
 import HoldfastWire
-import Links
-import LogStore
 import Logging
 import NIOCore
 import NIOEmbedded

@@ -2,7 +2,7 @@
 // other nodes have confirmed that they know it with no other disk.
 
 import Foundation
-import LogStore
+import NodeData
 import PeerWire
 import RaftCore
 import Replica

@@ -6,7 +6,7 @@ import HoldfastWire
 import NIOCore
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import HoldfastServer

@@ -6,7 +6,7 @@ import HoldfastWire
 import NIOCore
 import NIOEmbedded
 import RaftCore
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import HoldfastServer

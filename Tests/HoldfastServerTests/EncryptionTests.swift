@@ -8,7 +8,7 @@ import TestKit
 import Testing
 
 @testable import ClusterConfig
-@testable import Links
+@testable import Transport
 
 @Suite("The encryption of connections")
 struct EncryptionTests {

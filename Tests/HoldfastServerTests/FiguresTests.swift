@@ -3,11 +3,12 @@
 import HoldfastWire
 import NIOCore
 import NIOEmbedded
-import SessionMachine
+import StateMachine
 import Testing
 
+@testable import ClusterStatus
 @testable import HoldfastServer
-@testable import Links
+@testable import Transport
 
 @Suite("A node's figures")
 struct FiguresTests {

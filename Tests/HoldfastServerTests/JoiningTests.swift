@@ -2,7 +2,8 @@
 
 import ClusterConfig
 import Foundation
-import LogStore
+import NodeBasics
+import NodeData
 import RaftCore
 import Replica
 import Sealing

@@ -3,12 +3,11 @@
 
 import Commands
 import HoldfastWire
-import Links
-import LogStore
 import NIOCore
+import NodeBasics
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import HoldfastServer

@@ -1,7 +1,7 @@
 // Which node of the configuration a process runs if its command line names none.
 
 import ClusterConfig
-import LogStore
+import NodeBasics
 import Testing
 
 @testable import HoldfastServer

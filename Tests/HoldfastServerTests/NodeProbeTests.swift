@@ -6,8 +6,9 @@ import NIOPosix
 import RaftCore
 import Testing
 
+@testable import ClusterStatus
 @testable import HoldfastServer
-@testable import Links
+@testable import Transport
 
 @Suite("A question to a node")
 struct NodeProbeTests {

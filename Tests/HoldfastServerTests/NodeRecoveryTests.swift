@@ -5,10 +5,12 @@ import ClusterConfig
 import Foundation
 import LogStore
 import Logging
+import NodeBasics
+import NodeData
 import RaftCore
 import Replica
 import Sealing
-import SessionMachine
+import StateMachine
 import TestKit
 import Testing
 

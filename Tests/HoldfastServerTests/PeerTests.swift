@@ -2,15 +2,16 @@
 
 import ClusterConfig
 import Foundation
-import LogStore
 import NIOCore
 import NIOEmbedded
 import NIOPosix
+import NodeBasics
+import NodeData
 import PeerWire
 import RaftCore
 import Replica
 import Sealing
-import SessionMachine
+import StateMachine
 import TestKit
 import Testing
 

@@ -2,16 +2,16 @@
 
 import ClusterConfig
 import Glibc
-import LogStore
 import NIOCore
 import NIOPosix
+import NodeBasics
 import RaftCore
 import Synchronization
 import TestKit
 import Testing
 
 @testable import HoldfastServer
-@testable import Links
+@testable import Transport
 
 @Suite("The ports of a node")
 struct PortsTests {

@@ -1,7 +1,7 @@
 // Refused attempts: each is counted, but clients cannot decide how many events they cause.
 
 import Logging
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import HoldfastServer

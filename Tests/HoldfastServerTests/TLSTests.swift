@@ -13,7 +13,7 @@ import X509
 
 @testable import ClusterConfig
 @testable import HoldfastTLS
-@testable import Links
+@testable import Transport
 
 /// A client at 127.0.0.1 and a server, which exchange bytes when `exchange` is called.
 private struct Link {

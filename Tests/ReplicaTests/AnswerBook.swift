@@ -3,7 +3,7 @@
 
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 
 /// A request's answer, and the state of the node that sent it.
 struct Given {
@@ -12,7 +12,7 @@ struct Given {
     /// The last entry that the answering node had applied.
     var applied: LogIndex
     /// A copy of the state machine that was or can be read.
-    var machine: SessionMachine?
+    var machine: StateMachine?
 }
 
 /// An answer without its associated values, for comparisons.

@@ -2,7 +2,7 @@
 // keep their order.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import Replica

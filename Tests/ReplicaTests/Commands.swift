@@ -1,8 +1,8 @@
-// Creates commands, keys and ids for the tests, in the same way as in SessionMachineTests.
+// Creates commands, keys and ids for the tests, in the same way as in StateMachineTests.
 
 import Bytes
 import Replica
-import SessionMachine
+import StateMachine
 
 extension MachineTime {
     /// The initial time of the test's clock.
@@ -69,7 +69,7 @@ extension SessionStatus {
     }
 }
 
-extension SessionMachine {
+extension StateMachine {
     /// The status of session `number` in this state machine.
     func status(_ number: Int) -> StatusWord {
         validate(handle(number), secret(number), now: time, purpose: .peek).status.word

@@ -3,7 +3,7 @@
 
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import Testing
 
 @Suite

@@ -2,7 +2,7 @@
 // no others.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import Replica

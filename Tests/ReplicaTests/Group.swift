@@ -8,7 +8,7 @@
 
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import TestKit
 
 /// One node with its disk.
@@ -120,7 +120,7 @@ struct Group {
         var configuration = RaftConfiguration(id: id, seed: seed &* 31 &+ id.rawValue)
         configure(&configuration)
         let disk = MemoryDisk(membership: membership)
-        let machine = SessionMachine(seed: HashSeed(low: 0x0706_0504, high: 0x0f0e_0d0c))
+        let machine = StateMachine(seed: HashSeed(low: 0x0706_0504, high: 0x0f0e_0d0c))
         // Each clock has its own start.
         let start = Instant(id.rawValue * 1_000_000_000)
         let raft = disk.restart(configuration, at: start)

@@ -3,7 +3,7 @@
 
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import TestKit
 
 /// The driver's tasks besides writing batches.
@@ -99,7 +99,7 @@ extension Group {
         members[index].snapshot = bytes
     }
 
-    func decoded(_ bytes: [UInt8]) -> SessionMachine? {
+    func decoded(_ bytes: [UInt8]) -> StateMachine? {
         var decoder = SnapshotDecoder()
         guard (try? decoder.append(bytes[...])) != nil else { return nil }
         return try? decoder.finish()

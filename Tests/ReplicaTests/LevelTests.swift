@@ -3,7 +3,7 @@
 import Bytes
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import Testing
 
 @Suite("Cluster level")

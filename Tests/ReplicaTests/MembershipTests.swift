@@ -2,7 +2,7 @@
 // yet or any more.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import Replica

@@ -1,7 +1,7 @@
 // Tests that each check of the test group and of the storm's clients can fail.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import Replica
@@ -172,8 +172,8 @@ struct PlantedHarnessTests {
 
 @Suite
 struct PlantedClientTests {
-    private static func machine(_ commands: Command...) -> SessionMachine {
-        var machine = SessionMachine(seed: HashSeed(low: 1, high: 2))
+    private static func machine(_ commands: Command...) -> StateMachine {
+        var machine = StateMachine(seed: HashSeed(low: 1, high: 2))
         machine.beginEntry(at: .testStart, commandCount: commands.count, index: 1)
         for command in commands { _ = machine.apply(command) }
         return machine
@@ -183,7 +183,7 @@ struct PlantedClientTests {
 
     private static func failure(
         _ session: StormClient.Session,
-        _ machine: SessionMachine
+        _ machine: StateMachine
     ) -> String? {
         var client = StormClient()
         client.sessions[1] = session

@@ -1,7 +1,7 @@
 // Tests reads and validations: barriers, and entries that must be logged before an answer.
 
 import Replica
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import RaftCore

@@ -2,7 +2,7 @@
 // would contain no members.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import TestKit
 import Testing
 

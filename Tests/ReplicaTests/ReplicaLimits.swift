@@ -1,4 +1,4 @@
-// The limits under test, under another name: RaftCore and SessionMachine have `Limits`, too.
+// The limits under test, under another name: RaftCore and StateMachine have `Limits`, too.
 
 import Replica
 

@@ -2,7 +2,7 @@
 // end.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import TestKit
 import Testing
 

@@ -2,7 +2,7 @@
 // the requests that wait while the state is replaced.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import TestKit
 import Testing
 
@@ -334,7 +334,7 @@ struct SnapshotTests {
         let digest = group[follower].machine.digest
         let position = group[follower].raft.log[LogIndex(3)].position
         let mark = SnapshotMark(position: position, membership: group[follower].raft.membership)
-        var foreign = SessionMachine(seed: HashSeed(low: 1, high: 2))
+        var foreign = StateMachine(seed: HashSeed(low: 1, high: 2))
         _ = foreign.apply(store("foreign"))
         group.turn(follower) { replica, _ in replica.snapshotReceived(mark, foreign) }
         #expect(group[follower].receivedSnapshot == nil)

@@ -1,7 +1,7 @@
 // Tests which time a node uses after its start, given its own and its peers' clocks.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import Replica

@@ -1,7 +1,7 @@
 // Tests the clock that ends sessions, while the host's clock is changed.
 
 import RaftCore
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import Replica

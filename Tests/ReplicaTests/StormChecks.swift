@@ -3,7 +3,7 @@
 
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 
 extension StormClient {
     /// Checks all answers since the last call.
@@ -115,7 +115,7 @@ extension StormClient {
     }
 
     /// Checks all known results against the state of an idle group.
-    mutating func checkEnd(_ machine: SessionMachine) {
+    mutating func checkEnd(_ machine: StateMachine) {
         for (number, session) in sessions {
             // An idle leader logs the time, so expired sessions are recognized without any request.
             let isOver = session.end.map { $0 <= machine.time }

@@ -4,7 +4,7 @@
 
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import TestKit
 import Testing
 

@@ -2,7 +2,7 @@
 
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import Testing
 
 @Suite

@@ -1,6 +1,6 @@
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 import Testing
 
 @testable import Simulation

@@ -1,4 +1,4 @@
-"""Makes the clocks of a node wrong, with the library of Tests/DiskFaults."""
+"""Makes the clocks of a node wrong, with the library of Tests/Tools/DiskFaults."""
 import contextlib
 import time
 

@@ -1,4 +1,4 @@
-"""Makes disks fail, stall, lose power or fill up, with the library of Tests/DiskFaults, and damages files."""
+"""Makes disks fail, stall, lose power or fill up, with the library of Tests/Tools/DiskFaults, and damages files."""
 import contextlib
 import shutil
 import time

@@ -1,6 +1,6 @@
 """Clients that use the Swift library HoldfastClient, as applications do.
 
-They share one process of Sources/chaos-client, and the library retries their calls.
+They share one process of Tests/Tools/chaos-client, and the library retries their calls.
 """
 import collections
 import json

@@ -61,7 +61,7 @@ class Processes(Part):
         self.cluster.note(f"pause: {node.name}, {seconds:.1f} s", was_stopped)
 
     def restart(self, node, **environment):
-        """Restarts a node with the library of Tests/DiskFaults and these variables. Waits until the first group is back
+        """Restarts a node with the library of Tests/Tools/DiskFaults and these variables. Waits until the first group is back
         at its preferred leader, the first member."""
         cluster = self.cluster
         node.process.terminate()

@@ -1,4 +1,4 @@
-"""Clients that use a cluster and write down what they saw, one JSON object a line, as Sources/check-history reads it.
+"""Clients that use a cluster and write down what they saw, one JSON object a line, as Tests/Tools/check-history reads it.
 
 An object is a key, a list, a lock, or a subject with its sessions. It is used by several clients at once, until it has
 had enough calls or too many unknown outcomes for its history to be checked; then a new one takes over. At the end each

@@ -10,9 +10,10 @@
 // rate, latency is measured from the batch's scheduled send time, so a cluster stall shows up in
 // every request that it delayed.
 
+import ClusterStatus
 import HoldfastWire
-import Links
 import NIOCore
+import Transport
 
 final class LoadConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer

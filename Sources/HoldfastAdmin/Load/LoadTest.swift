@@ -2,11 +2,12 @@
 // leader of the key's group.
 
 import ClusterConfig
+package import ClusterStatus
 import HoldfastWire
-package import Links
 import NIOCore
 import NIOPosix
 import Synchronization
+import Transport
 
 /// A node, and the keys that it serves.
 final class LoadTarget: Sendable {

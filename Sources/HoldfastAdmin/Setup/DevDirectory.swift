@@ -4,7 +4,7 @@
 package import ClusterConfig
 import FoundationEssentials
 import Glibc
-import LogStore
+import NodeBasics
 
 package final class DevDirectory {
     /// The choices of the command line; `nil` for the default, or for what the directory has.

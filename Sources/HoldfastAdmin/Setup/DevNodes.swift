@@ -7,7 +7,7 @@ import Bytes
 package import ClusterConfig
 import FoundationEssentials
 import Glibc
-import LogStore
+import NodeBasics
 package import Sealing
 
 package final class DevNodes {

@@ -7,7 +7,7 @@ import Bytes
 package import ClusterConfig
 import FoundationEssentials
 import Glibc
-package import LogStore
+package import NodeBasics
 import RaftCore
 import Sealing
 

@@ -12,11 +12,11 @@ import Bytes
 import ClusterConfig
 import Commands
 import HoldfastWire
-import Links
 import NIOCore
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
+import Transport
 
 extension ClientConnection {
     /// Sends a policy command to all groups. A new policy gets one revision for all of them.

@@ -3,9 +3,9 @@
 import ClusterConfig
 import Commands
 import HoldfastWire
-import Links
 import NIOCore
-import SessionMachine
+import StateMachine
+import Transport
 
 extension ClientConnection {
     func answer(_ command: LocalCommand) {

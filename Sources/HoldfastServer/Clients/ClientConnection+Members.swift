@@ -8,7 +8,7 @@ import Commands
 import HoldfastWire
 import NIOCore
 import RaftCore
-import SessionMachine
+import StateMachine
 
 extension ClientConnection {
     /// Writes the list, or starts a change. Returns `false` if the reply is already written.

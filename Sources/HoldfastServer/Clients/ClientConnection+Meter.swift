@@ -3,12 +3,12 @@
 // A request counts once, at the node that its client is connected to: only that node sees the whole
 // wait and the final reply. So the requests that nodes send to each other do not count.
 
+import ClusterStatus
 import Commands
 import HoldfastWire
-import Links
 import NIOCore
 import RaftCore
-import SessionMachine
+import StateMachine
 
 extension ClientConnection {
     /// Counts a request whose reply begins at `start`.

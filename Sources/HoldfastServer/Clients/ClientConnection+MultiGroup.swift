@@ -21,7 +21,7 @@ import Commands
 import HoldfastWire
 import NIOCore
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// The parts of a request, and the replies so far.
 struct Join {

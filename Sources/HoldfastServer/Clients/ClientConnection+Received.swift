@@ -1,8 +1,8 @@
 // A request that a connection holds until it is answered.
 
+import ClusterStatus
 import Commands
 import HoldfastWire
-import Links
 import RaftCore
 
 extension ClientConnection {

@@ -5,10 +5,10 @@
 import Bytes
 import Commands
 import HoldfastWire
-import Links
 import NIOCore
 import Replica
-import SessionMachine
+import StateMachine
+import Transport
 
 extension ClientConnection {
     /// Describes the client of this connection, with the arguments of its command.

@@ -7,9 +7,11 @@
 // itself, and holds requests until there is one. Only a node that is not yet a member of any group
 // returns an empty map.
 
+import Bytes
 import ClusterConfig
 import HoldfastWire
 import NIOCore
+import NodeBasics
 import RaftCore
 
 struct ClusterView {
@@ -49,13 +51,7 @@ struct ClusterView {
 
     /// The 40 characters that identify a node to Redis clients.
     func identifier(of id: NodeID) -> String {
-        let cluster = node.configuration.cluster
-        return [(cluster.high, 16), (cluster.low, 16), (id.rawValue & 0xffff_ffff, 8)]
-            .map { word, width in
-                let digits = String(word, radix: 16)
-                return String(repeating: "0", count: width - digits.count) + digits
-            }
-            .joined()
+        node.configuration.cluster.text + UInt32(truncatingIfNeeded: id.rawValue).hexadecimal
     }
 
     func writeSlots(into writer: inout ReplyWriter) {

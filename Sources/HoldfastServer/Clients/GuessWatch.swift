@@ -3,11 +3,11 @@
 // reports the last complete minute.
 
 import Bytes
-import Links
+import ClusterStatus
 import Logging
 import NIOConcurrencyHelpers
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// The counts of one minute. The caller supplies the time, from `MonotonicClock`.
 struct GuessTally {

@@ -6,9 +6,9 @@
 // Calls have the rights of a node: the caller checks who may make them.
 
 import ClusterConfig
+import ClusterStatus
 import Commands
 import HoldfastWire
-import Links
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix

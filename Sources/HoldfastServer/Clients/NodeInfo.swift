@@ -1,9 +1,9 @@
 // Builds the reply to INFO: the standard Redis sections, and Holdfast's own from `NodeReport`.
 
 import ClusterConfig
+import ClusterStatus
 import Commands
 import Glibc
-import Links
 import NIOConcurrencyHelpers
 
 struct NodeInfo {

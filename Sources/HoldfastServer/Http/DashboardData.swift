@@ -2,11 +2,11 @@
 
 import Bytes
 import ClusterConfig
+import ClusterStatus
 import Commands
-import Links
 import NIOConcurrencyHelpers
 import RaftCore
-import SessionMachine
+import StateMachine
 
 extension NodeContext {
     /// The members of the cluster or, until they are known, the nodes of the configuration.

@@ -8,9 +8,9 @@
 //     /sessions/...                    admin
 
 import Bytes
+import ClusterStatus
 import Commands
 import HoldfastWire
-import Links
 
 struct DashboardRoutes {
     private static let notFound = HttpReply(.notFound, "no such page\n")

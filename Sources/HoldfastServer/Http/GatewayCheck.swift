@@ -11,8 +11,8 @@
 // percent-encoded.
 
 import ClusterConfig
+import ClusterStatus
 import HoldfastWire
-import Links
 import NIOCore
 import RaftCore
 

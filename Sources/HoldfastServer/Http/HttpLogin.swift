@@ -14,7 +14,7 @@ import Commands
 import HoldfastWire
 import NIOCore
 import NIOPosix
-import SessionMachine
+import StateMachine
 
 struct HttpLogin {
     enum Decision {

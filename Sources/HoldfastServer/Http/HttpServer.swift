@@ -4,12 +4,12 @@
 // while they are busy.
 
 import ClusterConfig
-import Links
-import LogStore
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import NodeBasics
+import Transport
 
 final class HttpServer: Sendable {
     enum Stage: Sendable {

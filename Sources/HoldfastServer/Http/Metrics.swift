@@ -2,7 +2,7 @@
 // alert rules and dashboards depend on them.
 
 import ClusterConfig
-import Links
+import ClusterStatus
 
 struct Metrics {
     static let type = "text/plain; version=0.0.4; charset=utf-8"

@@ -2,7 +2,7 @@
 // serves clients.
 
 import ClusterConfig
-import Links
+import ClusterStatus
 import RaftCore
 
 final class ObservedNode: Sendable {

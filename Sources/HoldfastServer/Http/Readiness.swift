@@ -2,8 +2,8 @@
 // Each function returns the reason why it cannot, or `nil` if it can.
 
 import ClusterConfig
+import ClusterStatus
 import HoldfastWire
-import Links
 import RaftCore
 
 struct Readiness {

@@ -9,7 +9,7 @@ import Commands
 import NIOCore
 import NIOPosix
 import Replica
-import SessionMachine
+import StateMachine
 
 /// The newest events of all groups, newest first, in two lists: logins and logouts are so frequent
 /// that they would displace all others.

@@ -9,6 +9,7 @@ import LogStore
 package import Logging
 import NIOConcurrencyHelpers
 import NIOPosix
+import NodeBasics
 import RaftCore
 import Synchronization
 

@@ -19,6 +19,7 @@
 import ClusterConfig
 import LogStore
 import NIOConcurrencyHelpers
+import NodeData
 import PeerWire
 import RaftCore
 

@@ -3,7 +3,7 @@
 // groups have no members. One that has a log belongs to a cluster that exists already.
 
 import ClusterConfig
-import Links
+import ClusterStatus
 import NIOCore
 import RaftCore
 

@@ -4,7 +4,7 @@
 
 import NIOCore
 import RaftCore
-import SessionMachine
+import StateMachine
 
 extension Reactor {
     /// Reports a change that has begun, unless group 0 has it too, now or soon.

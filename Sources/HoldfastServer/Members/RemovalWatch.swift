@@ -3,8 +3,8 @@
 // leader of a group for a while, it finds the leader through the other nodes and checks the
 // leader's member list.
 
+import ClusterStatus
 import HoldfastWire
-import Links
 import NIOCore
 import RaftCore
 

@@ -3,11 +3,11 @@
 
 import ClusterConfig
 import Glibc
-import Links
 import LogStore
 import Logging
 import NIOPosix
 import Sealing
+import Transport
 
 struct CertificateWatch {
     let context: NodeContext

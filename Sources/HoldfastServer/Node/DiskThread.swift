@@ -11,10 +11,11 @@
 // While the disk is full, the batches wait and nothing is acknowledged: a write that fails for lack
 // of space would be fatal.
 
-import Links
+import ClusterStatus
 import LogStore
 import NIOConcurrencyHelpers
 import NIOPosix
+import NodeBasics
 import RaftCore
 import Replica
 

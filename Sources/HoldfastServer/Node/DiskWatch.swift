@@ -8,7 +8,7 @@
 //
 // A disk that hangs for `stopTicks` rarely recovers, and a supervisor can do more than the node.
 
-import LogStore
+import NodeBasics
 
 struct DiskWatch {
     enum Change: Hashable {

@@ -2,8 +2,8 @@
 
 import Bytes
 import Glibc
-package import LogStore
 import NIOConcurrencyHelpers
+package import NodeBasics
 
 /// Locked once, by the thread that ends the process.
 private let ending = NIOLock()

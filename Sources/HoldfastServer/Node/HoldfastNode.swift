@@ -16,16 +16,17 @@
 //     4. Stop the reactors, finish the queued writes, and close the log.
 
 import ClusterConfig
-import Links
-package import LogStore
+import LogStore
 package import Logging
 import NIOCore
 import NIOPosix
+package import NodeBasics
 import PeerWire
 import RaftCore
 import Replica
 import Sealing
 import ServiceLifecycle
+import Transport
 
 package struct HoldfastNode: Service {
     private let context: NodeContext

@@ -10,8 +10,8 @@
 
 import ClusterConfig
 import Glibc
-import Links
-import LogStore
+import NodeBasics
+import Transport
 
 /// What a process can find out about its machine.
 struct Machine {

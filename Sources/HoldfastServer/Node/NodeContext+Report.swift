@@ -1,13 +1,15 @@
 // Builds the `NodeReport` behind INFO, the metrics and the dashboard from a node's shared state.
 
 import ClusterConfig
-import Links
-import LogStore
+import ClusterStatus
 import NIOConcurrencyHelpers
+import NodeBasics
+import NodeData
 import RaftCore
 import Replica
 import Sealing
-import SessionMachine
+import StateMachine
+import Transport
 
 extension NodeContext {
     static let version = Release.version

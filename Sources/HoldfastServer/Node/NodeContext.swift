@@ -1,13 +1,14 @@
 // State that all parts of a node share. Each property is immutable or synchronizes itself.
 
 import ClusterConfig
+import ClusterStatus
 import Commands
-import Links
 import Logging
 import NIOConcurrencyHelpers
 import PeerWire
 import RaftCore
-import SessionMachine
+import StateMachine
+import Transport
 
 final class NodeContext: Sendable {
     /// The file at startup. `limits` and `HttpServer` have the settings that a reload changes.

@@ -8,6 +8,7 @@ import ClusterConfig
 import LogStore
 import Logging
 import NIOConcurrencyHelpers
+import NodeBasics
 import Sealing
 
 final class NodeKeys: Sendable {

@@ -4,6 +4,7 @@ import ClusterConfig
 import Glibc
 import LogStore
 package import Logging
+import NodeBasics
 
 package struct NodeOptions: Sendable {
     private let file: String?

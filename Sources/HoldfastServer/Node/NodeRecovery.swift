@@ -25,10 +25,12 @@ import ClusterConfig
 import Glibc
 import LogStore
 import Logging
+import NodeBasics
+import NodeData
 import PeerWire
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 
 /// How a node with a new directory starts.
 package enum FirstStart: Hashable, Sendable {
@@ -52,7 +54,7 @@ struct NodeRecovery {
         var store: LogStore
         var groups: [RecoveredGroup]
         /// The state machines of the groups' snapshots.
-        var machines: [GroupID: SessionMachine] = [:]
+        var machines: [GroupID: StateMachine] = [:]
     }
 
     /// Whether there are other nodes from which damaged data can be fetched.
@@ -138,7 +140,7 @@ struct NodeRecovery {
             keys: keys.keys,
             isUsed: InitialMembersFile(directory: directory).exists
         )
-        var machines: [GroupID: SessionMachine] = [:]
+        var machines: [GroupID: StateMachine] = [:]
         do throws(LogStoreError) {
             // `open` has verified that the directory belongs to this node, so `DiskSpace` may now
             // remove the ballast (a file that reserves space) if the disk is full.
@@ -150,7 +152,7 @@ struct NodeRecovery {
                     manager.starting("reading the log")
                 },
                 load: { (reader) throws(LogStoreError) in
-                    machines[reader.group] = try SessionMachine.load(reader) {
+                    machines[reader.group] = try StateMachine.load(reader) {
                         manager.starting("reading the snapshots")
                     }
                 }
@@ -399,19 +401,19 @@ struct NodeRecovery {
     /// Creates a group's replica. If the group has no snapshot, stores an empty one first.
     private func makeReplica(
         _ group: RecoveredGroup,
-        _ loaded: SessionMachine?,
+        _ loaded: StateMachine?,
         _ initialMembers: Membership,
         _ files: SnapshotFiles
     ) throws -> Replica {
         let mark: SnapshotMark
-        let machine: SessionMachine
+        let machine: StateMachine
         switch (group.snapshot, loaded) {
         case (let stored?, let loaded?):
             mark = stored
             machine = loaded
         case (nil, nil):
             mark = SnapshotMark(position: .origin, membership: initialMembers)
-            machine = SessionMachine(seed: seed(of: group.group))
+            machine = StateMachine(seed: seed(of: group.group))
             try machine.store(with: files.writer(of: group.group, at: mark))
         case (_?, nil), (nil, _?):
             // An empty state machine instead of the stored one would lose sessions.

@@ -6,15 +6,14 @@
 // together with the node.
 
 import ClusterConfig
+import ClusterStatus
 import Commands
 import HoldfastWire
-import Links
 import LogStore
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Secrets
 
 /// Used by one task at a time.
 final class NodeReload: Sendable {

@@ -4,10 +4,10 @@
 // reactor has its own meter, so reactors do not contend for one lock. A report on the whole node
 // combines the meters.
 
-import Links
+import ClusterStatus
 import NIOConcurrencyHelpers
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// The measurements of one reactor since startup.
 final class ReactorMeter: Sendable {

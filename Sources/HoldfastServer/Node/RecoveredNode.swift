@@ -2,13 +2,13 @@
 // are created from it: one context for the node, and the reactors with their groups.
 
 import ClusterConfig
-import Links
 import LogStore
 import Logging
 import NIOCore
 import PeerWire
 import RaftCore
 import Replica
+import Transport
 
 struct RecoveredNode {
     var store: LogStore

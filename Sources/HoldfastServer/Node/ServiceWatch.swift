@@ -2,7 +2,7 @@
 // loop runs. A node without a quorum counts as alive, because a restart would not help.
 
 import ClusterConfig
-import Links
+import ClusterStatus
 import NIOConcurrencyHelpers
 import RaftCore
 

@@ -3,10 +3,9 @@
 // Unlike in Redis, an entry does not contain the request's arguments: keys, values and session ids
 // are secret. It has the slot and the size of the request instead.
 
-import Links
 import NIOConcurrencyHelpers
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// An entry of the slow log: a request that took at least `Limits.slowLogThreshold` microseconds.
 struct SlowRequest: Sendable {

@@ -4,10 +4,11 @@
 import Bytes
 import ClusterConfig
 import Glibc
-import Links
-package import LogStore
+import LogStore
 package import Logging
+package import NodeBasics
 import Sealing
+import Transport
 
 package struct StartCheck {
     private let options: NodeOptions

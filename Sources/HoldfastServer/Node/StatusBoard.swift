@@ -5,7 +5,7 @@
 import Bytes
 import NIOConcurrencyHelpers
 import RaftCore
-import SessionMachine
+import StateMachine
 
 /// One group as this node sees it.
 struct GroupStatus: Sendable {

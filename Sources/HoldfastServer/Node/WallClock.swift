@@ -2,7 +2,7 @@
 // decide when the next is due. Sessions expire by the logged time, so all replicas agree.
 
 import Glibc
-import SessionMachine
+import StateMachine
 
 enum WallClock {
     /// Returns the milliseconds since 1970 by this host's clock.

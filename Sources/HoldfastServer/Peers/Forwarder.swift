@@ -13,9 +13,9 @@
 import ClusterConfig
 import Glibc
 import HoldfastWire
-import Links
 import NIOCore
 import RaftCore
+import Transport
 
 final class Forwarder {
     /// The peer and the kind of requests of a forwarder.

@@ -14,6 +14,8 @@ import Bytes
 import LogStore
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
+import NodeData
 import PeerWire
 import RaftCore
 

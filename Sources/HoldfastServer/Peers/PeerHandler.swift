@@ -16,13 +16,14 @@
 
 import Bytes
 import ClusterConfig
-import Links
 import LogStore
 import Logging
 import NIOCore
+import NodeBasics
 import PeerWire
 import RaftCore
 import Replica
+import Transport
 
 final class PeerHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer

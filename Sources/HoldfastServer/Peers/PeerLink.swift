@@ -12,13 +12,13 @@
 import Bytes
 import ClusterConfig
 import Glibc
-import Links
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import PeerWire
 import RaftCore
+import Transport
 
 final class PeerLink {
     private enum State {

@@ -4,7 +4,7 @@
 import Logging
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 
 extension Reactor {
     /// Logs a warning when this host's clock begins to differ from the time by which sessions

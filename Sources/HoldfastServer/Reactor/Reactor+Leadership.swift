@@ -15,7 +15,7 @@ import Logging
 import NIOCore
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 
 /// The state of a reactor's leader balancing.
 struct LeaderBalance {

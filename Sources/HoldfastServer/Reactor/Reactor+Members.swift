@@ -12,11 +12,12 @@ import HoldfastWire
 import LogStore
 import Logging
 import NIOCore
+import NodeBasics
 import PeerWire
 import RaftCore
 import Replica
 import Sealing
-import SessionMachine
+import StateMachine
 
 /// A change of a group's members, and the target of the reply.
 struct ChangeRequest: Sendable {

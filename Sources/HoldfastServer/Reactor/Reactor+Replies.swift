@@ -12,7 +12,7 @@ import HoldfastWire
 import NIOCore
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 
 /// The result of writing a reply that may depend on a lease.
 enum ReplyStatus {

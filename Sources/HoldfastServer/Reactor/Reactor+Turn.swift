@@ -12,16 +12,16 @@
 // While groups or answers have a backlog, each turn serves only one connection. This finishes
 // started requests first and bounds memory use.
 
+import ClusterStatus
 import Commands
 import HoldfastWire
-import Links
-import LogStore
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 
 /// A replica's answer that has not been rendered as a reply yet.
 struct PendingAnswer {
@@ -128,7 +128,7 @@ extension Reactor {
 
     /// Prefetches into the CPU cache the values for the GETs that the group may now answer.
     private func prefetchValues(of group: LocalGroup) {
-        guard group.effects.answers.count >= SessionMachine.prefetchCountMin else { return }
+        guard group.effects.answers.count >= StateMachine.prefetchCountMin else { return }
         let keys: [Key] = group.effects.answers.compactMap { token, answer in
             guard case .readable = answer, case .read(.get(let key))? = requests.action(of: token)
             else { return nil }

@@ -18,14 +18,12 @@
 import ClusterConfig
 import Commands
 import HoldfastWire
-import LogStore
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
-import Secrets
-import SessionMachine
+import StateMachine
 
 /// A group's replica, with its effects that are still to be executed.
 final class LocalGroup {

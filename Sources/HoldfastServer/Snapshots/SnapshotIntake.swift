@@ -17,10 +17,12 @@ import Bytes
 import LogStore
 import Logging
 import NIOCore
+import NodeBasics
+import NodeData
 import RaftCore
 import Replica
 import Sealing
-import SessionMachine
+import StateMachine
 
 struct SnapshotIntake {
     private struct Transfer {
@@ -83,9 +85,9 @@ struct SnapshotIntake {
         for reactor: Reactor
     ) {
         guard let receiver = transfers[group]?.receiver else { return }
-        let machine: SessionMachine
+        let machine: StateMachine
         do throws(LogStoreError) {
-            machine = try SessionMachine.load(from: receiver.verify, invalid: receiver.invalid)
+            machine = try StateMachine.load(from: receiver.verify, invalid: receiver.invalid)
             try receiver.commit(level: machine.level)
         } catch {
             return abandon(last, error, group, reactor)

@@ -17,9 +17,10 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import NodeBasics
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
 
 /// Confinement: mutable state outside the lock is accessed only on the pool's single thread.
 final class SnapshotThread: @unchecked Sendable {

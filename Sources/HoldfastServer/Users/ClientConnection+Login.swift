@@ -2,9 +2,9 @@
 
 import Commands
 import HoldfastWire
-import Links
 import NIOCore
-import SessionMachine
+import StateMachine
+import Transport
 
 /// The identity that a client has proven.
 enum Identity {

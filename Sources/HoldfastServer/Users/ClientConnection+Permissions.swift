@@ -9,9 +9,9 @@ import Bytes
 import ClusterConfig
 import Commands
 import HoldfastWire
-import Links
 import RaftCore
-import SessionMachine
+import StateMachine
+import Transport
 
 extension ClientConnection {
     /// Returns the error reply if the request may not run, otherwise `nil`.

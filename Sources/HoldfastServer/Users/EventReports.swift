@@ -4,14 +4,14 @@
 
 import Bytes
 import ClusterConfig
+import ClusterStatus
 import HoldfastWire
-import Links
 import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
 import Sealing
-import SessionMachine
+import StateMachine
 
 /// The events that wait to be reported.
 final class EventReports: Sendable {

@@ -4,12 +4,12 @@
 // in by proving that they have them (`Links/Encryption/Login.swift`).
 
 import ClusterConfig
-import Links
 import Logging
 import NIOCore
 import RaftCore
 import Replica
-import SessionMachine
+import StateMachine
+import Transport
 
 /// Whether clients must log in.
 enum LoginRule {

@@ -2,7 +2,7 @@
 // (`EventReports`). Unauthenticated clients control the input, so both memory use and the number of
 // events must be bounded.
 
-import SessionMachine
+import StateMachine
 
 struct RefusalTally {
     private struct Source: Hashable {

@@ -2,12 +2,12 @@
 // group 0 stores the users, and its reactor updates the copy. A verifier is a stored password hash;
 // a "slow" verifier is deliberately expensive to check (`PasswordVerifier`).
 
+import Commands
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import RaftCore
-import Secrets
-import SessionMachine
+import StateMachine
 
 final class UserDirectory: Sendable {
     private struct State {

@@ -3,7 +3,7 @@
 // for its last index, and waits until that entry is committed and applied locally.
 
 import ClusterConfig
-import Links
+import ClusterStatus
 import NIOCore
 import RaftCore
 

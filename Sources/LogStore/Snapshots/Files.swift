@@ -4,6 +4,7 @@
 import CLogStore
 import FoundationEssentials
 import Glibc
+import NodeBasics
 
 /// A file that does not have its final name yet.
 final class UnfinishedFile {

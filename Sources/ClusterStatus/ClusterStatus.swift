@@ -1,0 +1,206 @@
+// Collects the status of the whole cluster from its nodes, for `holdfast status`, `ready`, `leader`
+// and the dashboard. Each node is asked separately; a node that does not answer is listed with the
+// error.
+
+import ClusterConfig
+import HoldfastWire
+import NodeBasics
+import RaftCore
+import Transport
+
+/// The reports of all nodes, and the cluster state derived from them.
+package struct ClusterStatus: Sendable {
+    package private(set) var nodes: [NodeReport]
+    package let groupCount: Int
+
+    package init(nodes: [NodeReport], groupCount: Int) {
+        self.nodes = nodes.sorted { $0.id < $1.id }
+        self.groupCount = groupCount
+        for (index, node) in self.nodes.enumerated() {
+            let isMember = mayBeMember(node)
+            self.nodes[index].isMember = isMember
+            let refusers = self.nodes.filter { $0.refuses.contains(node.id) }.map(\.name)
+            self.nodes[index].refusedBy = refusers
+        }
+    }
+
+    /// Returns `false` if the node is known to be a member of no group. For a group without a
+    /// leader, the node's own list of members counts.
+    private func mayBeMember(_ node: NodeReport) -> Bool {
+        (0..<groupCount).contains { group in
+            let witness = leader(of: group) ?? node
+            return group >= witness.groups.count || witness.groups[group].members.contains(node.id)
+        }
+    }
+
+    /// Queries the nodes. If the caller is a node, `localReport` is its report. `timeout` applies
+    /// separately to connecting and to waiting for the reply. If `cluster.id` is known, a node of
+    /// another cluster is listed with a problem instead of its report.
+    package static func fetch(
+        _ cluster: KnownCluster,
+        localReport: NodeReport? = nil,
+        timeout: Duration = .seconds(1)
+    ) async -> ClusterStatus {
+        let nodes = await withTaskGroup { group in
+            for node in cluster.nodes where node.number != localReport?.id {
+                group.addTask { await report(of: node, using: cluster.encryption, timeout) }
+            }
+            return await group.reduce(into: localReport.map { [$0] } ?? []) { $0.append($1) }
+        }
+        return ClusterStatus(nodes: nodes, groupCount: cluster.groupCount)
+            .checkingClusterID(cluster.id)
+    }
+
+    private static func report(
+        of node: NodeConfiguration,
+        using encryption: Encryption,
+        _ timeout: Duration
+    ) async -> NodeReport {
+        do {
+            let info = try await InfoReply.fetch(node, using: encryption, timeout: timeout)
+            return NodeReport(of: node, info)
+        } catch {
+            var report = NodeReport(of: node, InfoReply(""))
+            report.problem = "\(error)"
+            return report
+        }
+    }
+
+    /// Returns the status with a problem instead of the report of each node whose cluster id is not
+    /// `id`. A node of the first release reports no id, and keeps its report.
+    func checkingClusterID(_ id: ClusterID?) -> ClusterStatus {
+        let checked = nodes.map { node -> NodeReport in
+            guard let error = ProbeError(clusterID: node.clusterID, expected: id?.text) else {
+                return node
+            }
+            var report = NodeReport()
+            report.name = node.name
+            report.id = node.id
+            report.address = node.address
+            report.problem = error.description
+            return report
+        }
+        return ClusterStatus(nodes: checked, groupCount: groupCount)
+    }
+
+    /// Returns the node that claims to lead a group; if two do, the one with the higher term.
+    package func leader(of group: Int) -> NodeReport? {
+        nodes
+            .filter { group < $0.groups.count && $0.groups[group].isLeader }
+            .max { $0.groups[group].term < $1.groups[group].term }
+    }
+
+    /// Whether every group has a leader, and all of its known members answer and know the leader.
+    package var isReady: Bool { notReadyReasons.isEmpty }
+
+    /// The reasons why the cluster is not ready, the most important first.
+    package var notReadyReasons: [String] {
+        let groups = Array(0..<groupCount)
+        let leaderless = groups.filter { leader(of: $0) == nil }
+        var reasons: [String] = []
+        if !leaderless.isEmpty {
+            let numbers = leaderless.map { "\($0)" }.joined(separator: ", ")
+            reasons.append(
+                leaderless == groups ? "no group has a leader" : "no leader in groups \(numbers)"
+            )
+        }
+        for node in nodes {
+            // Without a leader the members are unknown, so every node counts as one.
+            let memberGroups = groups.filter { group in
+                leader(of: group)?.groups[group].members.contains(node.id) ?? true
+            }
+            if let problem = node.problem {
+                if !memberGroups.isEmpty { reasons.append("\(node.name): \(problem)") }
+            } else if !node.waitsFor.isEmpty
+                || ((node.isStopping || !node.refusedBy.isEmpty) && !memberGroups.isEmpty)
+            {
+                reasons.append("\(node.name) is \(node.condition)")
+            } else {
+                let stale = memberGroups.filter { group in
+                    leader(of: group).map { leader in
+                        group >= node.groups.count || node.groups[group].leader != leader.id
+                    } ?? false
+                }
+                if !stale.isEmpty {
+                    reasons.append("\(node.name) does not know the leader of \(stale.count) groups")
+                }
+            }
+        }
+        return reasons
+    }
+
+    /// Returns how many committed entries a node lacks. Entries that it has applied but not stored
+    /// durably count as missing.
+    package func lag(of node: NodeReport) -> UInt64 {
+        (0..<min(groupCount, node.groups.count)).reduce(0) { sum, group in
+            guard let leader = leader(of: group)?.groups[group], leader.members.contains(node.id)
+            else { return sum }
+            let applied = node.groups[group].applied
+            // Ignore a match of 0: a new leader reports it until the member has responded.
+            let match = leader.matches.first { $0.id == node.id && $0.match > 0 }?.match
+            let present = min(applied, match ?? applied)
+            return sum &+ (leader.commit > present ? leader.commit - present : 0)
+        }
+    }
+
+    /// Nodes whose source backup differs from that of most nodes. The two sets of nodes refuse each
+    /// other's connections.
+    package var restoredDifferently: [NodeReport] {
+        let responding = nodes.filter { $0.problem == nil }
+        guard responding.contains(where: { $0.origin != nil }) else { return [] }
+        let counts = Dictionary(grouping: responding, by: \.origin).mapValues(\.count)
+        let mostCommon = counts.max { ($0.value, $0.key ?? "") < ($1.value, $1.key ?? "") }?.key
+        return responding.filter { $0.origin != mostCommon }
+    }
+
+    /// Returns the group of a key.
+    package func group(of key: String) -> Int {
+        HashSlot.group(of: HashSlot.of(Array(key.utf8)), groupCount: groupCount)
+    }
+}
+
+// MARK: Output
+
+extension NodeReport {
+    /// Identifies the contents of the backup that the node was restored from; `nil` if the node was
+    /// not restored.
+    package var origin: String? {
+        restored.flatMap { InfoReply.fields($0[...])["state"].map(String.init) }
+    }
+
+    package var isMemoryFull: Bool { memoryBytesMax > 0 && memoryBytes >= memoryBytesMax }
+
+    /// A short description of the node's state for operators.
+    package var condition: String {
+        if let problem { return isMember ? problem : "not a member (\(problem))" }
+        guard isMember else {
+            // Only a node that was a member has applied entries.
+            return groups.contains { $0.applied > 0 } ? "removed" : "not added yet"
+        }
+        var parts = isStopping ? ["stopping"] : []
+        if !refusedBy.isEmpty {
+            let names = refusedBy.joined(separator: ", ")
+            parts.append("refused by \(names): put its previous disk back, or replace it")
+        }
+        if !waitsFor.isEmpty {
+            parts.append("new: waits for \(waitsFor.joined(separator: ", "))")
+        }
+        if repairing > 0 { parts.append("repairs its log: does not vote in \(repairing) groups") }
+        if isMemoryFull { parts.append("its memory is full: it accepts no new data") }
+        if let problem = disk.problem { parts.append(problem) }
+        return parts.isEmpty ? "up" : parts.joined(separator: "; ")
+    }
+}
+
+extension DiskCondition {
+    /// A description of the disk's problem; `nil` if there is none.
+    fileprivate var problem: String? {
+        switch self {
+        case .ok: nil
+        case .stalled: "its disk does not respond"
+        case .low: "its disk is nearly full: free some space"
+        case .full: "its disk is full: free some space"
+        case .unknown: "its disk is in a state that this version does not know"
+        }
+    }
+}

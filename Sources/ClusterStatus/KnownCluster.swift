@@ -1,0 +1,82 @@
+// Holds the information that a command needs to connect to a cluster. It comes from the
+// configuration file or from any node of the cluster.
+
+package import ClusterConfig
+import NodeBasics
+package import RaftCore
+package import Transport
+
+package struct KnownCluster: Sendable {
+    package var nodes: [NodeConfiguration]
+    package var groupCount: Int
+    /// `nil` if the nodes run a release that does not report it.
+    package var id: ClusterID?
+    /// How to connect to the nodes.
+    package let encryption: Encryption
+
+    package init(_ configuration: ClusterConfiguration, _ encryption: Encryption? = nil) {
+        nodes = configuration.nodes
+        groupCount = configuration.groupCount
+        id = configuration.cluster
+        self.encryption = encryption ?? Encryption(configuration)
+    }
+
+    /// Asks the cluster ports at `addresses` for the members, one after the other. Throws if none
+    /// answers, with the denial if a node refused the login.
+    package init(
+        seeds addresses: [(host: String, port: Int)],
+        using encryption: Encryption = .none
+    ) async throws(ProbeError) {
+        var problems: [String] = []
+        var denial: ProbeError?
+        for (host, port) in addresses {
+            let seed = NodeConfiguration(
+                name: "\(host):\(port)",
+                id: NodeID(0),  // Not known yet; real ids start at 1.
+                host: host,
+                clusterPort: port,
+                standalonePort: 0,
+                peerPort: 0
+            )
+            do throws(ProbeError) {
+                self = try await Self.discover(seed, encryption)
+                return
+            } catch {
+                problems.append("\(seed.name): \(error)")
+                if error.isDenial { denial = error }
+            }
+        }
+        throw denial ?? ProbeError(description: problems.joined(separator: "; "))
+    }
+
+    /// Throws unless the node answers and belongs to this cluster. Call this before a node's other
+    /// replies are used: they have no cluster id, and without TLS nothing else identifies a node.
+    package func identify(_ node: NodeConfiguration) async throws(ProbeError) {
+        let found = try await InfoReply.fetch(node, using: encryption)["cluster_id"] ?? ""
+        if let error = ProbeError(clusterID: found, expected: id?.text) { throw error }
+    }
+
+    private static func discover(
+        _ node: NodeConfiguration,
+        _ encryption: Encryption
+    ) async throws(ProbeError) -> KnownCluster {
+        let groups = try await MembershipView.list(of: node, using: encryption)
+        var cluster = KnownCluster(nodes: [], groupCount: groups.count, encryption)
+        for member in groups.flatMap(\.members).compactMap(\.node)
+        where !cluster.nodes.contains(where: { $0.id == member.id }) {
+            cluster.nodes.append(member)
+        }
+        guard !cluster.nodes.isEmpty else {
+            throw ProbeError(description: "is not a member of any group yet; name another node")
+        }
+        let info = try await InfoReply.fetch(node, using: encryption)
+        cluster.id = info["cluster_id"].flatMap { ClusterID(text: $0) }
+        return cluster
+    }
+
+    private init(nodes: [NodeConfiguration], groupCount: Int, _ encryption: Encryption) {
+        self.nodes = nodes
+        self.groupCount = groupCount
+        self.encryption = encryption
+    }
+}

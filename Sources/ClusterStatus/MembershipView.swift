@@ -1,0 +1,143 @@
+// Asks all nodes for the members of each group, and combines their reports: for each group, the
+// leader's report is authoritative. Nodes are found through the configuration and the members'
+// addresses, so the configuration may lack nodes or have obsolete ones. A node of another cluster
+// gives no report.
+
+package import ClusterConfig
+import HoldfastWire
+package import RaftCore
+import Transport
+
+package struct MembershipView: Sendable {
+    /// The report of each node that answered.
+    package var reports: [NodeID: [GroupMembers]] = [:]
+    /// All known nodes, sorted by id.
+    package var nodes: [NodeConfiguration] = []
+    /// For each group, the leader's report; `nil` if no node claims to lead it.
+    package var groups: [GroupMembers?]
+    /// The error for each node without a report.
+    package var problems: [NodeID: String] = [:]
+
+    /// Asks the nodes of `cluster`, then those in `known`, and then any other members that the
+    /// leaders have reported.
+    package static func fetch(
+        _ cluster: KnownCluster,
+        known: [NodeConfiguration] = []
+    ) async -> MembershipView {
+        var view = MembershipView(groups: Array(repeating: nil, count: cluster.groupCount))
+        await view.collectReports(cluster.nodes, cluster)
+        await view.collectReports(known, cluster)
+        let members = view.groups.compactMap(\.self).flatMap(\.members)
+        await view.collectReports(members.compactMap(\.node), cluster)
+        return view
+    }
+
+    /// Asks all nodes that were not asked before.
+    private mutating func collectReports(
+        _ candidates: [NodeConfiguration],
+        _ cluster: KnownCluster
+    ) async {
+        var nodes: [NodeConfiguration] = []
+        for node in candidates where !(self.nodes + nodes).contains(where: { $0.id == node.id }) {
+            nodes.append(node)
+        }
+        let answers = await withTaskGroup { group in
+            for node in nodes {
+                group.addTask { (node, await Self.fetchReport(of: node, in: cluster)) }
+            }
+            return await group.reduce(into: []) { $0.append($1) }
+        }
+        for (node, answer) in answers {
+            switch answer {
+            case .success(let list): add(list, from: node)
+            case .failure(let error): problems[node.id] = error.description
+            }
+        }
+        self.nodes = (self.nodes + nodes).sorted { $0.id < $1.id }
+    }
+
+    private static func fetchReport(
+        of node: NodeConfiguration,
+        in cluster: KnownCluster
+    ) async -> Result<[GroupMembers], ProbeError> {
+        do {
+            try await cluster.identify(node)
+            return .success(try await list(of: node, using: cluster.encryption))
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    /// Asks one node for its view of the groups.
+    static func list(
+        of node: NodeConfiguration,
+        using encryption: Encryption
+    ) async throws(ProbeError) -> [GroupMembers] {
+        let arguments = ["HOLDFAST", "MEMBERS", "LIST"]
+        let reply = try await NodeProbe.send(node, arguments, using: encryption)
+        if case .error(let text) = reply { throw ProbeError(description: text) }
+        guard let list = GroupMembers.all(reply) else {
+            throw ProbeError(description: "sent an unexpected reply: is it holdfastd?")
+        }
+        return list
+    }
+
+    private mutating func add(_ list: [GroupMembers], from node: NodeConfiguration) {
+        guard list.count == groups.count else {
+            problems[node.id] = "has \(list.count) groups; the configuration says \(groups.count)"
+            return
+        }
+        reports[node.id] = list
+        for (index, group) in list.enumerated() where group.isLedHere {
+            // If two nodes claim to lead a group, the higher term wins.
+            if let other = groups[index], other.term >= group.term { continue }
+            groups[index] = group
+        }
+    }
+
+    /// Returns the view without the reports of the nodes that have a problem in `status`.
+    package func ignoringNodes(withProblemsIn status: ClusterStatus) -> MembershipView {
+        var view = self
+        view.reports = [:]
+        view.groups = Array(repeating: nil, count: groups.count)
+        for node in nodes {
+            if let problem = status.nodes.first(where: { $0.id == node.number })?.problem {
+                view.problems[node.id] = problem
+            } else if let list = reports[node.id] {
+                view.add(list, from: node)
+            }
+        }
+        return view
+    }
+
+    package func isAnswering(_ id: NodeID) -> Bool { reports[id] != nil }
+
+    package func node(_ id: NodeID) -> NodeConfiguration? { nodes.first { $0.id == id } }
+
+    /// Returns the node's roles in the groups that it is a member of.
+    package func roles(of id: NodeID) -> [MemberRole] {
+        groups.compactMap { $0?[id]?.role }
+    }
+
+    /// Returns whether the node counts as removed: no leader lists it as a member, and some group
+    /// has had an id at least as high. Ids must increase, so the node cannot join that group.
+    ///
+    /// Returns `false` if a group has no leader, because the node may still be a member of it.
+    package func isRemoved(_ id: NodeID) -> Bool {
+        guard !groups.contains(where: { $0 == nil }) else { return false }
+        return roles(of: id).isEmpty && groups.contains { ($0?.highestID ?? 0) >= id.rawValue }
+    }
+
+    /// The highest node id that any group has ever had, according to all nodes that answered.
+    package var highestID: UInt64 {
+        reports.values.lazy.flatMap(\.self).map(\.highestID).max() ?? 0
+    }
+
+    /// Returns how many entries the node is behind the leaders, summed over all groups.
+    package func lag(of id: NodeID) -> UInt64 {
+        groups.reduce(0) { sum, group in
+            guard let group, let match = group[id]?.match else { return sum }
+            return sum &+ (group.last > match ? group.last - match : 0)
+        }
+    }
+}

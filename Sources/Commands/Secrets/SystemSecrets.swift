@@ -1,0 +1,101 @@
+// Implements the cryptography of sessions; `SessionSecrets` documents each function.
+//
+// - Secrets are hashed with SHA-256.
+// - Ids come from the system's secure random source (getrandom on Linux).
+// - Device signatures are ECDSA over P-256 with SHA-256.
+// - When an id is rotated, the new secret is encrypted with AES-256-GCM. The key is derived from
+//   the old secret (HKDF, RFC 5869). The handles (public halves) of both ids are the associated
+//   data, so the ciphertext is valid only for that rotation.
+//
+// Layout of an encrypted secret, with sizes in bytes:
+//
+//     version (1) | nonce (12) | ciphertext (46) | tag (16)
+
+package import Bytes
+import Crypto
+package import HoldfastWire
+import Randomness
+package import StateMachine
+
+package struct SystemSecrets: SessionSecrets {
+    package init() {}
+
+    package func digest(ofSecret bytes: [UInt8]) -> SecretDigest {
+        SHA256.hash(data: bytes).withUnsafeBytes { hash in
+            // A SHA-256 digest is four words, read as little-endian on every machine.
+            func word(_ offset: Int) -> UInt64 {
+                UInt64(littleEndian: hash.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+            }
+            return SecretDigest(word(0), word(8), word(16), word(24))
+        }
+    }
+
+    package func mintRequest() -> RequestID {
+        let number = UInt64.random(in: 1...UInt64(Int64.max))
+        guard let request = RequestID(rawValue: number) else { preconditionFailure("above 0") }
+        return request
+    }
+
+    package func mintChallenge() -> Challenge {
+        Challenge(high: .random(in: 0 ... .max), low: .random(in: 0 ... .max))
+    }
+
+    package func isPublicKey(_ bytes: [UInt8]) -> Bool {
+        (try? P256.Signing.PublicKey(x963Representation: bytes)) != nil
+    }
+
+    package func isSigned(_ text: [UInt8], _ signature: [UInt8], by key: [UInt8]) -> Bool {
+        guard let key = try? P256.Signing.PublicKey(x963Representation: key),
+            let signature = try? P256.Signing.ECDSASignature(rawRepresentation: signature)
+        else { return false }
+        return key.isValidSignature(signature, for: text)
+    }
+
+    package func seal(_ new: SessionID, for old: SessionID) -> [UInt8] {
+        let associatedData = Self.associatedData(of: new.handle, for: old.handle)
+        do {
+            let key = Self.key(of: old)
+            let box = try AES.GCM.seal(new.secret, using: key, authenticating: associatedData)
+            // `combined` (nonce, ciphertext, tag) is non-nil for the default 96-bit nonce.
+            guard let combined = box.combined else { preconditionFailure("a nonce of 96 bits") }
+            return [Self.sealVersion] + combined
+        } catch {
+            preconditionFailure("a key of 256 bits seals 46 bytes: \(error)")
+        }
+    }
+
+    package func open(
+        _ sealed: [UInt8],
+        of handle: SessionHandle,
+        for old: SessionID
+    ) -> SessionID? {
+        let associatedData = Self.associatedData(of: handle, for: old.handle)
+        guard sealed.first == Self.sealVersion,
+            let box = try? AES.GCM.SealedBox(combined: sealed.dropFirst()),
+            let secret = try? AES.GCM.open(
+                box,
+                using: Self.key(of: old),
+                authenticating: associatedData
+            )
+        else { return nil }
+        return SessionID(parsing: handle.ascii + [UInt8(ascii: ".")] + Array(secret))
+    }
+
+    private static let sealVersion: UInt8 = 1
+
+    private static func key(of old: SessionID) -> SymmetricKey {
+        HKDF<SHA256>.deriveKey(
+            inputKeyMaterial: SymmetricKey(data: old.secret),
+            info: Array("holdfast successor".utf8),
+            outputByteCount: 32
+        )
+    }
+
+    private static func associatedData(of new: SessionHandle, for old: SessionHandle) -> [UInt8] {
+        old.ascii + new.ascii
+    }
+
+    package func mint(slot: UInt16) -> SessionID {
+        SessionID.mint(randomBytes: SystemRandom.bytes(SessionID.randomByteCount), slot: slot)
+    }
+}

@@ -1,0 +1,29 @@
+// Maps the errors of the store and of its keys to exit codes.
+
+package import NodeBasics
+package import Sealing
+
+extension FatalReason {
+    /// Converts the error of a small file that cannot be read or written; the log is not affected.
+    package static func smallFile(_ error: LogStoreError) -> FatalReason {
+        if case .damage(let damage) = error { .disk("\(damage)") } else { .disk("\(error)") }
+    }
+
+    /// Converts a failure to read the keys. This is a configuration error, because the keys are not
+    /// stored with the data.
+    package init(_ error: KeySourceError) { self = .configuration("\(error)") }
+
+    /// Converts an error of the log store.
+    package init(_ error: LogStoreError) {
+        let text = "\(error)"
+        switch error {
+        case .damage: self = .damage(text)
+        case .missingKey, .noSpaceToSeal: self = .configuration(text)
+        case .io, .noSpace, .namesNotDurable: self = .disk(text)
+        case .otherCluster, .otherNode, .otherGroupCount, .unknownFormat, .inUse, .setting,
+            .unfinishedRestore:
+            self = .refused(text)
+        case .entryTooLarge, .invalidSnapshot, .closed: self = .bug(text)
+        }
+    }
+}

@@ -1,0 +1,46 @@
+// Loads a state machine from a snapshot, at startup or after receiving one from the leader. Also
+// writes a snapshot in a single blocking call.
+
+package import Bytes
+package import LogStore
+package import StateMachine
+
+extension StateMachine {
+    /// Creates a state machine from the sections that `source` passes in order. Throws the errors
+    /// of `source`, and `invalid` if the sections are incomplete.
+    package static func load(
+        from source: (SectionConsumer) throws(LogStoreError) -> Void,
+        invalid: (DecodeError) -> LogStoreError
+    ) throws(LogStoreError) -> StateMachine {
+        var decoder = SnapshotDecoder()
+        try source { (section) throws(DecodeError) in try decoder.append(section) }
+        do {
+            return try decoder.finish()
+        } catch {
+            throw invalid(error)
+        }
+    }
+
+    /// Loads the state machine from a snapshot file. Calls `progress` before each section.
+    package static func load(
+        _ reader: SnapshotReader,
+        progress: () -> Void = {}
+    ) throws(LogStoreError) -> StateMachine {
+        try load(
+            from: { (consume) throws(LogStoreError) in
+                try reader.sections { (section) throws(DecodeError) in
+                    progress()
+                    try consume(section)
+                }
+            },
+            invalid: reader.invalid
+        )
+    }
+
+    /// Writes all sections, and makes the snapshot durable.
+    package func store(with writer: SnapshotWriter) throws(LogStoreError) {
+        var encoder = SnapshotEncoder(self)
+        while let section = encoder.next() { try writer.append(section[...]) }
+        try writer.finish(level: level)
+    }
+}

@@ -1,0 +1,220 @@
+// Checks the invariants that must hold between commands. A check reads the whole state, so only
+// tests run it, after every step.
+
+extension StateMachine {
+    /// Returns a description of each violation; empty if all invariants hold.
+    package func checkInvariants() -> [String] {
+        var violations: [String] = []
+        checkLayouts(&violations)
+        // The other checks read records through their layout and would trap on a malformed one.
+        guard violations.isEmpty else { return violations }
+        checkRecords(&violations)
+        checkIndexes(&violations)
+        checkSubjects(&violations)
+        violations.append(contentsOf: records.wheel.checkInvariants())
+        if records.wheel.current > time { violations.append("the wheel is ahead of machine time") }
+        return violations
+    }
+
+    /// Recomputes the digest sum of all records, for comparison with the running sum.
+    package func recomputedDigestSum() -> UInt64 {
+        var sum: UInt64 = 0
+        for id in usedRecords {
+            let deadline = records.deadline(id)
+            sum &+= DigestFunction.contribution(records.payload(id), deadline: deadline)
+        }
+        return sum
+    }
+
+    /// Whether every record still has the bytes that were written.
+    package var areRecordsIntact: Bool { recomputedDigestSum() == records.digestSum }
+
+    /// Flips a bit of a value without updating the digest, to simulate memory corruption. Returns
+    /// `false` if there is no value.
+    package mutating func flipBit() -> Bool {
+        let value = usedRecords.last {
+            records.kind($0) == .value && !ValueLayout.value(of: records.payload($0)).isEmpty
+        }
+        guard let value else { return false }
+        records.flipBit(records.payload(value).count * 8 - 1, of: value)
+        return true
+    }
+
+    private var usedRecords: [RecordID] {
+        (0..<records.slots).map { RecordID($0) }.filter { !records.payload($0).isEmpty }
+    }
+
+    /// Checks that every record's bytes match its kind.
+    private func checkLayouts(_ violations: inout [String]) {
+        for id in usedRecords {
+            let payload = records.payload(id)
+            switch RecordKind(rawValue: payload[0]) {
+            case .value:
+                if !ValueLayout.isWellFormed(payload) { violations.append("value \(id) malformed") }
+            case .session:
+                let isIntact = SessionLayout.isWellFormedSession(payload)
+                if !isIntact { violations.append("session \(id) malformed") }
+            case .tombstone:
+                let isIntact = SessionLayout.isWellFormedTombstone(payload)
+                if !isIntact { violations.append("tombstone \(id) malformed") }
+            case nil: violations.append("record \(id) has an unknown kind")
+            }
+        }
+    }
+
+    /// Checks that sequence numbers are unique in the group, and that sessions respect their size
+    /// limit.
+    private func checkSequences(_ violations: inout [String]) {
+        var seen: Set<UInt64> = []
+        for id in usedRecords {
+            let payload = records.payload(id)
+            let sequence: UInt64
+            switch records.kind(id) {
+            case .value: continue
+            case .session:
+                let view = SessionView(payload: payload)
+                sequence = view.sequence
+                if view.bytes > Limits.sessionBytes {
+                    violations.append("session \(id) is too large")
+                }
+            case .tombstone:
+                guard let link = TombstoneView(payload: payload).link else { continue }
+                sequence = link.rotatedSequence
+                if link.sequence >= nextSequence { violations.append("link \(id) into the future") }
+            }
+            if !seen.insert(sequence).inserted { violations.append("sequence \(sequence) twice") }
+            if sequence >= nextSequence { violations.append("sequence \(sequence) of the future") }
+        }
+    }
+
+    /// Checks deadlines, free record numbers and sums.
+    private func checkRecords(_ violations: inout [String]) {
+        var bytes = 0
+        for id in usedRecords {
+            let payload = records.payload(id)
+            bytes += payload.count
+            switch records.kind(id) {
+            case .value: break
+            case .session:
+                let deadline = SessionView(payload: payload).deadline
+                if records.deadline(id) != deadline { violations.append("session \(id): deadline") }
+            case .tombstone:
+                if records.deadline(id) == nil {
+                    violations.append("tombstone \(id) never expires")
+                }
+            }
+        }
+        checkSequences(&violations)
+        if bytes != records.payloadBytes { violations.append("payload bytes do not add up") }
+        if !areRecordsIntact { violations.append("digest is not the sum") }
+        if usedRecords.count != records.count { violations.append("free numbers do not add up") }
+        for position in 0..<records.free.count {
+            let id = records.free[position]
+            if !records.payload(id).isEmpty { violations.append("free number \(id) is in use") }
+            if records.deadline(id) != nil { violations.append("free number \(id) has a timer") }
+        }
+    }
+
+    /// Checks that every record is in the right bucket of the right index, once, and that the
+    /// indexes hold nothing else.
+    private func checkIndexes(_ violations: inout [String]) {
+        var countByKind = [0, 0, 0]
+        for id in usedRecords {
+            let payload = records.payload(id)
+            let kind = records.kind(id)
+            countByKind[Int(kind.rawValue) - 1] += 1
+            let found: RecordID?
+            switch kind {
+            case .value:
+                let key = Key(ValueLayout.key(of: payload))
+                found = value(key, hash: hash(key.bytes))
+            case .session, .tombstone:
+                let handle = SessionLayout.handle(of: payload)
+                found = storedRecord(handle, hash: hash(handle))
+            }
+            if found != id { violations.append("record \(id) is not found by its key") }
+        }
+        if countByKind[0] != values.count { violations.append("the value index has other entries") }
+        if countByKind[1] + countByKind[2] != sessions.count {
+            violations.append("the session index has other entries")
+        }
+        if countByKind[2] != tombstones { violations.append("tombstones are miscounted") }
+        for index in [values, sessions] {
+            violations.append(contentsOf: index.checkInvariants())
+        }
+    }
+
+    /// Checks that the subject lists hold all sessions and nothing else, in order of sequence
+    /// number.
+    private func checkSubjects(_ violations: inout [String]) {
+        var listed = 0
+        for list in subjects.allLists {
+            listed += list.count
+            // A tombstone has no subject, and a free record has no payload.
+            let session = RecordKind.session.rawValue
+            guard list.allSatisfy({ records.payload($0).first == session }) else {
+                violations.append("a subject list holds an ended session")
+                continue
+            }
+            let views = list.map { SessionView(payload: records.payload($0)) }
+            guard let first = views.first else {
+                violations.append("an empty subject list")
+                continue
+            }
+            if !views.allSatisfy({ $0.subject == first.subject }) {
+                violations.append("a subject list mixes subjects")
+            }
+            let sequences = views.map(\.sequence)
+            if zip(sequences, sequences.dropFirst()).contains(where: { $0 >= $1 }) {
+                violations.append("a subject list is out of order")
+            }
+        }
+        if listed != sessions.count - tombstones { violations.append("a session is in no list") }
+    }
+}
+
+extension HashIndex {
+    /// Returns a description of each violation; empty if all invariants hold.
+    func checkInvariants() -> [String] {
+        var violations: [String] = []
+        var sum = 0
+        for number in 0..<bucketCount {
+            for entry in bucket(number) {
+                sum += 1
+                if bucketNumber(of: entry.hash) != number { violations.append("a wrong bucket") }
+            }
+        }
+        if sum != count { violations.append("the index is miscounted") }
+        return violations
+    }
+}
+
+extension TimerWheel {
+    /// Returns a description of each violation; empty if all invariants hold.
+    package func checkInvariants() -> [String] {
+        var violations: [String] = []
+        var linked = 0
+        for slot in 0..<Self.slotCount {
+            let bit = occupied[slot / Self.slotsPerLevel] >> UInt64(slot % Self.slotsPerLevel) & 1
+            if (bit == 1) != (heads[slot] != Self.none) {
+                violations.append("slot \(slot): bitmap")
+            }
+            var previous = Self.slotMark + UInt32(slot)
+            var timer = first(inSlot: slot)
+            while let timerID = timer, linked <= slots {
+                linked += 1
+                let node = nodes[Int(timerID)]
+                if node.previous != previous { violations.append("timer \(timerID): back link") }
+                if let deadline = deadline(of: timerID), !belongs(deadline, inSlot: slot) {
+                    violations.append("timer \(timerID) in slot \(slot)")
+                }
+                previous = timerID
+                timer = self.timer(after: timerID)
+            }
+        }
+        let scheduled = (0..<slots).count { deadline(of: UInt32($0)) != nil }
+        if linked != count { violations.append("\(linked) timers linked, \(count) counted") }
+        if scheduled != count { violations.append("\(scheduled) deadlines, \(count) counted") }
+        return violations
+    }
+}

@@ -1,0 +1,177 @@
+// The replicated state machine of one shard group: sessions, plain values, and the group's clock.
+//
+//     entry -> beginEntry(time) -> apply(command) ... apply(command)
+//
+// It is deterministic: the same entries produce the same state, byte for byte, on every replica,
+// whether it applied them all or started from a snapshot. It is also a value: a copy is a snapshot,
+// and shares its pages until they are written (`PagedArray`).
+//
+// Its clock, machine time, is the latest time stamp of all applied entries. A record has expired if
+// its deadline is at or before machine time. Reads and commands check the deadline themselves, so
+// the timer wheel can spread the removals over later entries.
+//
+// Commands: `StateMachine+Values.swift`, `+Sessions.swift`, `+Fields.swift`, `+Revocation.swift`,
+// `+Policies.swift`, `Rotation.swift`, `SessionLock.swift`, `DeviceKey.swift`, `Misuse.swift`,
+// `Administration.swift`. They find sessions with `+Lookup.swift`.
+// Reads: `+Reads.swift`, `+Scan.swift`.
+
+package import Bytes
+
+/// The state of one shard group.
+package struct StateMachine: Sendable {
+    package let seed: HashSeed
+    /// The cluster's feature version. Determines which commands are allowed and how they are
+    /// applied.
+    package internal(set) var level: ClusterLevel
+    /// The latest time stamp applied. Never decreases.
+    package internal(set) var time = MachineTime.zero
+    package internal(set) var counters = Counters()
+
+    var records = RecordTable()
+    /// The plain values of the Redis-compatible commands, by key.
+    var values = HashIndex()
+    /// Sessions and tombstones, by handle.
+    var sessions = HashIndex()
+    var subjects = SubjectIndex()
+    /// The number of tombstones in `sessions`.
+    var tombstones = 0
+    /// The sequence number of the next session id, issued by a login or a rotation.
+    var nextSequence: UInt64 = 1
+    var policies = PolicyTable()
+    var users = UserTable()
+    /// The next record that the policy sweep checks; `nil` if no sweep is running.
+    var sweep: RecordID?
+    var events = EventLog()
+
+    /// Creates an empty group. All replicas must use the same seed and level.
+    package init(seed: HashSeed, level: ClusterLevel = .first) {
+        self.seed = seed
+        self.level = level
+    }
+
+    /// Advances the clock to the time stamp of the entry at `index`, unless it is already ahead,
+    /// and removes a limited number of expired records. Later entries remove the rest. Also
+    /// continues the policy sweep, if one is running.
+    package mutating func beginEntry(at stamp: MachineTime, commandCount: Int, index: UInt64) {
+        time = max(time, stamp)
+        events.startNumbering(forEntryAt: index)
+        let commands = min(max(commandCount, 0), Limits.commandsPerEntry)
+        var budget = Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand
+        while let record = records.due(at: time, budget: &budget) { expireIfDue(record) }
+        continueSweep()
+    }
+
+    /// Applies one command at machine time.
+    package mutating func apply(_ command: Command) -> Outcome {
+        if case .audited(let change, let requester) = command {
+            return apply(change, by: requester)
+        }
+        counters.commands &+= 1
+        switch command {
+        case .set(let set): return apply(set)
+        case .create(let create): return apply(create)
+        case .touch(let handles): return touch(handles)
+        case .renew(let renew): return apply(renew)
+        case .revoke(let revoke): return apply(revoke)
+        case .revokeAll(let revoke): return apply(revoke)
+        case .setFields(let set): return apply(set)
+        case .unsetFields(let unset): return apply(unset)
+        case .takeField(let take): return apply(take)
+        case .rotate(let rotate): return apply(rotate)
+        case .lock(let lock): return apply(lock)
+        case .unlock(let unlock): return apply(unlock)
+        case .misuse(let misuses): return apply(misuses)
+        case .challenge(let request): return apply(request)
+        case .prove(let proof): return apply(proof)
+        case .setPolicy(let policy): return set(policy)
+        case .endPolicy(let end): return apply(end)
+        case .user(let command): return users.apply(command)
+        case .getAndExpire(let key, let change): return getAndExpire(key, change)
+        case .getAndDelete(let key): return getAndDelete(key)
+        case .delete(let keys): return delete(keys)
+        case .expire(let key, let time, let condition): return expire(key, time, condition)
+        case .persist(let key): return persist(key)
+        // `audited` is handled above.
+        case .time, .attest, .audited: return .ok
+        case .report(let events):
+            report(events)
+            return .ok
+        case .raiseLevel(let level):
+            self.level = max(self.level, level)
+            return .ok
+        }
+    }
+
+    /// A lower bound on all deadlines; `nil` if no record has one. When the leader's clock passes
+    /// this time, the leader must append an entry, even an empty one, and then check for the next
+    /// deadline. During a policy sweep it is `zero`, because only new entries advance the sweep.
+    package var nextDeadline: MachineTime? { sweep == nil ? records.wheel.earliestDeadline : .zero }
+
+    /// Verifies the next block of records against its digest sum. Returns `false` if memory is
+    /// corrupted, in which case no result from this replica can be trusted.
+    package mutating func scrub() -> Bool { records.scrub() }
+
+    /// The digest of the whole state; equal states have equal digests on every replica. It is
+    /// updated on writes and does not reflect later memory corruption; see `scrub`.
+    package var digest: StateDigest {
+        var word = DigestFunction.mix(records.digestSum, UInt64(records.count))
+        word = DigestFunction.mix(word, time.millisecondsSince1970)
+        word = DigestFunction.mix(word, nextSequence)
+        for counter in counters.words { word = DigestFunction.mix(word, counter) }
+        word = DigestFunction.mix(word, policies.digest)
+        word = DigestFunction.mix(word, sweep.map { UInt64($0) + 1 } ?? 0)
+        word = DigestFunction.mix(word, events.digest)
+        word = DigestFunction.mix(word, events.lastID.index)
+        // At the first level the digest must match the first release, which has no level or users.
+        if level > .first {
+            word = DigestFunction.mix(word, UInt64(level.rawValue))
+            word = DigestFunction.mix(word, users.digest)
+        }
+        return StateDigest(rawValue: word)
+    }
+
+    package var gauges: Gauges {
+        Gauges(
+            values: values.count,
+            sessions: sessions.count - tombstones,
+            tombstones: tombstones,
+            subjects: subjects.count,
+            payloadBytes: records.payloadBytes,
+            memoryBytes: records.payloadBytes + records.slots * Limits.recordOverheadBytes
+                + events.byteCount
+        )
+    }
+}
+
+extension StateMachine {
+    /// Ends a record if it has expired: removes a value or a tombstone, and turns a session into a
+    /// short-lived tombstone.
+    mutating func expireIfDue(_ record: RecordID) {
+        applyPolicy(to: record)
+        guard isExpired(record) else { return }
+        switch records.kind(record) {
+        case .value:
+            counters.valuesExpired &+= 1
+            removeValue(record)
+        case .session:
+            counters.sessionsExpired &+= 1
+            end(record, .expired)
+        case .tombstone:
+            removeTombstone(record)
+        }
+    }
+
+    /// Whether the record has expired. False for a free slot.
+    func isExpired(_ record: RecordID) -> Bool {
+        guard let deadline = records.deadline(record) else { return false }
+        return deadline <= time
+    }
+
+    func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 {
+        UInt32(truncatingIfNeeded: SipHash.hash(bytes, seed: seed))
+    }
+
+    func hash(_ handle: SessionHandle) -> UInt32 {
+        UInt32(truncatingIfNeeded: SipHash.hash(handle, seed: seed))
+    }
+}

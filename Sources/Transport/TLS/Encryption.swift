@@ -1,0 +1,318 @@
+// Manages the encryption of all connections that a process accepts or opens: TLS, plain text, or
+// both on one port. `TLSDetector` handles accepted connections, `Encryption+Connecting` opens
+// outbound connections.
+//
+// Keys and certificates can be reloaded while connections are open. Anything that fails to load
+// keeps its previous value.
+
+package import ClusterConfig
+import FoundationEssentials
+package import Logging
+import NIOCore
+import NIOSSL
+package import NodeBasics
+import RaftCore
+package import Sealing
+import Synchronization
+
+/// The TLS settings and the login credentials of a process.
+///
+/// Nodes derive a certificate authority from the cluster's transport keys (by default the at-rest
+/// keys) and issue their own certificates with it. If the operator configures a certificate, a node
+/// presents it to clients, but still uses its own with other nodes.
+package final class Encryption: Sendable {
+    /// The reason why TLS cannot be used.
+    package struct Failure: Error, CustomStringConvertible {
+        package var description: String
+    }
+
+    /// How to verify the other end of a connection that this process opens.
+    enum PeerVerification: Sendable {
+        /// It must be a node of the cluster, by the id in its certificate.
+        case node(of: ClusterID)
+        /// Its certificate must be valid for the host that was connected to.
+        case host
+    }
+
+    /// `nil` if nothing is encrypted.
+    let transport: Transport?
+    let verification: PeerVerification
+    /// The node that this process runs; `nil` in a client program.
+    package let localNode: NodeConfiguration?
+    /// The current TLS contexts, or the reason why there are none.
+    private let state: Mutex<Result<TLSContexts, Failure>>
+    /// The credentials with which this process logs in to nodes.
+    package let login: Login
+    /// The source of the keys for connections, if they differ from the at-rest keys.
+    private let transportKeys: KeySource?
+    /// Held during a reload, so that a slow reload cannot overwrite the result of a later one.
+    private let reloadLock = Mutex(())
+    private let warningLimiter = LogRateLimiter()
+    private let logger: Logger?
+
+    /// No encryption.
+    package static let none = Encryption(
+        transport: nil,
+        verification: .host,
+        contexts: .failure(notConfigured)
+    )
+
+    private static let notConfigured = Failure(description: "TLS is not configured")
+    private static let noKeys = Failure(
+        description: "no keys are configured: set 'keys-file' under 'transport' or 'at-rest'"
+    )
+
+    private init(
+        transport: Transport?,
+        verification: PeerVerification,
+        contexts: Result<TLSContexts, Failure>,
+        login: Login = Login(),
+        keys: KeySource? = nil,
+        localNode: NodeConfiguration? = nil,
+        logger: Logger? = nil
+    ) {
+        self.transport = transport
+        self.verification = verification
+        self.login = login
+        transportKeys = keys
+        self.localNode = localNode
+        self.logger = logger
+        state = Mutex(contexts)
+    }
+
+    /// Creates the settings for a node; `ring` holds its at-rest keys.
+    package convenience init(
+        of localNode: NodeConfiguration,
+        in configuration: ClusterConfiguration,
+        atRest ring: KeyRing?,
+        _ logger: Logger
+    ) throws(StartError) {
+        self.init(
+            transport: configuration.tlsTransport,
+            verification: .node(of: configuration.cluster),
+            contexts: .failure(Self.notConfigured),
+            login: Login(of: configuration.cluster),
+            keys: configuration.transport?.keys,
+            localNode: localNode,
+            logger: logger
+        )
+        do throws(Failure) {
+            try reload { ring }
+        } catch {
+            throw .reason(.configuration("TLS cannot be used: \(error)"))
+        }
+        guard transport != nil, localNode.host.contains("_") else { return }
+        logger.warning(
+            "TLS clients refuse host names with an underscore: give the node another 'host'",
+            metadata: ["host": "\(localNode.host)"]
+        )
+    }
+
+    /// Creates the settings for a client program that has the cluster's configuration. If the keys
+    /// cannot be read, each connection that requires TLS fails with the reason.
+    package convenience init(
+        _ configuration: ClusterConfiguration,
+        as user: (name: String, password: String)? = nil
+    ) {
+        var ring: KeyRing?
+        let contexts: Result<TLSContexts, Failure>
+        do throws(Failure) {
+            ring = try configuration.readKeys()
+            guard let ring else { throw Self.noKeys }
+            let authorities = try ring.authorities(of: configuration.cluster)
+            contexts = .success(
+                TLSContexts(outbound: try TLSContexts.makeOutbound(authorities, as: nil))
+            )
+        } catch {
+            contexts = .failure(Failure(description: "TLS cannot be used: \(error)"))
+        }
+        self.init(
+            transport: configuration.tlsTransport,
+            verification: .node(of: configuration.cluster),
+            contexts: contexts,
+            login: Login(of: configuration.cluster, ring, as: user)
+        )
+    }
+
+    /// Creates the settings for a client program without the configuration; `file` has the PEM
+    /// certificates of the authorities to trust.
+    package convenience init(
+        trusting file: String?,
+        as user: (name: String, password: String)? = nil
+    ) {
+        var transport: Transport?
+        var contexts: Result<TLSContexts, Failure> = .failure(Self.notConfigured)
+        if let file {
+            transport = Transport()
+            transport?.clients = .tls
+            do throws(Failure) {
+                let outbound = try TLSContexts.makeOutbound(trusting: file)
+                contexts = .success(TLSContexts(outbound: outbound))
+            } catch {
+                contexts = .failure(error)
+            }
+        }
+        self.init(
+            transport: transport,
+            verification: .host,
+            contexts: contexts,
+            login: Login(as: user)
+        )
+    }
+
+    func contexts() throws(Failure) -> TLSContexts { try state.withLock { $0 }.get() }
+
+    /// Seconds until the chain of certificates that clients see expires; `nil` if there is none.
+    package var secondsToExpiry: Int64? {
+        guard let expires = try? contexts().clientCertificateExpiresAt else { return nil }
+        return Int64(expires.timeIntervalSinceNow)
+    }
+
+    /// Whether to replace the certificate that this node issued for itself.
+    package var isRenewalDue: Bool {
+        (try? contexts().isRenewalDue(at: Date())) ?? false
+    }
+
+    // MARK: Reloading
+
+    /// Reads keys and certificates again, for new connections. `ring` returns the node's at-rest
+    /// keys. Blocks the calling thread.
+    ///
+    /// If the keys cannot be read or the operator's certificate cannot be loaded, keeps the
+    /// previous value, applies the rest, and then throws.
+    package func reload(atRest ring: () -> KeyRing?) throws(Failure) {
+        guard let localNode, case .node(let cluster) = verification else { return }
+        try reloadLock.withLock { _ throws(Failure) in
+            let keys: KeyRing?
+            do throws(Failure) {
+                keys = try transportKeys?.readForTLS() ?? ring()
+            } catch {
+                // Certificates expire, so they are renewed even if the keys stay unreadable.
+                let keysProblem = error
+                guard let previous = login.ring else { throw keysProblem }
+                do throws(Failure) {
+                    try renewCertificates(of: localNode, in: cluster, previous)
+                } catch {
+                    throw Failure(description: "\(keysProblem); \(error)")
+                }
+                throw keysProblem
+            }
+            login.use(keys)
+            try renewCertificates(of: localNode, in: cluster, keys)
+        }
+    }
+
+    /// Issues the node's certificate and loads the operator's. The caller holds `reloadLock`.
+    private func renewCertificates(
+        of localNode: NodeConfiguration,
+        in cluster: ClusterID,
+        _ keys: KeyRing?
+    ) throws(Failure) {
+        guard let transport else { return }
+        guard let keys else { throw Self.noKeys }
+        let now = Date()
+        var contexts = try TLSContexts(
+            of: localNode,
+            in: cluster,
+            keys,
+            names: transport.names,
+            at: now
+        )
+        guard let files = transport.files else {
+            return state.withLock { $0 = .success(contexts) }
+        }
+        // Only clients need the operator's certificate; nodes use their own.
+        let previous = try? self.contexts()
+        let problem: Failure?
+        do throws(Failure) {
+            let certificate = try OperatorCertificate(files, at: now)
+            warnIfHostMismatch(certificate, files, localNode)
+            if certificate.expires <= now {
+                logger?.warning(
+                    "an intermediate certificate has expired: clients that need it refuse the node",
+                    metadata: ["certificate": "\(files.certificate)"]
+                )
+            }
+            try contexts.useForClients(certificate)
+            problem = nil
+        } catch {
+            if let old = previous?.operatorCertificate { try contexts.useForClients(old) }
+            problem = error
+        }
+        state.withLock { $0 = .success(contexts) }
+        if let problem { throw problem }
+    }
+
+    private func warnIfHostMismatch(
+        _ certificate: OperatorCertificate,
+        _ files: Transport.Files,
+        _ localNode: NodeConfiguration
+    ) {
+        guard !certificate.matchesHost(localNode.host) else { return }
+        logger?.warning(
+            """
+            the certificate does not contain the node's 'host': clients that check names refuse it
+            """,
+            metadata: ["certificate": "\(files.certificate)", "host": "\(localNode.host)"]
+        )
+    }
+
+    // MARK: Reports
+
+    /// Logs a problem with a connection, each kind at most once a minute.
+    func report(_ problem: String, _ advice: String, from address: SocketAddress?) {
+        guard let logger, warningLimiter.shouldLog(problem, at: .now()) else { return }
+        logger.warning(
+            "\(problem): \(advice)",
+            metadata: ["from": "\(address.map { "\($0)" } ?? "unknown")"]
+        )
+    }
+}
+
+extension KeySource {
+    fileprivate func readForTLS() throws(Encryption.Failure) -> KeyRing {
+        do {
+            return try read()
+        } catch {
+            throw .init(description: "\(error)")
+        }
+    }
+}
+
+extension ClusterConfiguration {
+    /// The transport settings; `nil` if no connection is encrypted.
+    fileprivate var tlsTransport: Transport? {
+        guard let transport, transport.peers != .plain || transport.clients != .plain else {
+            return nil
+        }
+        return transport
+    }
+
+    /// Reads the keys for connections; `nil` if the configuration names none.
+    fileprivate func readKeys() throws(Encryption.Failure) -> KeyRing? {
+        try (transport?.keys ?? atRest.source)?.readForTLS()
+    }
+}
+
+extension Encryption {
+    /// Returns the name for which every node of a cluster presents the certificate that it created,
+    /// even if clients get the operator's.
+    package static func internalName(of configuration: ClusterConfiguration) -> String {
+        NodeName.any(in: configuration.cluster)
+    }
+
+    /// Returns the certificates that clients of a cluster must trust, as PEM text.
+    package static func authorityPEM(of configuration: ClusterConfiguration) throws(Failure)
+        -> String
+    {
+        guard let ring = try configuration.readKeys() else {
+            throw Self.noKeys
+        }
+        let authorities = try ring.authorities(of: configuration.cluster)
+        do {
+            return try authorities.map { try $0.pem + "\n" }.joined()
+        } catch {
+            throw Failure(description: "\(error)")
+        }
+    }
+}

@@ -1,0 +1,147 @@
+// Compares the users of a cluster with a plain dictionary.
+
+import Bytes
+import TestKit
+import Testing
+
+@testable import StateMachine
+
+@Suite("Users")
+struct UserTableTests {
+    private struct Source {
+        var random: SeededRandom
+
+        mutating func next() -> UserCommand {
+            let name = bytes("user-\(random.below(6))")
+            switch random.below(12) {
+            case 0...3:
+                return .add(User(name: name, role: role(), verifier: random.bytes(3)[...]))
+            case 4, 5:
+                var change = ChangeUser(name: name)
+                if random.chance(50) { change.role = role() }
+                if random.chance(50) { change.isEnabled = random.chance(50) }
+                if random.chance(50) { change.verifier = random.bytes(4)[...] }
+                return .change(change)
+            case 6: return .remove(name)
+            case 7, 8: return .password(of: name, .add(random.bytes(5)[...]))
+            case 9: return .password(of: name, .discardOld)
+            case 10: return .password(of: name, .discardNew)
+            default: return .close
+            }
+        }
+
+        private mutating func role() -> UserRole {
+            UserRole.allCases[random.below(UserRole.allCases.count)]
+        }
+    }
+
+    /// Applies a command to a dictionary. Returns the expected outcome.
+    private static func apply(
+        _ command: UserCommand,
+        to users: inout [ArraySlice<UInt8>: User]
+    ) -> Outcome {
+        switch command {
+        case .add(let user):
+            guard users[user.name] == nil else { return .notStored }
+            users[user.name] = user
+        case .change(let change):
+            guard var user = users[change.name] else { return .notStored }
+            user.role = change.role ?? user.role
+            user.isEnabled = change.isEnabled ?? user.isEnabled
+            user.verifier = change.verifier ?? user.verifier
+            if change.verifier != nil { user.oldVerifier = nil }
+            users[change.name] = user
+        case .password(let name, let step):
+            guard var all = users[name]?.verifiers else { return .notStored }
+            switch step {
+            case .add(let verifier): all.insert(verifier, at: 0)
+            case .discardOld: all = Array(all.prefix(1))
+            case .discardNew: all = Array(all.suffix(1))
+            }
+            guard all.count <= 2 else { return .refused(.tooManyPasswords) }
+            users[name]?.verifier = all[0]
+            users[name]?.oldVerifier = all.dropFirst().first
+        case .remove(let name): return users.removeValue(forKey: name) == nil ? .notStored : .ok
+        case .close: break
+        }
+        return .ok
+    }
+
+    @Test("match a dictionary, also after a snapshot")
+    func model() throws {
+        var source = Source(random: SeededRandom(7))
+        var machine = StateMachine.fresh()
+        _ = machine.apply(.raiseLevel(.latest))
+        var users: [ArraySlice<UInt8>: User] = [:]
+        var isClosed = false
+        for step in 0..<2_000 {
+            let command = source.next()
+            var writer = ByteWriter()
+            Command.user(command).encode(into: &writer)
+            var reader = ByteReader(writer.bytes)
+            #expect(try Command(from: &reader) == .user(command))
+            isClosed = isClosed || command == .close
+            let outcome = Self.apply(command, to: &users)
+            #expect(machine.apply(.user(command)) == outcome)
+            let expected = users.values.sorted { $0.name.lexicographicallyPrecedes($1.name) }
+            #expect(machine.userList == expected)
+            #expect(machine.isClosed == isClosed)
+            guard step % 50 == 0 else { continue }
+            let copy = try StateMachine(snapshot: machine.encodedSnapshot())
+            #expect(copy.userList == expected && copy.isClosed == isClosed)
+            #expect(copy.digest == machine.digest)
+        }
+    }
+
+    @Test("are part of the digest, with each property")
+    func digest() {
+        var digests: Set<UInt64> = []
+        var machine = StateMachine.fresh()
+        _ = machine.apply(.raiseLevel(.latest))
+        let user = User(name: bytes("ann"), role: .app, verifier: bytes("v"))
+        var role = ChangeUser(name: user.name)
+        role.role = .check
+        var state = ChangeUser(name: user.name)
+        state.isEnabled = false
+        var verifier = ChangeUser(name: user.name)
+        verifier.verifier = bytes("w")
+        let commands: [UserCommand] = [
+            .add(user), .change(role), .change(state), .change(verifier), .close,
+            .password(of: user.name, .add(bytes("x"))), .password(of: user.name, .discardOld),
+        ]
+        for command in commands {
+            #expect(machine.apply(.user(command)) == .ok)
+            digests.insert(machine.users.digest)
+        }
+        #expect(digests.count == commands.count && !digests.contains(0))
+    }
+
+    @Test("are stored as at level 2 unless they have two passwords, which that level refuses")
+    func encoding() throws {
+        var table = UserTable()
+        func encoded(after command: UserCommand) -> [UInt8] {
+            _ = table.apply(command)
+            var writer = ByteWriter()
+            table.encode(into: &writer)
+            return writer.bytes
+        }
+        let user = User(name: [97], role: .app, verifier: [7])
+        let (one, two) = (
+            encoded(after: .add(user)), encoded(after: .password(of: [97], .add([8])))
+        )
+        #expect(one == [0, 1, 1, 97, 2, 1, 7, 1] && two == [0, 1, 1, 97, 2, 1, 8, 3, 1, 7])
+        var reader = ByteReader(two)
+        #expect(throws: DecodeError.unknownTag(3)) { try UserTable(from: &reader, at: .second) }
+    }
+
+    @Test("are limited in number")
+    func limit() {
+        var machine = StateMachine.fresh()
+        for number in 0...Limits.users {
+            let user = User(name: bytes("\(number)"), role: .app, verifier: bytes("v"))
+            let outcome = machine.apply(.user(.add(user)))
+            #expect(outcome == (number < Limits.users ? .ok : .refused(.tooManyUsers)))
+        }
+        #expect(machine.userList.count == Limits.users)
+    }
+}

@@ -1,0 +1,121 @@
+// Checks a leader after every turn: a majority elected it, no other node holds a lease, and its
+// followers have the entries up to their match indexes. These invariants follow from the rules of
+// Raft, and expose a bug long before an entry is lost.
+
+import RaftCore
+import Replica
+import StateMachine
+
+extension Simulator {
+    /// Checks a leader after a turn. Returns the violation, or `nil`.
+    func checkLeader(_ raft: RaftNode, _ before: RaftNode, _ node: SimNode) -> String? {
+        let isNew = !before.isLeader || before.term != raft.term
+        return checker.checkLeader(raft, isNew: isNew, at: now)
+            ?? (isNew ? checkElection(of: raft, before) : nil)
+            ?? checkLease(of: raft, node)
+            ?? checkMatchIndexes(of: raft)
+    }
+
+    /// Checks that a majority voted for the new leader and that all earlier leases have expired.
+    /// Each lease is measured on its holder's clock, which a paused holder may not have read yet.
+    private func checkElection(of raft: RaftNode, _ before: RaftNode) -> String? {
+        let term = raft.term.rawValue
+        let voters = checker.voters(for: raft.id, in: raft.term)
+        let isElected = [raft.membership, before.membership].contains { membership in
+            isMajority(of: membership) { voters.contains($0) }
+        }
+        if !isElected { return "leads term \(term) by the votes of \(voters.map(\.rawValue)) only" }
+        guard options.checksReads else { return nil }
+        for other in nodes where other.id != raft.id && !other.isWipedWithOldID {
+            guard let holder = other.process?.replica.raft, holder.isLeader,
+                holder.term < raft.term, let end = holder.leaseEnd,
+                other.clock.instant(at: now) < end
+            else { continue }
+            return "leads term \(term) while \(other.number) holds a lease"
+        }
+        return nil
+    }
+
+    /// Checks that a lease ends before another node leads, and starts only after a commit in its
+    /// term.
+    private func checkLease(of raft: RaftNode, _ node: SimNode) -> String? {
+        guard options.checksReads, let end = raft.leaseEnd, node.clock.instant(at: now) < end else {
+            return nil
+        }
+        if checker.highestLeaderTerm > raft.term {
+            return "holds a lease of term \(raft.term.rawValue) after another was elected"
+        }
+        if raft.log.term(at: raft.commit) != raft.term {
+            return "holds a lease before it has committed in its term"
+        }
+        return nil
+    }
+
+    /// Checks that followers of this term have all acknowledged entries on their disks.
+    private func checkMatchIndexes(of raft: RaftNode) -> String? {
+        for follower in raft.progress where follower.match > raft.log.base.index {
+            let other = nodes[Int(follower.id.rawValue) - 1]
+            // A follower in a later term may have replaced the entry.
+            guard other.isIntact, other.shadow.term <= raft.term,
+                !other.shadow.has(follower.match, of: raft.log.term(at: follower.match))
+            else { continue }
+            return "believes that \(other.number) has entry \(follower.match.rawValue)"
+        }
+        return nil
+    }
+
+    /// Checks that an entry that `raft` acknowledges matches its current leader's entry at the same
+    /// index. Returns the violation, or `nil`.
+    func checkAcknowledgement(in message: Message, of raft: RaftNode) -> String? {
+        guard case .appendResponse(.accepted(let match)) = message.body, message.term == raft.term,
+            let leader = nodes[Int(message.to.rawValue) - 1].process?.replica.raft,
+            leader.isLeader, leader.term == raft.term, match > leader.log.base.index,
+            match > raft.log.base.index
+        else { return nil }
+        if leader.log.term(at: match) == raft.log.term(at: match) { return nil }
+        return "acknowledges entry \(match.rawValue), which is not its leader's"
+    }
+
+    /// Whether a majority of the voters satisfies `predicate` (both majorities in a joint phase).
+    func isMajority(of membership: Membership, _ predicate: (NodeID) -> Bool) -> Bool {
+        [VoterSet.new, .old].allSatisfy { half in
+            let voters = membership.votersOf(half)
+            return voters.isEmpty || voters.count(where: predicate) * 2 > voters.count
+        }
+    }
+
+    /// The maximum error of a wall clock that still counts as correct.
+    static let clockTolerance = 2 * Time.second
+
+    func recordWallOffset(of node: SimNode) {
+        let offset = node.clock.wallOffset.magnitude
+        wallClockErrorMax = max(wallClockErrorMax, offset)
+        if offset > Self.clockTolerance { wrongClocks.insert(node.id) }
+    }
+
+    /// Checks a time stamp that a leader may write to the log. Its error must not exceed the worst
+    /// clock error so far. While a majority of the clocks is correct, the stamp may be ahead by at
+    /// most the startup tolerance plus the elapsed time.
+    func checkStamp(_ time: MachineTime, of node: SimNode) {
+        let trueTime = NodeClock.correctTime(at: now)
+        let stampError = time.difference(from: trueTime).count * Time.millisecond
+        stampErrorMax = max(stampErrorMax, stampError)
+        // The error accumulated so far by a clock with the maximum drift.
+        let drift = now / 1_000_000 * options.clocks.driftPPMMax.magnitude
+        // Allow 3 ms for rounding: a clock set from a peer rounds down the peer's time once and the
+        // elapsed time twice.
+        if stampError > wallClockErrorMax + clockStopTime + drift + 3 * Time.millisecond {
+            return fail(
+                "\(node.number) stamps a time with an error of \(stampError / Time.millisecond) ms"
+            )
+        }
+        hasCorrectClockMajority =
+            hasCorrectClockMajority && isMajority(of: node.membership) { !wrongClocks.contains($0) }
+        let ahead = time.duration(since: trueTime).count * Time.millisecond
+        let elapsedMax = now + 2 * drift
+        let aheadMax =
+            SteadyClock.differenceMax.count * Time.millisecond + Self.clockTolerance + elapsedMax
+        guard hasCorrectClockMajority, ahead > aheadMax else { return }
+        fail("\(node.number) stamps a time that is \(ahead / Time.second) s ahead")
+    }
+}

@@ -1,0 +1,330 @@
+// Models a turn, one iteration of the server's event loop: feed the inputs to the `Replica`, call
+// `endTurn`, execute the effects. Each action is a `Step`, and the process may be paused before any
+// step: for example after reading the clock, before a lookup, or between the lookup and the reply.
+
+import Bytes
+import PeerWire
+import RaftCore
+import Replica
+import StateMachine
+
+extension Simulator {
+    // MARK: Inputs
+
+    func deliver(_ input: NodeInput, to number: Int, _ epoch: UInt64) {
+        guard let process = process(number, epoch) else { return }
+        process.inbox.append(input)
+        scheduleTurn(nodes[number - 1], process)
+    }
+
+    func scheduleTurn(_ node: SimNode, _ process: Process) {
+        guard !process.isTurnScheduled, process.position >= process.steps.count else { return }
+        process.isTurnScheduled = true
+        let delay = node.schedulingRandom.between(2 * Time.microsecond...60 * Time.microsecond)
+        queue.schedule(.turn(node.number, epoch: node.epoch), at: now + delay)
+    }
+
+    func scheduleTick(_ node: SimNode, _ process: Process) {
+        let jitter = node.schedulingRandom.between(0...options.clocks.tickDelayMax)
+        let wait = node.clock.trueTime(of: options.tick) + jitter
+        queue.schedule(.tick(node.number, epoch: node.epoch), at: now + wait)
+    }
+
+    /// Handles the tick timer, which may fire late, especially after a pause. Missed ticks are
+    /// skipped.
+    func tick(_ number: Int, _ epoch: UInt64) {
+        guard let process = process(number, epoch) else { return }
+        let node = nodes[number - 1]
+        if node.isPaused(at: now) {
+            queue.schedule(.tick(number, epoch: epoch), at: node.pausedUntil + 1)
+            return
+        }
+        process.inbox.append(.tick)
+        scheduleTick(node, process)
+        scheduleTurn(node, process)
+    }
+
+    // MARK: Turns
+
+    func beginTurn(_ node: SimNode, _ process: Process) {
+        process.isTurnScheduled = false
+        guard process.position >= process.steps.count else { return }
+        if node.isPaused(at: now) {
+            node.hasDeferredSteps = true
+            return
+        }
+        process.clearSteps()
+        for input in process.inbox { process.steps.append(.input(input)) }
+        process.inbox.removeAll(keepingCapacity: true)
+        process.steps.append(.readClocks)
+        process.raftBeforeTurn = process.replica.raft
+        process.spaceBefore = process.replica.space
+        counts[.turns] += 1
+        runSteps(node, process)
+    }
+
+    /// Executes steps until there are none left, or the process stalls or crashes.
+    func runSteps(_ node: SimNode, _ process: Process) {
+        while process.position < process.steps.count {
+            guard failure == nil, node.process === process else { return }
+            if node.isPaused(at: now) {
+                node.hasDeferredSteps = true
+                return
+            }
+            let step = process.steps[process.position]
+            if let stall = drawStall(before: step, node) {
+                process.isStalled = true
+                counts[.stalls] += 1
+                logTrace("\(node.number) stalls")
+                // `stalledAt` keeps this step from stalling again when the process resumes.
+                queue.schedule(.unstall(node.number, epoch: node.epoch), at: now + stall)
+                process.stalledAt = process.position
+                return
+            }
+            process.position += 1
+            perform(step, node, process)
+        }
+        guard node.process === process, failure == nil else { return }
+        if !process.inbox.isEmpty { scheduleTurn(node, process) }
+    }
+
+    /// Returns a random time for which the process stalls before `step`; `nil` for no stall.
+    private func drawStall(before step: Step, _ node: SimNode) -> UInt64? {
+        guard phase == .safety, let process = node.process,
+            process.stalledAt != process.position
+        else { return nil }
+        let oneIn: UInt64
+        switch step {
+        case .answer(_, .readable), .answer(_, .validated), .reply: oneIn = options.stalls.readOneIn
+        default: oneIn = options.stalls.oneIn
+        }
+        guard oneIn > 0, node.stallRandom.oneIn(oneIn) else { return nil }
+        return node.stallRandom.logUniform(options.stalls.length)
+    }
+
+    private func perform(_ step: Step, _ node: SimNode, _ process: Process) {
+        switch step {
+        case .input(let input): feed(input, node, process)
+        case .readClocks:
+            process.steps.append(.endTurn(readClock(node, process), node.clock.instant(at: now)))
+        case .endTurn(let time, let clock): endTurn(time, clock, node, process)
+        case .persist(let batch): persist(batch, node, process)
+        case .send(let message): send(message, node, process)
+        case .flush: flush(node, process)
+        case .answer(let token, let answer): execute(answer, token, node, process)
+        case .reply(let request, let reply, let validUntil):
+            sendReadReply(request, reply, validUntil, node, process)
+        case .changed(let token, let answer): handleChangeAnswer(token, answer, node)
+        case .cut(let cut): write(cut, node, process)
+        case .fetch(let fetch): read(fetch, node, process)
+        case .storeChunk(let chunk): storeChunk(chunk, node, process)
+        }
+    }
+
+    private func feed(_ input: NodeInput, _ node: SimNode, _ process: Process) {
+        let clock = node.clock.instant(at: now)
+        switch input {
+        case .tick:
+            process.replica.space = node.diskFaults.space(at: now)
+            process.replica.tick(at: clock, into: &process.effects)
+        case .frame(let frame, let peer): feed(frame, from: peer, at: clock, process)
+        case .request(let request):
+            if options.sabotage == .readsWithoutQuorum,
+                let reply = request.work.unconfirmedReply(from: process.replica.machine)
+            {
+                return sendReply(.done(reply), to: request)
+            }
+            let token = process.newToken()
+            process.requests[token] = request
+            process.requests[token]?.submittedAt = now
+            process.replica.submit(request.work.request, token, into: &process.effects)
+        case .persisted(let mark): process.replica.persisted(mark)
+        case .snapshotStored(let mark): process.replica.snapshotStored(mark)
+        case .snapshotAbandoned: process.replica.snapshotAbandoned()
+        case .snapshotReceived(let mark, let machine):
+            process.replica.snapshotReceived(mark, machine)
+        case .chunkStored(let position, let end):
+            process.replica.chunkStored(position, through: end)
+        case .snapshotDamaged(let position): process.replica.snapshotDamaged(position)
+        case .fetched(let fetch, let chunk): process.replica.fetched(fetch, chunk)
+        case .lostContact(let peer): process.replica.lostContact(with: peer)
+        case .transfer(let target): process.replica.transferLeadership(to: target)
+        case .change(let change, let token):
+            // A paused node may read the request after the safety phase. Ignore it then: the change
+            // could leave the healed nodes without a majority.
+            guard phase == .safety else { break }
+            process.replica.changeMembership(change, token)
+        case .raiseLevel(let level):
+            process.replica.submit(
+                .write(.audited(.raiseLevel(level), by: Requester(user: [], address: []))),
+                process.newToken(),
+                into: &process.effects
+            )
+        case .continueWork: break
+        }
+    }
+
+    private func feed(_ frame: Frame, from peer: NodeID, at clock: Instant, _ process: Process) {
+        switch frame {
+        case .message(_, let message): process.replica.receive(message, at: clock)
+        case .heartbeats(let heartbeats):
+            for (_, message) in heartbeats { process.replica.receive(message, at: clock) }
+        case .hello, .notice: break
+        }
+    }
+
+    /// Returns the time stamp for this turn's entries.
+    private func readClock(_ node: SimNode, _ process: Process) -> MachineTime {
+        process.clock.read(wall: node.clock.wallTime(at: now), at: node.clock.instant(at: now))
+        if process.replica.isLeader {
+            process.clock.markSteady()
+            checkStamp(process.clock.time, of: node)
+        }
+        return process.clock.time
+    }
+
+    /// Ends the replica's turn, checks the invariants, and queues a step for each effect.
+    private func endTurn(
+        _ time: MachineTime,
+        _ clock: Instant,
+        _ node: SimNode,
+        _ process: Process
+    ) {
+        process.replica.endTurn(wallTime: time, monotonicTime: clock, into: &process.effects)
+        process.clock.catchUp(to: process.replica.machine.time)
+        if process.replica.machine.level > process.knownPeers.level {
+            counts[.levelsRaised] += 1
+            process.knownPeers.level = process.replica.machine.level
+        }
+        if let reason = process.effects.stop {
+            return handleSelfStop(node, reason)
+        }
+        checkTurn(node, process)
+        guard failure == nil else { return }
+        let effects = process.effects
+        process.effects = ReplicaEffects()
+        process.clearSteps()
+        // Both orders are legal: even seeds start the disk write before sending, odd seeds after.
+        if let batch = effects.persist, options.seed % 2 == 0 {
+            process.steps.append(.persist(batch))
+        }
+        for message in effects.send { process.steps.append(.send(message)) }
+        if !effects.send.isEmpty { process.steps.append(.flush) }
+        if let batch = effects.persist, options.seed % 2 == 1 {
+            process.steps.append(.persist(batch))
+        }
+        for (token, answer) in effects.answers { process.steps.append(.answer(token, answer)) }
+        for (token, answer) in effects.changes { process.steps.append(.changed(token, answer)) }
+        for fetch in effects.fetch { process.steps.append(.fetch(fetch)) }
+        for chunk in effects.chunks { process.steps.append(.storeChunk(chunk)) }
+        if let cut = effects.snapshotToWrite { process.steps.append(.cut(cut)) }
+        if let loss = effects.loss, !node.isWipedWithOldID {
+            // Simulated disks detect every loss at startup, so a later report is a bug.
+            return fail("\(node.number) reports the loss of entry \(loss.acknowledged.rawValue)")
+        }
+        if effects.isUnfinished { process.inbox.append(.continueWork) }
+        if let leadership = effects.leadership { report(leadership, node) }
+        if let membership = effects.membership { report(membership, node) }
+        if effects.leadership?.role == .leader {
+            // Stop a corrupted node that becomes leader: its replies would fail the history check.
+            if node.isCorrupt { return handleSelfStop(node, .diverged(Self.group, .zero)) }
+            aimAtLeader(node)
+        }
+        if effects.membership != nil, process.replica.isLeader { aimAtMembers(node) }
+    }
+
+    private func report(_ leadership: Leadership, _ node: SimNode) {
+        let leader = leadership.leader.map { "\($0.rawValue)" } ?? "nobody"
+        logTrace(
+            "\(node.number) \(leadership.role) in term \(leadership.term.rawValue), "
+                + "led by \(leader)"
+        )
+        switch leadership.role {
+        case .leader: counts[.leaders] += 1
+        case .candidate: counts[.elections] += 1
+        case .follower, .preCandidate: break
+        }
+    }
+
+    private func report(_ membership: Membership, _ node: SimNode) {
+        counts[.membershipsApplied] += 1
+        if membership.isJoint { counts[.jointPhases] += 1 }
+        logTrace("\(node.number) members: \(membership.text)")
+    }
+
+    // MARK: Answers
+
+    private func execute(
+        _ answer: Answer,
+        _ token: RequestToken,
+        _ node: SimNode,
+        _ process: Process
+    ) {
+        guard let request = process.requests.removeValue(forKey: token) else { return }
+        switch answer {
+        case .applied(let outcome):
+            guard let reply = request.work.reply(to: outcome) else {
+                return fail("\(request.work) had the outcome \(outcome)")
+            }
+            sendReply(.done(reply), to: request)
+        case .readable(let validUntil):
+            let reply = request.work.reply(from: process.replica.machine)
+            checkReadAndQueueReply(reply, to: request, validUntil, node, process)
+        case .validated(let validation, let validUntil):
+            let reply = request.work.reply(to: validation)
+            checkReadAndQueueReply(reply, to: request, validUntil, node, process)
+        case .redirect(let leader): sendReply(.redirect(leader), to: request)
+        case .noLeader: sendReply(.noLeader, to: request)
+        case .overloaded: sendReply(.overloaded, to: request)
+        case .noSpace, .noMemory: sendReply(.outOfSpace, to: request)
+        case .levelTooLow, .levelUnsupported:
+            fail("\(request.work) is refused for the group's level")
+        case .unknown: sendReply(.unknown, to: request)
+        }
+    }
+
+    private func checkReadAndQueueReply(
+        _ reply: WorkReply?,
+        to request: ClientRequest,
+        _ validUntil: Instant?,
+        _ node: SimNode,
+        _ process: Process
+    ) {
+        counts[validUntil == nil ? .quorumReads : .leaseReads] += 1
+        let applied = process.replica.applied
+        if validUntil == nil, !node.isWipedWithOldID,
+            let violation = checker.checkQuorumRead(
+                in: process.termOfReads,
+                submittedAt: request.submittedAt
+            )
+        {
+            return fail("\(node.number): \(violation)")
+        }
+        if options.checksReads, applied < request.committedAtArrival {
+            return fail(
+                "\(node.number) reads after entry \(applied.rawValue), but "
+                    + "\(request.committedAtArrival.rawValue) was committed before it was asked"
+            )
+        }
+        guard let reply else { return fail("\(request.work) was answered as a read") }
+        // The reply is a separate step, so that the process can be paused after the lookup.
+        let step = Step.reply(request, .done(reply), validUntil: validUntil)
+        process.steps.insert(step, at: process.position)
+    }
+
+    /// Sends the reply to a read, or resubmits the read if the lease has expired since the lookup.
+    private func sendReadReply(
+        _ request: ClientRequest,
+        _ reply: NodeReply,
+        _ validUntil: Instant?,
+        _ node: SimNode,
+        _ process: Process
+    ) {
+        if let validUntil, node.clock.instant(at: now) >= validUntil {
+            counts[.lapsedLeases] += 1
+            process.inbox.append(.request(request))
+            return
+        }
+        sendReply(reply, to: request)
+    }
+}

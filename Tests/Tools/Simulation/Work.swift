@@ -1,0 +1,308 @@
+// A client's operation, and its translation: from the checkers' model to a request of the replica,
+// and from the state machine's outcome back to the model.
+
+import Bytes
+import Checkers
+import RaftCore
+import Replica
+import StateMachine
+
+/// A client operation, as the checkers model it.
+enum Work: Hashable, Sendable {
+    /// An operation on the key with this number. A written value has `bytes` filler bytes.
+    case key(Int, RegisterCall, bytes: Int)
+    case session(subject: Int, SessionCall)
+
+    /// Whether the operation is read-only. Unanswered reads need not be checked.
+    var isRead: Bool {
+        switch self {
+        case .key(_, let call, _): call == .get
+        case .session(_, .list), .session(_, .validate(_, isUse: false)): true
+        case .session: false
+        }
+    }
+
+    /// Whether the operation validates a session, which at most restarts its idle timeout.
+    var isValidate: Bool { if case .session(_, .validate) = self { true } else { false } }
+}
+
+/// A request to a node.
+struct ClientRequest {
+    var client: Int
+    /// The number of the client's attempt.
+    var attempt: UInt64
+    var work: Work
+    /// The highest index committed on any node when the request arrived. A read must reflect all
+    /// entries up to this index.
+    var committedAtArrival = LogIndex.zero
+    /// When it was last submitted to the replica.
+    var submittedAt: UInt64 = 0
+}
+
+/// A reply to an operation on a key or a session.
+enum WorkReply: Hashable, Sendable {
+    case key(RegisterReply)
+    case session(SessionReply)
+}
+
+/// A node's reply to a client.
+enum NodeReply {
+    case done(WorkReply)
+    case redirect(NodeID)
+    case noLeader
+    case overloaded
+    case outOfSpace
+    /// The node cannot tell whether the command took effect.
+    case unknown
+    /// The node is down, so the request did not reach it.
+    case unreachable
+    /// The connection was lost while the node had the request.
+    case broken
+}
+
+extension Work {
+    static func name(ofKey key: Int) -> Key { Key(Array("key:\(key)".utf8)) }
+
+    static func name(ofSubject subject: Int) -> ArraySlice<UInt8> {
+        Array("user:\(subject)".utf8)[...]
+    }
+
+    /// Returns the handle for a session number. `low` is the number, so replies can be mapped back.
+    static func handle(_ session: Int) -> SessionHandle {
+        SessionHandle(high: UInt64(session) &* 0x9e37_79b9_7f4a_7c15, low: UInt64(session))
+    }
+
+    /// Returns an arbitrary but deterministic secret digest for a session number.
+    static func digest(_ session: Int) -> SecretDigest {
+        let word = UInt64(session) &* 0xbf58_476d_1ce4_e5b9
+        return SecretDigest(word, ~word, word &+ 1, word ^ 0xff)
+    }
+
+    /// Encodes a value: its number, then filler bytes.
+    private static func value(_ number: UInt64, bytes: Int) -> ArraySlice<UInt8> {
+        var value: [UInt8] = []
+        value.reserveCapacity(8 + bytes)
+        for shift in stride(from: 0, to: 64, by: 8) {
+            value.append(UInt8(truncatingIfNeeded: number >> UInt64(shift)))
+        }
+        for index in 0..<bytes { value.append(UInt8(truncatingIfNeeded: index &+ value.count)) }
+        return value[...]
+    }
+
+    /// Decodes the number that `value(_:bytes:)` encoded.
+    private static func number(_ value: ArraySlice<UInt8>?) -> UInt64? {
+        guard let value else { return nil }
+        var number: UInt64 = 0
+        for byte in value.prefix(8).reversed() { number = number << 8 | UInt64(byte) }
+        return number
+    }
+
+    private static let fieldName = Array("field".utf8)[...]
+
+    private static func milliseconds(_ nanoseconds: UInt64) -> Milliseconds {
+        Milliseconds(nanoseconds / Time.millisecond)
+    }
+
+    /// The maximum number of subjects in any run.
+    static let subjectsMax = 8
+
+    /// Returns the initial state machine of all replicas. Each subject has a policy without limits.
+    static func initialStateMachine() -> StateMachine {
+        var machine = StateMachine(seed: HashSeed(low: 0x686f_6c64, high: 0x6661_7374))
+        for subject in 0..<subjectsMax {
+            let policy = SessionPolicy(name: name(ofSubject: subject), revision: 1)
+            precondition(machine.apply(.setPolicy(policy)) == .ok)
+        }
+        return machine
+    }
+
+    // MARK: Requests
+
+    var request: Request {
+        switch self {
+        case .key(_, .get, _), .session(_, .list): .read
+        case .key(let key, let call, let bytes):
+            .write(Self.command(Self.name(ofKey: key), call, bytes))
+        case .session(_, .validate(let session, let isUse)):
+            .validate(
+                SessionProof(
+                    handle: Self.handle(session),
+                    digest: Self.digest(session),
+                    purpose: isUse ? .use : .peek
+                )
+            )
+        case .session(let subject, let call): .write(Self.command(subject, call))
+        }
+    }
+
+    private static func command(_ key: Key, _ call: RegisterCall, _ bytes: Int) -> Command {
+        switch call {
+        // `.get` does not occur here: `request` turns it into a read.
+        case .get, .delete: .delete([key])
+        case .take: .getAndDelete(key)
+        case .getAndExpire(let expiry): .getAndExpire(key, change(expiry))
+        case .expire(let life): .expire(key, .after(milliseconds(life)), .always)
+        case .persist: .persist(key)
+        case .set(let set):
+            .set(
+                SetValue(
+                    key: key,
+                    value: value(set.value, bytes: bytes),
+                    expiry: change(set.expiry),
+                    condition: condition(set.condition),
+                    reply: set.returnsOld ? .oldValue : .status
+                )
+            )
+        }
+    }
+
+    private static func change(_ expiry: RegisterExpiry) -> ExpiryChange {
+        switch expiry {
+        case .clear: .clear
+        case .keep: .keep
+        case .after(let life): .to(.after(milliseconds(life)))
+        }
+    }
+
+    private static func condition(_ condition: RegisterSet.Condition) -> SetCondition {
+        switch condition {
+        case .always: .always
+        case .ifAbsent: .ifAbsent
+        case .ifPresent: .ifPresent
+        }
+    }
+
+    private static func command(_ subject: Int, _ call: SessionCall) -> Command {
+        switch call {
+        case .create(let create):
+            var command = CreateSession(
+                handle: handle(create.session),
+                digest: digest(create.session),
+                subject: name(ofSubject: subject),
+                idle: milliseconds(create.idle),
+                lifetime: milliseconds(create.life)
+            )
+            command.policy = name(ofSubject: subject)
+            command.cap =
+                switch create.cap {
+                case .none: .unlimited
+                case .rejectAbove(let cap): .rejectAbove(UInt32(cap))
+                case .evictAbove(let cap): .evictAbove(UInt32(cap))
+                }
+            return .create(command)
+        case .renew(let session, let idle, let life):
+            return .renew(
+                RenewSession(
+                    handle: handle(session),
+                    digest: digest(session),
+                    idle: idle.map(milliseconds),
+                    lifetime: life.map(milliseconds)
+                )
+            )
+        case .revoke(let session): return .revoke(RevokeSession(handle: handle(session)))
+        case .rotate(let session, let next, let grace):
+            return .rotate(
+                RotateSession(
+                    handle: handle(session),
+                    digest: digest(session),
+                    successor: handle(next),
+                    successorDigest: digest(next),
+                    sealedSecret: [],
+                    grace: milliseconds(grace)
+                )
+            )
+        case .set(let session, let request, let ifVersion):
+            let field = SessionField(name: fieldName, value: value(request, bytes: 0))
+            var set = SetFields(
+                handle: handle(session),
+                digest: digest(session),
+                fields: [field]
+            )
+            set.request = RequestID(rawValue: request)
+            set.ifVersion = ifVersion
+            return .setFields(set)
+        case .take(let session, let request):
+            var take = TakeField(
+                handle: handle(session),
+                digest: digest(session),
+                name: fieldName
+            )
+            take.request = RequestID(rawValue: request)
+            return .takeField(take)
+        case .revokeAll(let except):
+            return .revokeAll(
+                RevokeSubject(subject: name(ofSubject: subject), except: except.map(handle))
+            )
+        case .endPolicy: return .endPolicy(EndPolicy(name: name(ofSubject: subject)))
+        case .validate, .list: preconditionFailure("a read is not a command")
+        }
+    }
+
+    // MARK: Replies
+
+    /// Returns the reply for the outcome of a command; `nil` if the outcome is impossible.
+    func reply(to outcome: Outcome) -> WorkReply? {
+        switch (self, outcome) {
+        case (.key, .ok): .key(.ok)
+        case (.key, .notStored): .key(.notStored)
+        case (.key, .integer(let count)): .key(.integer(count))
+        case (.key, .value(let value)): .key(.value(Self.number(value)))
+        case (.session, .created(let info, let evicted)):
+            .session(
+                .created(birth: info.createdAt.millisecondsSince1970, evicted: evicted)
+            )
+        case (.session(_, .endPolicy), .ok): .session(.ended)
+        case (.session, .renewed): .session(.renewed)
+        case (.session, .revoked(let count)): .session(.count(count))
+        case (.session, .limitReached): .session(.limitReached)
+        case (.session, .ended(.expired)): .session(.expired)
+        case (.session, .ended(.revoked)), (.session, .ended(.rotated)): .session(.revoked)
+        case (.session(_, .rotate), .rotated(let rotated)):
+            .session(.rotated(Int(rotated.successor.low)))
+        case (.session(_, .rotate), .handleTaken): .session(.handleTaken)
+        case (.session, .version(let version)): .session(.version(version))
+        case (.session, .conflict(let version)): .session(.conflict(version))
+        case (.session, .value(let value)): .session(.field(Self.number(value)))
+        case (.session, .sessionNotFound): .session(.unknown)
+        default: nil
+        }
+    }
+
+    /// Returns the reply to a read; `nil` for a write and for a validate.
+    func reply(from machine: StateMachine) -> WorkReply? {
+        switch self {
+        case .key(let key, .get, _):
+            return .key(.value(Self.number(machine.get(Self.name(ofKey: key)))))
+        case .key: return nil
+        case .session(let subject, .list):
+            let sessions = machine.list(Self.name(ofSubject: subject))
+            return .session(.list(sessions.map { Int($0.handle.low) }))
+        case .session: return nil
+        }
+    }
+
+    /// Returns the reply from the state machine, even if it is outdated; `nil` for a write.
+    func unconfirmedReply(from machine: StateMachine) -> WorkReply? {
+        guard case .validate(let proof) = request else { return reply(from: machine) }
+        let validation = machine.validate(
+            proof.handle,
+            proof.digest,
+            now: machine.time,
+            purpose: proof.purpose
+        )
+        return reply(to: validation)
+    }
+
+    /// Returns the reply to a validate; `nil` if the result is impossible here.
+    func reply(to validation: Validation) -> WorkReply? {
+        guard case .session(_, .validate) = self else { return nil }
+        return switch validation.status {
+        case .valid: .session(.valid)
+        case .expired: .session(.expired)
+        case .revoked: .session(.revoked)
+        case .unknown: .session(.unknown)
+        // No session here has a binding.
+        case .mismatch: nil
+        }
+    }
+}
