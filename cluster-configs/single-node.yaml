@@ -11,7 +11,7 @@ groups: 12
 reactors: 1
 
 # How a leader ensures that reads are current: it confirms them with a quorum, or relies on a lease.
-# See docs/CONFIGURATION.md for the assumptions behind leases.
+# See docs/reference/configuration.md for the assumptions behind leases.
 reads: quorum
 
 # Data on disk is encrypted with the keys in a file next to this one. scripts/cluster creates the

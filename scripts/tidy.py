@@ -178,7 +178,7 @@ def check_page(text, tests):
 
 
 # The first table of LOG_PAGE must quote every warning and error that the LOGGING modules log, or its beginning.
-LOG_PAGE = "docs/OPERATIONS.md"
+LOG_PAGE = "docs/operations/overview.md"
 LOGGING = {"HoldfastServer", "Links", "holdfastd"}
 TEXT = r'"((?:\\.|[^"\\])*)"'
 LOG_CALL = re.compile(
@@ -207,7 +207,7 @@ def check_log(page, sources):
 
 
 # Each text in quotation marks on this page is the name of a test.
-TEST_PAGE = "docs/SECURITY_REQUIREMENTS.md"
+TEST_PAGE = "docs/reference/security-requirements.md"
 
 
 def check_test_names(page, tests):

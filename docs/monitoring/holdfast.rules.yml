@@ -1,5 +1,5 @@
 # Alerts for Prometheus. Give each cluster a scrape job of its own, whose name begins with 'holdfast'.
-# docs/MONITORING.md says what to do.
+# docs/operations/monitoring.md says what to do.
 groups:
   - name: holdfast
     rules:
