@@ -162,10 +162,14 @@ def check_functions(lines):
             start = None
 
 
-# Each Swift block of these pages must also be in PAGE_TESTS, so that it is compiled. scripts/package.d/test-library
-# builds the manifest.
-PAGES = ("README.md", "Sources/*/*.docc/*.md")
-PAGE_TESTS = "Tests/HoldfastClientTests/PageTests.swift"
+# Pages -> files that are compiled. Each Swift block of a page must also be in one of these files.
+# scripts/package.d/test-library builds the manifest.
+PAGE_TESTS = ("Tests/HoldfastClientTests/**/PageTests.swift",)
+PAGES = {
+    "README.md": PAGE_TESTS,
+    "Sources/*/*.docc/*.md": PAGE_TESTS,
+    "docs/guides/hummingbird.md": ("docs/examples/Devices/*.swift", "Tests/HoldfastHummingbirdTests/**/*.swift"),
+}
 
 
 def check_page(text, tests):
@@ -174,11 +178,11 @@ def check_page(text, tests):
     for block in re.finditer(r"```swift\n(.*?)```", text, re.DOTALL):
         is_manifest = block[1].startswith("// swift-tools-version")
         if not is_manifest and re.sub(r"\s+", " ", block[1]).strip() not in squeezed:
-            yield text.count("\n", 0, block.start()) + 1, f"this code is not in {PAGE_TESTS}"
+            yield text.count("\n", 0, block.start()) + 1, "this code is not in a compiled file: see PAGES in scripts/tidy.py"
 
 
 # The first table of LOG_PAGE must quote every warning and error that the LOGGING modules log, or its beginning.
-LOG_PAGE = "docs/operations/overview.md"
+LOG_PAGE = "docs/reference/log-messages.md"
 LOGGING = {"HoldfastServer", "Links", "holdfastd"}
 TEXT = r'"((?:\\.|[^"\\])*)"'
 LOG_CALL = re.compile(
@@ -272,9 +276,9 @@ def main():
     ):
         print(message)
         breaches += 1
-    tests = (root / PAGE_TESTS).read_text()
-    pages = sorted(p for pattern in PAGES for p in root.glob(pattern))
-    for page in pages:
+    pages = {page: compiled for pattern, compiled in PAGES.items() for page in sorted(root.glob(pattern))}
+    for page, compiled in pages.items():
+        tests = "\n".join(file.read_text() for pattern in compiled for file in root.glob(pattern))
         for number, message in check_page(page.read_text(), tests):
             print(f"{page.relative_to(root).as_posix()}:{number}: {message}")
             breaches += 1
