@@ -27,7 +27,7 @@ class Connection(resp.Connection):
 
 
 def entry(reply: list[str], key: str) -> str:
-    return dict(zip(reply[::2], reply[1::2]))[key]
+    return dict(zip(reply[::2], reply[1::2], strict=True))[key]
 
 
 @dataclass

@@ -27,7 +27,8 @@ def check(paths: Paths) -> str:
     services = documents(CONFIGS / "container/compose.yaml")[0]["services"]
     image = build_image(paths)
     with network(len(services)) as hosts:
-        containers = {name: create(paths, image, name, services[name], dict(zip(services, hosts))) for name in services}
+        named_hosts = dict(zip(services, hosts, strict=True))
+        containers = {name: create(paths, image, name, services[name], named_hosts) for name in services}
         init = containers.pop("init")
         nodes = list(containers.values())
 

@@ -144,7 +144,7 @@ def roll(cluster: StatefulSet, application: Application) -> None:
     for pod in reversed(cluster.pods):
         earliest_exit = time.monotonic() + drain
         pod.terminate()
-        wait_for("a pod that stops to be unready", lambda: not cluster.passes(pod, "readiness"))
+        wait_for("a pod that stops to be unready", lambda pod=pod: not cluster.passes(pod, "readiness"))
         # A Service still sends it clients for a moment.
         application.log_in(pod.host.address)
         pod.expect_clean_exit(cluster.pod["terminationGracePeriodSeconds"])

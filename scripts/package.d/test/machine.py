@@ -118,7 +118,7 @@ def machines(paths: Paths, *names: str) -> Iterator[list[Machine]]:
         # Keeps the files of systemd-nspawn apart from those of this machine's own containers.
         run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", "/run/systemd/nspawn")
         stack.callback(run, "umount", "--lazy", "/run/systemd/nspawn")
-        booted = [Machine(paths, name, host) for name, host in zip(names, hosts)]
+        booted = [Machine(paths, name, host) for name, host in zip(names, hosts, strict=True)]
         for machine in booted:
             stack.callback(machine.shut_down)
             machine.boot()

@@ -145,7 +145,8 @@ def upgrade(paths: Paths) -> str:
                 expect("can-stop" in machine.install(paths.package), "the upgrade does not say that a restart is due")
                 expect(program(machine).endswith("(deleted)"), "the upgrade restarted the node")
             for number, machine in enumerate(cluster, 1):
-                wait_for("can-stop", lambda: machine.attempt("holdfast", "can-stop", f"n{number}").returncode == 0)
+                can_stop = ("holdfast", "can-stop", f"n{number}")
+                wait_for("can-stop", lambda machine=machine, command=can_stop: machine.attempt(*command).returncode == 0)
                 machine.run("systemctl", "restart", "holdfast")
                 expect(program(machine) == "/usr/bin/holdfastd", "the node does not run the new program")
                 expect("Failed with result" not in machine.journal(), "the node did not stop cleanly")
