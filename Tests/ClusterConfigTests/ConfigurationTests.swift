@@ -129,13 +129,13 @@ struct ConfigurationTests {
         #expect(NodeConfiguration(node.id, contact: node.contact.utf8) == node)
     }
 
-    @Test("docs/CONFIGURATION.md has every setting, with its default")
+    @Test("docs/reference/configuration.md has every setting, with its default")
     func documented() throws {
         let root = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized
         func text(_ path: String) throws -> String {
             try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8)
         }
-        let parts = try text("docs/CONFIGURATION.md").components(separatedBy: "```")
+        let parts = try text("docs/reference/configuration.md").components(separatedBy: "```")
         let block = try #require(parts.first { $0.hasPrefix("yaml") }).dropFirst(4)
         let least = block.components(separatedBy: "\n\n").filter { part in
             ["cluster-id", "at-rest", "nodes"].contains { "\n\(part)".contains("\n\($0):") }

@@ -141,7 +141,7 @@ struct SnapshotTests {
         }
     }
 
-    /// Follows docs/OPERATIONS.md, in the hardest way: the new node replaces the old one in the
+    /// Follows docs/operations/replace.md, the hardest way: the new node replaces the old in the
     /// configuration, with the same addresses.
     @Test("a node that lost its disk is refused under its old id, and replaced under a new one")
     func lostDisk() async throws {

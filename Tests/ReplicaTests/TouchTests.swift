@@ -132,7 +132,7 @@ struct TouchTests {
         expectEqualMachines(&group)
     }
 
-    /// For docs/PERFORMANCE.md. The worst case: no two sessions are used in the same turn, so each
+    /// For docs/reference/performance.md. The worst case: no two sessions share a turn, so each
     /// touch is an entry of its own.
     @Test
     func mostValidatesOfSessionsInUseWriteNothing() {

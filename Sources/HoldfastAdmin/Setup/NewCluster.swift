@@ -68,7 +68,7 @@ package struct NewCluster {
     ) {
         let id = ClusterID(high: .random(in: 0 ... .max), low: .random(in: 0 ... .max))
         var yaml = """
-            # A Holdfast cluster. All its nodes use this file. CONFIGURATION.md lists the settings.
+            # A Holdfast cluster. All nodes use this file. See docs/reference/configuration.md.
 
             # Never change the id: the nodes would refuse their data.
             cluster-id: \(id.text)

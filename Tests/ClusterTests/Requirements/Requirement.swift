@@ -1,5 +1,5 @@
 // The requirements on sessions that a store can meet or break, each with its source and a check
-// that runs against any store. docs/SECURITY_REQUIREMENTS.md lists all of them, including those for
+// that runs against any store. docs/reference/security-requirements.md also lists those for
 // the application.
 
 import Crypto

@@ -1,4 +1,4 @@
-// Tests every requirement on every store. docs/SECURITY_REQUIREMENTS.md lists these tests.
+// Tests every requirement on every store. docs/reference/security-requirements.md lists them.
 
 import HoldfastClient
 import HoldfastTesting

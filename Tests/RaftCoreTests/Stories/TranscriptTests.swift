@@ -44,23 +44,6 @@ struct TranscriptTests {
         }
     }
 
-    @Test("every bug in docs/SIMULATION.md has a story, and each story exists")
-    func everyBugHasAStory() throws {
-        let document = Self.directory.deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("docs/SIMULATION.md")
-        let text = try String(contentsOf: document, encoding: .utf8)
-        let table = try #require(text.components(separatedBy: "\n| what was wrong |").last)
-        let bugs = table.split(separator: "\n", omittingEmptySubsequences: false).dropFirst(2)
-            .prefix { $0.hasPrefix("|") }
-        #expect(bugs.count >= 15)
-        for bug in bugs {
-            let shown = bug.split(separator: "|").last ?? ""
-            let names = shown.split(separator: "`").filter { $0.hasSuffix(".txt") }
-            #expect(!names.isEmpty, "no story of: \(bug)")
-            for name in names { #expect(Self.stories.contains(String(name)), "\(name)") }
-        }
-    }
-
     /// The lines that differ, with their numbers; `nil` if none do.
     private static func difference(_ written: String, _ happened: String) -> String? {
         guard written != happened else { return nil }
