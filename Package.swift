@@ -18,126 +18,82 @@ let packages: [(repository: String, from: Version, products: String)] = [
     ("swift-server/swift-service-lifecycle", "2.13.0", "ServiceLifecycle UnixSignals"),
 ]
 
-/// The import graph: each module with all that it may import (`scripts/tidy.py` checks that). A
-/// module imports only modules above it. `Name?` depends on the trait of that name.
-let product: [Target] = [
-    .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
-    .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
-    .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
-    .target(name: "CChecksum"),
-    .target(name: "CAllocator"),
+/// The import graph: each module with all that it may import, which `scripts/tidy.py` checks. A
+/// module imports only those above it. Names in lower case are programs, and `Name?` depends on the
+/// trait of that name. The first eight have no clock, socket or disk.
+let product = """
+    Bytes: CChecksum
+    RaftCore:
+    PeerWire: Bytes RaftCore NIOCore
+    HoldfastWire: Bytes NIOCore
+    Keyspace: Bytes HoldfastWire
+    StateMachine: Bytes HoldfastWire Keyspace
+    Replica: Bytes HoldfastWire Keyspace RaftCore StateMachine
+    Routing: HoldfastWire RaftCore
 
-    // Without clocks, sockets and disks.
-    library("Bytes", "CChecksum"),
-    library("RaftCore", ""),
-    library("PeerWire", "Bytes RaftCore NIOCore"),
-    library("HoldfastWire", "Bytes NIOCore"),
-    library("StateMachine", "Bytes"),
-    library("Replica", "Bytes RaftCore StateMachine"),
+    Randomness:
+    Commands: Bytes HoldfastWire Keyspace Randomness StateMachine Crypto CryptoExtras
+    NodeBasics: Bytes RaftCore
+    Sealing: Bytes Randomness Crypto
+    LogStore: Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing
+    NodeData: Bytes LogStore NodeBasics PeerWire RaftCore Sealing StateMachine
+    ClusterConfig: Bytes CYAML RaftCore Sealing NIOCore
+    HoldfastTLS: Bytes NIOCore NIOSSL
+    Transport: ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
+        Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
+    ClusterStatus: Bytes ClusterConfig HoldfastWire NodeBasics RaftCore Transport NIOCore NIOPosix
+    HoldfastServer: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
+        NodeBasics NodeData PeerWire RaftCore Replica Routing Sealing StateMachine Transport \
+        Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
+    holdfastd: CAllocator ClusterConfig HoldfastServer NodeBasics \
+        ArgumentParser Logging ServiceLifecycle UnixSignals
 
-    // The parts of a node.
-    library("Randomness", ""),
-    library("Commands", "Bytes HoldfastWire Randomness StateMachine Crypto CryptoExtras"),
-    library("NodeBasics", "Bytes RaftCore"),
-    library("Sealing", "Bytes Randomness Crypto"),
-    library("LogStore", "Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing"),
-    library("NodeData", "Bytes LogStore NodeBasics PeerWire RaftCore Sealing StateMachine"),
-    library("ClusterConfig", "Bytes CYAML RaftCore Sealing NIOCore"),
-    library("HoldfastTLS", "Bytes NIOCore NIOSSL"),
-    library(
-        "Transport",
-        "ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing",
-        "Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509"
-    ),
-    library(
-        "ClusterStatus",
-        "Bytes ClusterConfig HoldfastWire NodeBasics RaftCore Transport NIOCore NIOPosix"
-    ),
-    library(
-        "HoldfastServer",
-        "Bytes ClusterConfig ClusterStatus Commands HoldfastWire LogStore NodeBasics NodeData",
-        "PeerWire RaftCore Replica Sealing StateMachine Transport",
-        "Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle"
-    ),
+    HoldfastClient: Bytes HoldfastTLS HoldfastWire Configuration? Metrics? Tracing? \
+        Logging NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL ServiceLifecycle
+    HoldfastHummingbird: HoldfastClient HoldfastWire Hummingbird Logging NIOConcurrencyHelpers
+    HoldfastTesting: Bytes Commands HoldfastClient HoldfastWire Keyspace StateMachine \
+        NIOConcurrencyHelpers NIOCore
+    devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
 
-    // For applications.
-    library(
-        "HoldfastClient",
-        "Bytes HoldfastTLS HoldfastWire Configuration? Metrics? Tracing?",
-        "Logging NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL ServiceLifecycle"
-    ),
-    library(
-        "HoldfastHummingbird",
-        "HoldfastClient HoldfastWire Hummingbird Logging NIOConcurrencyHelpers"
-    ),
-    library(
-        "HoldfastTesting",
-        "Bytes Commands HoldfastClient HoldfastWire StateMachine NIOConcurrencyHelpers NIOCore"
-    ),
-
-    // The programs.
-    library(
-        "HoldfastAdmin",
-        "Bytes ClusterConfig ClusterStatus Commands HoldfastWire LogStore NodeBasics NodeData",
-        "PeerWire RaftCore Sealing StateMachine Transport Crypto NIOCore NIOPosix"
-    ),
-    program(
-        "holdfastd",
-        "CAllocator ClusterConfig HoldfastServer NodeBasics",
-        "ArgumentParser Logging ServiceLifecycle UnixSignals"
-    ),
-    program(
-        "holdfast",
-        "Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient LogStore",
-        "NodeBasics RaftCore Sealing StateMachine Transport ArgumentParser Logging UnixSignals"
-    ),
-    program(
-        "devices-example",
-        "HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging",
-        path: "docs/examples/Devices"
-    ),
-]
-product.first { $0.name == "HoldfastServer" }?.resources =
-    words("dashboard.html dashboard.css dashboard.js elements.js rates.js charts.js lists.js")
-    .map { .embedInCode("Http/Dashboard/\($0)") }
+    HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
+        NodeBasics NodeData PeerWire RaftCore Sealing StateMachine Transport Crypto NIOCore NIOPosix
+    holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient LogStore \
+        NodeBasics RaftCore Sealing StateMachine Transport ArgumentParser Logging UnixSignals
+    """
 
 /// What tests and scripts use, in Tests/Tools.
-let tools: [Target] = [
-    .target(name: "DiskFaults"),
-    library("Checkers", ""),
-    library("Simulation", "Bytes Checkers PeerWire RaftCore Replica StateMachine NIOCore"),
-    program("simulate", "Simulation ArgumentParser"),
-    program("check-history", "Checkers ArgumentParser"),
-    program("chaos-client", "HoldfastClient Logging"),
-]
-for tool in tools { tool.path = "Tests/Tools/\(tool.name)" }
+let tools = """
+    Checkers:
+    Simulation: Bytes Checkers HoldfastWire Keyspace PeerWire RaftCore Replica StateMachine NIOCore
+    simulate: Simulation ArgumentParser
+    check-history: Checkers ArgumentParser
+    chaos-client: HoldfastClient Logging
+    command-reference: Commands HoldfastWire Keyspace
+    """
 
-/// The tests of a module can also import what that module imports.
-let suites: [Target] = [
-    library("TestKit", "RaftCore Logging", path: "Tests/TestKit"),
-    tests("Bytes", "TestKit"),
-    tests("RaftCore", "TestKit", exclude: ["Transcripts"]),
-    tests("PeerWire", ""),
-    tests("HoldfastWire", "RaftCore"),
-    tests("StateMachine", "TestKit"),
-    tests("Replica", "TestKit"),
-    tests("Commands", ""),
-    tests("Sealing", "TestKit"),
-    tests("LogStore", "TestKit"),
-    tests("ClusterConfig", ""),
-    tests("HoldfastServer", "TestKit NIOEmbedded"),
-    tests("HoldfastClient", "HoldfastTesting InMemoryTracing MetricsTestKit"),
-    tests("HoldfastHummingbird", "HoldfastTesting TestKit NIOEmbedded"),
-    tests("HoldfastAdmin", "TestKit"),
-    tests("Checkers", ""),
-    tests("Simulation", "", exclude: ["failed-seeds.txt"]),
-    .testTarget(
-        name: "ClusterTests",
-        dependencies: imports(["HoldfastTesting TestKit devices-example holdfast holdfastd"]),
-        exclude: ["Released"],
-        swiftSettings: settings()
-    ),
-]
+/// Tests can also import what their dependencies import.
+let tests = """
+    TestKit: RaftCore Logging
+    BytesTests: Bytes TestKit
+    RaftCoreTests: RaftCore TestKit
+    PeerWireTests: PeerWire
+    HoldfastWireTests: HoldfastWire RaftCore
+    KeyspaceTests: Keyspace TestKit
+    StateMachineTests: StateMachine TestKit
+    ReplicaTests: Replica TestKit
+    RoutingTests: Routing
+    CommandsTests: Commands
+    SealingTests: Sealing TestKit
+    LogStoreTests: LogStore TestKit
+    ClusterConfigTests: ClusterConfig
+    HoldfastServerTests: HoldfastServer TestKit NIOEmbedded
+    HoldfastClientTests: HoldfastClient HoldfastTesting InMemoryTracing MetricsTestKit
+    HoldfastHummingbirdTests: HoldfastHummingbird HoldfastTesting TestKit NIOEmbedded
+    HoldfastAdminTests: HoldfastAdmin TestKit
+    CheckersTests: Checkers
+    SimulationTests: Simulation
+    ClusterTests: HoldfastTesting TestKit devices-example holdfast holdfastd
+    """
 
 let package = Package(
     name: "holdfast",
@@ -163,8 +119,22 @@ let package = Package(
         if products == "Configuration" { return .package(url: url, from: version, traits: []) }
         return .package(url: url, from: version)
     },
-    targets: product + tools + suites
+    targets: [
+        .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
+        .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
+        .target(name: "CChecksum"), .target(name: "CAllocator"),
+        .target(name: "DiskFaults", path: "Tests/Tools/DiskFaults"),
+    ] + targets(product, in: "Sources") + targets(tools, in: "Tests/Tools")
+        + targets(tests, in: "Tests")
 )
+target("devices-example")?.path = "docs/examples/Devices"
+target("HoldfastServer")?.resources =
+    words("dashboard.html dashboard.css dashboard.js elements.js rates.js charts.js lists.js")
+    .map { .embedInCode("Http/Dashboard/\($0)") }
+target("RaftCoreTests")?.exclude = ["Transcripts"]
+target("SimulationTests")?.exclude = ["failed-seeds.txt"]
+target("ClusterTests")?.exclude = ["Released"]
 
 // With HOLDFAST_PROGRAMS=1 one `swift build` compiles just the two programs, side by side:
 // `--product` can name only one.
@@ -179,7 +149,9 @@ if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
 // With HOLDFAST_PURE=1 there are only the simulator and the tests of the modules that it runs:
 // `scripts/mutate` builds them once for each mutation.
 if Context.environment["HOLDFAST_PURE"] == "1" {
-    keepOnly("simulate BytesTests PeerWireTests RaftCoreTests ReplicaTests StateMachineTests")
+    keepOnly(
+        "simulate BytesTests KeyspaceTests PeerWireTests RaftCoreTests ReplicaTests StateMachineTests"
+    )
     package.traits = []
     package.dependencies = zip(package.dependencies, packages).compactMap { dependency, known in
         words(known.products).contains(where: words("ArgumentParser Logging NIOCore").contains)
@@ -199,47 +171,39 @@ if Context.environment["HOLDFAST_TEST"] == "1" {
     }
 }
 
-func settings() -> [SwiftSetting] {
-    words("ExistentialAny MemberImportVisibility InternalImportsByDefault").map {
-        .enableUpcomingFeature($0)
-    } + [.swiftLanguageMode(.v6), .treatAllWarnings(as: .error)]
+func words(_ text: some StringProtocol) -> [String] {
+    text.split(separator: " ").map { String($0) }
 }
 
-func words(_ text: String) -> [String] { text.split(separator: " ").map(String.init) }
+@MainActor func target(_ name: String) -> Target? { package.targets.first { $0.name == name } }
 
-func imports(_ lines: [String]) -> [Target.Dependency] {
-    lines.flatMap(words).map { word in
-        let name = word.filter { $0 != "?" }
-        guard let other = packages.first(where: { words($0.products).contains(name) }) else {
-            return .byName(name: name)
-        }
-        let package = String(other.repository.drop { $0 != "/" }.dropFirst())
-        guard word != name else { return .product(name: name, package: package) }
-        return .product(name: name, package: package, condition: .when(traits: [name]))
+/// Creates a target for each line of a graph.
+func targets(_ graph: String, in folder: String) -> [Target] {
+    graph.split(separator: "\n").map { line in
+        let name = String(line.prefix { $0 != ":" })
+        let target: Target =
+            name.hasSuffix("Tests")
+            ? .testTarget(name: name)
+            : name == name.lowercased() ? .executableTarget(name: name) : .target(name: name)
+        target.path = "\(folder)/\(name)"
+        target.dependencies = words(line).dropFirst().map(dependency)
+        target.swiftSettings =
+            words("ExistentialAny MemberImportVisibility InternalImportsByDefault")
+            .map { .enableUpcomingFeature($0) } + [
+                .swiftLanguageMode(.v6), .treatAllWarnings(as: .error),
+            ]
+        return target
     }
 }
 
-func library(_ name: String, _ uses: String..., path: String? = nil) -> Target {
-    .target(name: name, dependencies: imports(uses), path: path, swiftSettings: settings())
-}
-
-func program(_ name: String, _ uses: String..., path: String? = nil) -> Target {
-    .executableTarget(
-        name: name,
-        dependencies: imports(uses),
-        path: path,
-        swiftSettings: settings()
-    )
-}
-
-func tests(_ module: String, _ uses: String, exclude: [String] = []) -> Target {
-    let all = imports([module, uses])
-    return .testTarget(
-        name: module + "Tests",
-        dependencies: all,
-        exclude: exclude,
-        swiftSettings: settings()
-    )
+func dependency(_ word: String) -> Target.Dependency {
+    let name = word.filter { $0 != "?" }
+    guard let other = packages.first(where: { words($0.products).contains(name) }) else {
+        return .byName(name: name)
+    }
+    let package = String(other.repository.drop { $0 != "/" }.dropFirst())
+    guard word != name else { return .product(name: name, package: package) }
+    return .product(name: name, package: package, condition: .when(traits: [name]))
 }
 
 /// Returns the names of these targets and of all that they import.
@@ -248,7 +212,7 @@ func tests(_ module: String, _ uses: String, exclude: [String] = []) -> Target {
     var found: Set<String> = []
     while let name = waiting.popLast() {
         guard found.insert(name).inserted else { continue }
-        let dependencies = package.targets.first { $0.name == name }?.dependencies ?? []
+        let dependencies = target(name)?.dependencies ?? []
         for case .byNameItem(let other, _) in dependencies { waiting.append(other) }
     }
     return found

@@ -16,6 +16,7 @@ Files = dict[str, str]  # path from the root -> text
 
 WIDTH = 100
 INDEX = "docs/README.md"
+COMMANDS = "docs/reference/commands.md"
 ERRORS = "docs/reference/errors.md"
 METRICS = "docs/reference/metrics.md"
 TOOL = "docs/reference/tool.md"
@@ -28,7 +29,7 @@ COMMAND = re.compile(r"\bstruct (\w+): (?:\w+, )*(?:Async)?ParsableCommand\b")
 # A string that begins with a word in capitals, followed by a sentence or an interpolation.
 ERROR_TEXT = re.compile(r'(?:"""\n\s*|(?<![\w"])")-?([A-Z]{3,}) (?![A-Z]+\b)[^\s"]')
 # Words that begin such a string, but no error reply.
-NOT_ERRORS = {"CPU", "EXPIRE", "FAILED", "HTTP", "PRAGMA", "SELECT", "SESSION", "TLS", "UPDATE"}
+NOT_ERRORS = {"CPU", "FAILED", "HTTP", "PRAGMA", "REVISION", "SLOT", "TLS", "UPDATE"}
 
 
 def is_page(path: str) -> bool:
@@ -98,11 +99,9 @@ def check_named_pages(files: Files) -> Iterator[str]:
                     yield f"{path}:{number}: names {named}, which does not exist"
 
 
-def error_words(source: str) -> set[str]:
-    words = set(ERROR_TEXT.findall(source))
-    if re.search(r"\b(?:struct|enum|extension) ReplyError\b", source):
-        words.update(re.findall(r'"([A-Z]{3,})"', source))
-    return words - NOT_ERRORS
+def error_words(source: str, commands: str) -> set[str]:
+    """Returns the first words of the source's error replies. The syntax of a command looks like one."""
+    return set(ERROR_TEXT.findall(source)) - NOT_ERRORS - set(re.findall(r"^- `([A-Z]+)", commands, re.MULTILINE))
 
 
 def tool_commands(sources: list[str]) -> list[str]:
@@ -134,7 +133,7 @@ def check_reference(files: Files) -> Iterator[str]:
         if path.startswith("Sources/") and path.endswith(".swift")
     ]
     for page, kind, names in (
-        (ERRORS, "error", {word for source in sources for word in error_words(source)}),
+        (ERRORS, "error", {word for source in sources for word in error_words(source, files.get(COMMANDS, ""))}),
         (METRICS, "metric", {name for source in sources for name in METRIC.findall(source)}),
         (TOOL, "command", set(tool_commands(sources))),
     ):
@@ -173,7 +172,6 @@ def self_test() -> None:
         (source, f"// See {absent}.", "names"),
         (source, 'error("NEW \\(a)")', "error «NEW»"),
         (source, 'let a = """\n    NEW text\n    """', "error «NEW»"),
-        (source, 'struct ReplyError { let a = "NEW" }', "error «NEW»"),
         (source, 'counter(\n    "a_c")', "metric «a_c»"),
         (source, subcommand, "command «can-stop new»"),
     ]

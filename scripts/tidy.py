@@ -24,7 +24,7 @@ PLATFORM = {"Darwin", "FoundationEssentials", "Glibc", "Musl", "Synchronization"
 # Apple's platforms have no FoundationEssentials, and Hummingbird's interface uses HTTPTypes.
 MORE_IMPORTS = {"HoldfastClient": {"Foundation"}, "HoldfastHummingbird": {"Foundation", "HTTPTypes"}}
 WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire"}
-PURE = {"Bytes", "RaftCore", "StateMachine", "Replica", "Checkers", "Simulation"}
+PURE = {"Bytes", "RaftCore", "Keyspace", "StateMachine", "Replica", "Routing", "Checkers", "Simulation"}
 # word -> what to use instead, in pure modules
 PURE_BANNED = {
     r"\bDate\(\)": "the time that the input carries",

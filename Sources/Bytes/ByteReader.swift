@@ -46,6 +46,15 @@ package struct ByteReader: Sendable {
         return byte == 1
     }
 
+    /// Reads a one-byte enum; throws for an unknown value.
+    package mutating func readEnum<Value: RawRepresentable<UInt8>>(
+        _ type: Value.Type
+    ) throws(DecodeError) -> Value {
+        let byte = try readUInt8()
+        guard let value = Value(rawValue: byte) else { throw .unknownTag(byte) }
+        return value
+    }
+
     package mutating func readUInt16() throws(DecodeError) -> UInt16 {
         try readFixedWidth(UInt16.self)
     }

@@ -5,7 +5,7 @@
 //     1   the first release, commit dde46be
 //     2   commit e5f5478: adds the level to the state and to snapshots; adds users; exempts the
 //         policy `default` from the limit on policies
-//     3   a user can have two passwords
+//     3   a user can have two passwords; one log tag for all Redis commands (`Call`)
 
 /// A cluster's level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {

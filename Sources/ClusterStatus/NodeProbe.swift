@@ -35,9 +35,7 @@ package struct ProbeError: Error, CustomStringConvertible {
     }
 
     /// Whether the node refused the login, or the command for this user. A retry does not help.
-    package var isDenial: Bool {
-        ["WRONGPASS", "NOAUTH", "NOPERM"].contains { description.utf8.starts(with: $0.utf8) }
-    }
+    package var isDenial: Bool { ErrorReply(description).isDenial }
 }
 
 package enum NodeProbe {

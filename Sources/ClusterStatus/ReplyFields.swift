@@ -18,8 +18,7 @@ package struct ReplyFields {
     }
 
     package subscript(name: String) -> RESPValue? {
-        let key = RESPValue.bulk(Array(name.utf8))
-        return pairs.first { $0.key == key }?.value
+        pairs.first { $0.hasKey(name) }?.value
     }
 
     /// Returns a number; `nil` if it is absent or negative, which means unknown.

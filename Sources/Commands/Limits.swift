@@ -2,6 +2,7 @@
 // limits, so that an invalid request is rejected here if possible, with an error that says what to
 // do.
 
+import Keyspace
 import StateMachine
 
 /// Limits of a request.
@@ -20,18 +21,6 @@ package struct RequestBounds: Sendable {
     package static let agentBytesMax = 1_024
     /// Maximum length of a connection's name, which CLIENT LIST returns for each connection.
     package static let clientNameBytesMax = 256
-    /// Maximum length of a SCAN pattern. Matching a key takes O(pattern length * key length) steps.
-    package static let patternBytesMax = 256
-    /// Maximum COUNT of a SCAN call; larger values are clamped, because the call blocks the group.
-    package static let scanKeysMax = 1_000
-    /// Maximum number of keys in one DEL, MGET or EXISTS, which is atomic in each group.
-    package static let keysMax = 16_384
-    /// Maximum total size of the keys in one DEL. Equal to the largest configurable value size, so
-    /// that every command fits in one log entry.
-    package static let deletedKeyBytesMax = 4 * 1024 * 1024
-    /// Maximum total size of the values in one MGET reply. Without a limit, a request of a few
-    /// kilobytes could make a node build a reply of gigabytes.
-    package static let replyBytesMax = 64 * 1024 * 1024
     /// The default grace period of a rotated id, in seconds: enough for requests that were in
     /// progress.
     package static let defaultGraceSeconds: Int64 = 30
@@ -48,9 +37,6 @@ package struct RequestBounds: Sendable {
 
     /// Maximum size of a value; configurable.
     package var valueBytesMax: Int
-
-    package static let tooLargeReply =
-        "the reply would have more than \(replyBytesMax) bytes; ask for fewer keys at a time"
 
     package init(valueBytesMax: Int) { self.valueBytesMax = valueBytesMax }
 }

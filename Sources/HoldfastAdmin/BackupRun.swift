@@ -292,7 +292,7 @@ package struct BackupRun {
             case .integer(let tag) = parts[1], let tag = UInt64(exactly: tag),
             case .bulk(let bytes) = parts[2]
         else { throw .retryable("it sent an unexpected reply to the request for a snapshot") }
-        return (total, tag, bytes)
+        return (total, tag, Array(bytes))
     }
 
     private static func send(

@@ -14,6 +14,7 @@ package import ClusterConfig
 import Commands
 import Glibc
 import HoldfastWire
+import Keyspace
 import LogStore
 package import NodeBasics
 import NodeData

@@ -7,6 +7,7 @@
 
 import Bytes
 package import ClusterConfig
+import Keyspace
 import LogStore
 package import NodeBasics
 import NodeData

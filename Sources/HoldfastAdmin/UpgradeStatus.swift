@@ -60,7 +60,7 @@ package struct UpgradeStatus: Sendable {
             let arguments = ["HOLDFAST", "UPGRADE", "STATUS"]
             let reply = try await NodeProbe.send(node, arguments, using: cluster.encryption)
             switch reply {
-            case .error(let text) where text.hasPrefix("ERR unknown subcommand"):
+            case .error(let text) where ErrorReply(text).isUnknownSubcommand:
                 // The first release does not have this command.
                 status.levels = Levels(lowestActive: 1, highestActive: 1, highestSupported: 1)
             case .error(let text): status.problem = text

@@ -85,7 +85,7 @@ package struct Users: Sendable {
         do throws(Failure) {
             return try await send(arguments)
         } catch {
-            guard case .refused(let text) = error, text.hasPrefix("ERR unknown subcommand") else {
+            guard case .refused(let text) = error, ErrorReply(text).isUnknownSubcommand else {
                 throw error
             }
             throw .refused(
@@ -117,13 +117,12 @@ package struct Users: Sendable {
             } catch {
                 throw .unavailable("\(node.name): \(error); the outcome is unknown")
             }
-            guard case .error(let text) = reply else { return reply }
-            if text.hasSuffix("nothing was done") {
-                problems.append("\(node.name): \(text)")
-                continue
+            guard let error = reply.asError else { return reply }
+            guard error.effect == .notDone else { throw .unavailable(error.text) }
+            guard ["UNAVAILABLE", "OVERLOADED", "OOM"].contains(error.code) else {
+                throw .refused(error.text)
             }
-            if text.hasPrefix("UNAVAILABLE") { throw .unavailable(text) }
-            throw .refused(text)
+            problems.append("\(node.name): \(error.text)")
         }
         throw .unavailable("no node answers: \(problems.joined(separator: "; "))")
     }

@@ -29,7 +29,7 @@ extension HoldfastClient {
     ) async throws(HoldfastError) -> [UInt8]? {
         switch try await send(Arguments("GET", key).list, key, .read, deadline) {
         case .null: return nil
-        case .bulk(let value): return value
+        case .bulk(let value): return Array(value)
         default: throw .malformedReply("GET")
         }
     }

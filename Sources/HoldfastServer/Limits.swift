@@ -179,8 +179,6 @@ enum Limits {
 
     /// Maximum distinct error codes (the first word of an error reply) that are counted.
     static let errorWordsMax = 64
-    /// Maximum length of a counted error code.
-    static let errorWordBytesMax = 32
     /// The SLOWLOG threshold in microseconds; the default of Redis.
     static let slowLogThreshold: UInt64 = 10_000
     /// Maximum SLOWLOG entries; the default of Redis.

@@ -8,6 +8,7 @@
 import Commands
 public import HoldfastClient
 import HoldfastWire
+import Keyspace
 import NIOConcurrencyHelpers
 import NIOCore
 import StateMachine

@@ -1,11 +1,15 @@
 // Parses signed 64-bit decimal numbers as strictly as Redis's `string2ll`: no whitespace, no plus
 // sign, no leading zeros. Each number has exactly one representation.
 
-enum DecimalText {
+package enum DecimalText {
     /// Length of the longest number, `Int64.min` with its sign.
     static let byteCountMax = 20
 
     /// Returns the number in `text`; `nil` if it is not a valid number.
+    package static func parse(_ text: ArraySlice<UInt8>) -> Int64? {
+        text.withUnsafeBufferPointer { parse($0.span) }
+    }
+
     static func parse(_ text: Span<UInt8>) -> Int64? {
         guard text.count >= 1, text.count <= byteCountMax else { return nil }
         let isNegative = text[0] == UInt8(ascii: "-")

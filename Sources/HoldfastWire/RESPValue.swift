@@ -1,5 +1,7 @@
 // Represents replies as values with the types of RESP3. RESP2 replies use a subset of these types.
 
+package import Bytes
+
 /// The protocol version of a connection.
 package enum RESPVersion: Int, Sendable {
     case two = 2
@@ -7,12 +9,12 @@ package enum RESPVersion: Int, Sendable {
 }
 
 /// A reply. In the cases that hold a `String`, invalid UTF-8 is replaced with U+FFFD.
-package indirect enum RESPValue: Hashable, Sendable {
+package enum RESPValue: Hashable, Sendable {
     case status(String)
     case error(String)
     case integer(Int64)
-    /// A byte string. Stored values are always returned in this form.
-    case bulk([UInt8])
+    /// A byte string. A stored value is a slice of its record, not a copy.
+    case bulk(ArraySlice<UInt8>)
     case null
     case boolean(Bool)
     case double(Double)
@@ -29,13 +31,52 @@ package indirect enum RESPValue: Hashable, Sendable {
     case push([RESPValue])
 }
 
+extension RESPValue {
+    package static var ok: RESPValue { .status("OK") }
+
+    /// A byte string with a text.
+    package static func text(_ text: String) -> RESPValue { .bulk(Array(text.utf8)[...]) }
+
+    package static func handle(_ handle: SessionHandle) -> RESPValue { .bulk(handle.ascii[...]) }
+
+    package static func number(_ number: some BinaryInteger) -> RESPValue {
+        .integer(Int64(clamping: number))
+    }
+
+    package static func bulkOrNull(_ bytes: ArraySlice<UInt8>?) -> RESPValue {
+        if let bytes { .bulk(bytes) } else { .null }
+    }
+}
+
 /// One entry of a map.
 package struct RESPPair: Hashable, Sendable {
-    package var key: RESPValue
+    /// The key, if it is a literal: a reply with many pairs then allocates nothing for their keys.
+    let name: StaticString?
+    private let otherKey: RESPValue
     package var value: RESPValue
 
+    package var key: RESPValue { name.map { .text("\($0)") } ?? otherKey }
+
     package init(key: RESPValue, value: RESPValue) {
-        self.key = key
-        self.value = value
+        (name, otherKey, self.value) = (nil, key, value)
+    }
+
+    package init(_ name: StaticString, _ value: RESPValue) {
+        (self.name, otherKey, self.value) = (name, .null, value)
+    }
+
+    /// Returns whether the key is the byte string `text`.
+    package func hasKey(_ text: String) -> Bool {
+        if let name { return name.withUTF8Buffer { $0.elementsEqual(text.utf8) } }
+        return if case .bulk(let key) = otherKey { key.elementsEqual(text.utf8) } else { false }
+    }
+
+    package static func == (left: RESPPair, right: RESPPair) -> Bool {
+        left.key == right.key && left.value == right.value
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(key)
+        hasher.combine(value)
     }
 }

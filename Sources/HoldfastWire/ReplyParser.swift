@@ -288,7 +288,7 @@ package struct ReplyParser: Sendable {
         guard input.isLineEnd(at: length) else { throw .badLine }
         let value: RESPValue
         switch type {
-        case UInt8(ascii: "$"): value = .bulk(input.copy(0..<length))
+        case UInt8(ascii: "$"): value = .bulk(input.copy(0..<length)[...])
         case UInt8(ascii: "!"): value = .error(input.text(0..<length))
         default:
             // A verbatim string starts with a three-character format and a colon, such as `txt:`.
@@ -327,19 +327,5 @@ package struct ReplyParser: Sendable {
     private static func isBigNumber(_ text: String) -> Bool {
         let digits = text.utf8.first == UInt8(ascii: "-") ? text.utf8.dropFirst() : text.utf8[...]
         return !digits.isEmpty && digits.allSatisfy { (0x30...0x39).contains($0) }
-    }
-}
-
-extension RESPValue {
-    /// Parses one whole reply that this process has encoded. An error would be a bug.
-    package init(encoded bytes: ByteBuffer) {
-        var parser = ReplyParser()
-        var bytes = bytes
-        parser.feed(&bytes)
-        do throws(ReplyError) {
-            self = try parser.next() ?? .error("ERR the reply is incomplete")
-        } catch {
-            self = .error("ERR the reply is malformed: \(error)")
-        }
     }
 }

@@ -3,7 +3,6 @@
 //
 // CR or LF in a status or an error would break the framing, so in a `String` they become spaces.
 
-package import Bytes
 package import NIOCore
 
 /// Appends replies to its buffer.
@@ -54,11 +53,6 @@ package struct ReplyWriter: Sendable {
     /// Writes a null.
     package mutating func null() {
         buffer.writeStaticString(version == .three ? "_\r\n" : "$-1\r\n")
-    }
-
-    /// Writes a null in place of an array.
-    package mutating func nullArray() {
-        buffer.writeStaticString(version == .three ? "_\r\n" : "*-1\r\n")
     }
 
     /// Writes a Boolean; in RESP2 as 1 or 0.
@@ -122,11 +116,6 @@ package struct ReplyWriter: Sendable {
         pair(Self.utf8(key), string: value.utf8)
     }
 
-    /// Writes a key of an open map, and a session's handle as its value.
-    package mutating func pair(_ key: StaticString, _ value: SessionHandle) {
-        pair(Self.utf8(key), string: value.ascii)
-    }
-
     private mutating func pair(_ key: UnsafeBufferPointer<UInt8>, string: some Collection<UInt8>) {
         let bytesMax = RESPWriter.bulkBytesMax(key.count) + RESPWriter.bulkBytesMax(string.count)
         buffer.writeRESP(bytesMax: bytesMax) { writer in
@@ -166,8 +155,13 @@ package struct ReplyWriter: Sendable {
         case .map(let pairs):
             map(pairs.count)
             for pair in pairs {
-                self.value(pair.key)
-                self.value(pair.value)
+                switch (pair.name, pair.value) {
+                case (let name?, .bulk(let bytes)): self.pair(name, bytes)
+                case (let name?, .integer(let number)): self.pair(name, number)
+                default:
+                    if let name = pair.name { bulk(name) } else { self.value(pair.key) }
+                    self.value(pair.value)
+                }
             }
         }
     }

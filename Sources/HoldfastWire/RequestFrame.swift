@@ -73,19 +73,7 @@ package struct RequestFrame: Sendable {
     /// Returns whether an argument equals `keyword`, ignoring the case of ASCII letters. `keyword`
     /// must be in upper case.
     package func equals(_ index: Int, _ keyword: StaticString) -> Bool {
-        guard byteCount(index) == keyword.utf8CodeUnitCount else { return false }
-        return withBytes(index) { argument in
-            keyword.withUTF8Buffer { expected in
-                for index in 0..<argument.count {
-                    let byte = argument[index]
-                    let isLowercase = byte >= UInt8(ascii: "a") && byte <= UInt8(ascii: "z")
-                    guard (isLowercase ? byte & 0xdf : byte) == expected[index] else {
-                        return false
-                    }
-                }
-                return true
-            }
-        }
+        byteCount(index) == keyword.utf8CodeUnitCount && withBytes(index) { $0.equals(keyword) }
     }
 
     /// Parses an argument as a number as strictly as Redis does: no spaces, no plus sign, no
@@ -103,4 +91,16 @@ extension RequestFrame: CustomStringConvertible, CustomReflectable {
 
     /// A mirror without children: `dump` must not show more than `print`.
     package var customMirror: Mirror { Mirror(self, children: EmptyCollection()) }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Returns whether the bytes equal `keyword`, which is in upper case, ignoring ASCII case.
+    package func equals(_ keyword: StaticString) -> Bool {
+        count == keyword.utf8CodeUnitCount
+            && indices.allSatisfy { index in
+                let isLowercase =
+                    self[index] >= UInt8(ascii: "a") && self[index] <= UInt8(ascii: "z")
+                return (isLowercase ? self[index] & 0xdf : self[index]) == keyword.utf8Start[index]
+            }
+    }
 }

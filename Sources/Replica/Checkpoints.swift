@@ -15,6 +15,7 @@
 // Limitation: the majority is assumed to be right. If a corrupted leader sends its snapshot to a
 // second replica before the third reports, those two outvote the correct one.
 
+import Keyspace
 import RaftCore
 import StateMachine
 

@@ -6,6 +6,7 @@
 // `Attestation`: a log command that lists each node's digest for that checkpoint. An item of that
 // list is an `Attestation.Vote`, which has nothing to do with elections.
 
+import Keyspace
 import RaftCore
 import StateMachine
 

@@ -13,6 +13,7 @@
 // leader and commit it. So a re-elected leader can have two proposals pending at one index.
 
 import Bytes
+import Keyspace
 import RaftCore
 import StateMachine
 
@@ -21,10 +22,10 @@ struct Waiters: Sendable {
     /// One token per client write, in order. Client writes come first in the entry.
     var writes: [RequestToken] = []
     /// Validations that can be answered once the entry is applied.
-    var validationsToAnswer: [(proof: SessionProof, token: RequestToken)] = []
+    var validationsToAnswer: [(proof: ValidateSession, token: RequestToken)] = []
     /// Validations to repeat once the entry is applied, because its timestamp may end the session
     /// or a grace period.
-    var validationsToRestart: [(proof: SessionProof, token: RequestToken)] = []
+    var validationsToRestart: [(proof: ValidateSession, token: RequestToken)] = []
 
     static let none = Waiters()
 
@@ -48,7 +49,7 @@ struct ProposalQueue: Sendable {
     /// A session validation whose reply must wait until `followUp` is logged.
     private struct QueuedFollowUp: Sendable {
         var followUp: FollowUp
-        var proof: SessionProof
+        var proof: ValidateSession
         var token: RequestToken
     }
 
@@ -94,7 +95,7 @@ struct ProposalQueue: Sendable {
     }
 
     /// Adds a validation that needs a log entry, such as a touch that restarts the idle timeout.
-    mutating func enqueue(_ followUp: FollowUp, of proof: SessionProof, _ token: RequestToken) {
+    mutating func enqueue(_ followUp: FollowUp, of proof: ValidateSession, _ token: RequestToken) {
         followUps.append(QueuedFollowUp(followUp: followUp, proof: proof, token: token))
     }
 

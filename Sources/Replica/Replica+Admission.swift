@@ -3,6 +3,8 @@
 // request waits in a queue (it is parked).
 
 import Bytes
+import HoldfastWire
+import Keyspace
 import RaftCore
 import StateMachine
 
@@ -39,7 +41,15 @@ extension Replica {
             // A command can be wrapped with its sender, for the audit log. The first cluster level
             // (feature version) has no such wrapper, so strip it.
             let omitsRequester = machine.level == .first && submitted.level == .first
-            let command = omitsRequester ? submitted.withoutAuditWrapper : submitted
+            var command = omitsRequester ? submitted.withoutAuditWrapper : submitted
+            if machine.level < .third, case .call(let call) = command {
+                do {
+                    if let old = try OldCall(call) { command = .oldCall(old) }
+                } catch {
+                    // The reply to invalid arguments does not depend on the state.
+                    return effects.answer(token, .applied(.reply(RESPValue(error))))
+                }
+            }
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             if isMemoryFull, command.addsState { return effects.answer(token, .noMemory) }

@@ -112,8 +112,7 @@ extension Replica {
         // answer from the new state.
         for (proof, token) in waiters.validationsToAnswer {
             // The entry has counted this use, so do not count it again.
-            let purpose = proof.purpose.withoutCountingUse
-            let validation = machine.validate(proof, now: machine.time, purpose: purpose)
+            let validation = machine.validate(proof.withoutCountingUse, now: machine.time)
             // `validUntil` is nil because this answer needs no leader lease. The entry was proposed
             // after the request arrived, so its commit proves that this node was still the leader.
             effects.answer(token, .validated(validation, validUntil: nil))

@@ -69,19 +69,3 @@ extension Replica {
         )
     }
 }
-
-extension Command {
-    /// The lowest level at which the command can be logged.
-    package var level: ClusterLevel {
-        switch self {
-        case .raiseLevel(let level): level
-        case .audited(let command, by: _): command.level
-        case .user(.password): .third
-        case .user, .report: .second
-        case .create, .touch, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
-            .rotate, .lock, .unlock, .misuse, .challenge, .prove, .setPolicy, .endPolicy, .set,
-            .getAndExpire, .getAndDelete, .delete, .expire, .persist, .time, .attest:
-            .first
-        }
-    }
-}

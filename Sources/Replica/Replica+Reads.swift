@@ -2,6 +2,7 @@
 // `ReadBarriers`) is confirmed and the state machine has applied its index.
 
 import Bytes
+import Keyspace
 import RaftCore
 package import StateMachine
 
@@ -45,7 +46,7 @@ extension Replica {
         guard case .validate(let proof) = waiting.request else {
             return effects.answer(waiting.token, .readable(validUntil: validUntil))
         }
-        let validation = machine.validate(proof, now: now, purpose: proof.purpose)
+        let validation = machine.validate(proof, now: now)
         switch validation.followUp {
         case .answer:
             effects.answer(waiting.token, .validated(validation, validUntil: validUntil))
@@ -62,15 +63,5 @@ extension Replica {
             // must know about it.
             proposals.enqueue(validation.followUp, of: proof, waiting.token)
         }
-    }
-}
-
-extension StateMachine {
-    func validate(
-        _ proof: SessionProof,
-        now: MachineTime,
-        purpose: ValidatePurpose
-    ) -> Validation {
-        validate(proof.handle, proof.digest, now: now, purpose: purpose, client: proof.client)
     }
 }

@@ -26,6 +26,7 @@
 // `stopReason` is set.
 
 package import Bytes
+package import Keyspace
 package import RaftCore
 package import StateMachine
 

@@ -20,7 +20,7 @@ package enum Request: Sendable {
     case read
     /// Validates a session. This is a read, unless the last logged use is so old that this use must
     /// be logged first.
-    indirect case validate(SessionProof)
+    indirect case validate(ValidateSession)
 }
 
 /// A request that waits for a leader or for a read barrier.
@@ -29,29 +29,6 @@ struct WaitingRequest: Sendable {
     var token: RequestToken
     /// The tick at which the request arrived.
     var arrivedAtTick: Int
-}
-
-/// The presented session id, and the purpose of the validation.
-package struct SessionProof: Sendable {
-    /// The part of the id that names the session.
-    package var handle: SessionHandle
-    /// The hash of the id's other part, the secret.
-    package var digest: SecretDigest
-    package var purpose: ValidatePurpose
-    /// The client that presented the id.
-    package var client: ClientInfo
-
-    package init(
-        handle: SessionHandle,
-        digest: SecretDigest,
-        purpose: ValidatePurpose,
-        client: ClientInfo = ClientInfo()
-    ) {
-        self.handle = handle
-        self.digest = digest
-        self.purpose = purpose
-        self.client = client
-    }
 }
 
 /// The answer to a request. The largest case is boxed, because each answer is moved several times.

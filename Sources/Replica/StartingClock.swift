@@ -9,6 +9,7 @@
 //
 // The code is pure: clock readings are inputs.
 
+import Keyspace
 import RaftCore
 import StateMachine
 

@@ -16,8 +16,9 @@
 //
 // The code is pure: clock readings are inputs.
 
+package import Keyspace
 package import RaftCore
-package import StateMachine
+import StateMachine
 
 /// A time of day that, once steady, neither goes back nor follows jumps of the host's clock.
 package struct SteadyClock {

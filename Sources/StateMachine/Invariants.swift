@@ -1,6 +1,8 @@
 // Checks the invariants that must hold between commands. A check reads the whole state, so only
 // tests run it, after every step.
 
+import Keyspace
+
 extension StateMachine {
     /// Returns a description of each violation; empty if all invariants hold.
     package func checkInvariants() -> [String] {
@@ -126,20 +128,22 @@ extension StateMachine {
             let found: RecordID?
             switch kind {
             case .value:
-                let key = Key(ValueLayout.key(of: payload))
-                found = value(key, hash: hash(key.bytes))
+                let key = ValueLayout.key(of: payload)
+                found = keyspace.storedRecord(key, hash: hash(key))
             case .session, .tombstone:
                 let handle = SessionLayout.handle(of: payload)
                 found = storedRecord(handle, hash: hash(handle))
             }
             if found != id { violations.append("record \(id) is not found by its key") }
         }
-        if countByKind[0] != values.count { violations.append("the value index has other entries") }
+        if countByKind[0] != keyspace.index.count {
+            violations.append("the value index has other entries")
+        }
         if countByKind[1] + countByKind[2] != sessions.count {
             violations.append("the session index has other entries")
         }
         if countByKind[2] != tombstones { violations.append("tombstones are miscounted") }
-        for index in [values, sessions] {
+        for index in [keyspace.index, sessions] {
             violations.append(contentsOf: index.checkInvariants())
         }
     }
@@ -170,51 +174,5 @@ extension StateMachine {
             }
         }
         if listed != sessions.count - tombstones { violations.append("a session is in no list") }
-    }
-}
-
-extension HashIndex {
-    /// Returns a description of each violation; empty if all invariants hold.
-    func checkInvariants() -> [String] {
-        var violations: [String] = []
-        var sum = 0
-        for number in 0..<bucketCount {
-            for entry in bucket(number) {
-                sum += 1
-                if bucketNumber(of: entry.hash) != number { violations.append("a wrong bucket") }
-            }
-        }
-        if sum != count { violations.append("the index is miscounted") }
-        return violations
-    }
-}
-
-extension TimerWheel {
-    /// Returns a description of each violation; empty if all invariants hold.
-    package func checkInvariants() -> [String] {
-        var violations: [String] = []
-        var linked = 0
-        for slot in 0..<Self.slotCount {
-            let bit = occupied[slot / Self.slotsPerLevel] >> UInt64(slot % Self.slotsPerLevel) & 1
-            if (bit == 1) != (heads[slot] != Self.none) {
-                violations.append("slot \(slot): bitmap")
-            }
-            var previous = Self.slotMark + UInt32(slot)
-            var timer = first(inSlot: slot)
-            while let timerID = timer, linked <= slots {
-                linked += 1
-                let node = nodes[Int(timerID)]
-                if node.previous != previous { violations.append("timer \(timerID): back link") }
-                if let deadline = deadline(of: timerID), !belongs(deadline, inSlot: slot) {
-                    violations.append("timer \(timerID) in slot \(slot)")
-                }
-                previous = timerID
-                timer = self.timer(after: timerID)
-            }
-        }
-        let scheduled = (0..<slots).count { deadline(of: UInt32($0)) != nil }
-        if linked != count { violations.append("\(linked) timers linked, \(count) counted") }
-        if scheduled != count { violations.append("\(scheduled) deadlines, \(count) counted") }
-        return violations
     }
 }

@@ -1,12 +1,9 @@
 // The limits and tuning constants of the state machine. Decoders enforce the size limits on
 // untrusted bytes; the RESP layer checks them earlier and returns a better error text.
 
+package import Keyspace
+
 package enum Limits {
-    /// Maximum length of a Redis key. The length is stored in 16 bits.
-    package static let keyBytes = 16 * 1024
-    /// Maximum length of a plain value. A value is sent in one Raft entry and must not delay the
-    /// group's heartbeats.
-    package static let valueBytes = 4 * 1024 * 1024
     /// Maximum length of a session's subject (user id), which is stored with each session and
     /// hashed at each login.
     package static let subjectBytes = 1_024
@@ -54,9 +51,6 @@ package enum Limits {
     /// hours absolute.
     package static let defaultIdle = Milliseconds.seconds(1_800)
     package static let defaultLifetime = Milliseconds.seconds(43_200)
-    /// Number of records that share a digest sum and are checked together for memory corruption.
-    /// The check takes about 1 ms with a cold CPU cache.
-    static let recordsPerSum = 4_096
     /// Number of records per step of the sweep that applies a policy change: about 0.2 ms.
     package static let sweepStepsPerEntry = 2_048
     /// How long a device key challenge stays valid.
@@ -83,8 +77,6 @@ package enum Limits {
     /// Maximum number of live sessions per subject: revoking them all is one log entry and must
     /// take only milliseconds.
     package static let sessionsPerSubject = 4_096
-    /// Maximum number of keys per DEL: one entry deletes them all, at about 0.5 us each.
-    package static let keysPerDelete = 16_384
     /// Maximum number of handles per touch: enough for one iteration of the event loop.
     package static let handlesPerTouch = 16_384
     /// Maximum number of digests per `Attestation`: one for each member of the largest possible
@@ -92,9 +84,6 @@ package enum Limits {
     package static let votesPerAttestation = 16
     /// Maximum number of commands per entry: enough for one iteration of the event loop.
     package static let commandsPerEntry = 65_536
-    /// Maximum number of record slots. Ids are 32 bits, and the top 65,536 are reserved for the
-    /// timer wheel's list heads.
-    package static let recordSlots = 0xffff_0000
 
     /// Base budget of timer steps (removals, or moves to a lower wheel level) per entry: about 0.1
     /// ms. Remaining work is deferred to later entries.
@@ -117,12 +106,11 @@ package enum Limits {
     /// Memory overhead per record: array header (32), allocator (12), table slot (8), timer (16),
     /// index entry (13). Measured with 1,000,000 records.
     package static let recordOverheadBytes = 81
-    /// Maximum COUNT of a SCAN call, so that one call cannot block its group.
-    package static let scanCount = 10_000
 
     /// Size at which a snapshot section is closed. A section holds at least one record.
     package static let snapshotSectionBytes = 256 * 1024
     /// Maximum section size that the decoder accepts: the target above plus the largest record and
     /// its varints.
-    package static let sectionBytesMax = snapshotSectionBytes + valueBytes + keyBytes + 64
+    package static let sectionBytesMax =
+        snapshotSectionBytes + KeyspaceLimits.valueBytes + KeyspaceLimits.keyBytes + 64
 }

@@ -5,6 +5,7 @@
 // Prefetching changes no state and no result.
 
 package import Bytes
+import Keyspace
 
 extension StateMachine {
     /// The smallest batch that is worth prefetching: each key has to be hashed twice.
@@ -13,8 +14,8 @@ extension StateMachine {
     /// The processor automatically prefetches the rest of a longer record.
     private static let prefetchBytesMax = 512
 
-    package func prefetch(values keys: [Key]) {
-        prefetch(keys.map { hash($0.bytes) }, in: values)
+    package func prefetch(values keys: [ArraySlice<UInt8>]) {
+        prefetch(keys.map { hash($0) }, in: keyspace.index)
     }
 
     package func prefetch(sessions handles: [SessionHandle]) {
@@ -23,12 +24,13 @@ extension StateMachine {
 
     /// Prefetches the records of the most frequent kinds of commands.
     package func prefetch(for commands: [Command]) {
-        var keys: [Key] = []
+        var keys: [ArraySlice<UInt8>] = []
         var handles: [SessionHandle] = []
         for command in commands {
             switch command {
-            case .set(let set): keys.append(set.key)
-            case .expire(let key, _, _), .getAndExpire(let key, _): keys.append(key)
+            case .call(let call):
+                for position in call.keyPositions.prefix(1) { keys.append(call[position]) }
+            case .oldCall(.set(let set)): keys.append(set.key)
             case .touch(let touched): handles += touched
             default: break
             }

@@ -10,26 +10,20 @@
 // its deadline is at or before machine time. Reads and commands check the deadline themselves, so
 // the timer wheel can spread the removals over later entries.
 //
-// Commands: `StateMachine+Values.swift`, `+Sessions.swift`, `+Fields.swift`, `+Revocation.swift`,
-// `+Policies.swift`, `Rotation.swift`, `SessionLock.swift`, `DeviceKey.swift`, `Misuse.swift`,
-// `Administration.swift`. They find sessions with `+Lookup.swift`.
-// Reads: `+Reads.swift`, `+Scan.swift`.
+// `Keyspace` has the Redis keys and the table of records. Each session command has its file in
+// `Sessions`, with its struct, its format in the log and its effect.
 
 package import Bytes
+import HoldfastWire
+package import Keyspace
 
 /// The state of one shard group.
 package struct StateMachine: Sendable {
-    package let seed: HashSeed
+    package internal(set) var keyspace: Keyspace
     /// The cluster's feature version. Determines which commands are allowed and how they are
     /// applied.
     package internal(set) var level: ClusterLevel
-    /// The latest time stamp applied. Never decreases.
-    package internal(set) var time = MachineTime.zero
-    package internal(set) var counters = Counters()
-
-    var records = RecordTable()
-    /// The plain values of the Redis-compatible commands, by key.
-    var values = HashIndex()
+    private var sessionCounters = Counters()
     /// Sessions and tombstones, by handle.
     var sessions = HashIndex()
     var subjects = SubjectIndex()
@@ -45,8 +39,28 @@ package struct StateMachine: Sendable {
 
     /// Creates an empty group. All replicas must use the same seed and level.
     package init(seed: HashSeed, level: ClusterLevel = .first) {
-        self.seed = seed
+        keyspace = Keyspace(seed: seed)
         self.level = level
+    }
+
+    /// The latest time stamp applied. Never decreases.
+    package internal(set) var time: MachineTime {
+        get { keyspace.time }
+        set { keyspace.time = newValue }
+    }
+
+    var records: RecordTable {
+        _read { yield keyspace.records }
+        _modify { yield &keyspace.records }
+    }
+
+    package internal(set) var counters: Counters {
+        get {
+            var counters = sessionCounters
+            counters.valuesExpired = keyspace.expiredCount
+            return counters
+        }
+        set { (sessionCounters, keyspace.expiredCount) = (newValue, newValue.valuesExpired) }
     }
 
     /// Advances the clock to the time stamp of the entry at `index`, unless it is already ahead,
@@ -68,7 +82,8 @@ package struct StateMachine: Sendable {
         }
         counters.commands &+= 1
         switch command {
-        case .set(let set): return apply(set)
+        case .call(let call): return .reply(keyspace.apply(call))
+        case .oldCall(let call): return .reply(call.run(in: &keyspace))
         case .create(let create): return apply(create)
         case .touch(let handles): return touch(handles)
         case .renew(let renew): return apply(renew)
@@ -86,11 +101,6 @@ package struct StateMachine: Sendable {
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end): return apply(end)
         case .user(let command): return users.apply(command)
-        case .getAndExpire(let key, let change): return getAndExpire(key, change)
-        case .getAndDelete(let key): return getAndDelete(key)
-        case .delete(let keys): return delete(keys)
-        case .expire(let key, let time, let condition): return expire(key, time, condition)
-        case .persist(let key): return persist(key)
         // `audited` is handled above.
         case .time, .attest, .audited: return .ok
         case .report(let events):
@@ -132,7 +142,7 @@ package struct StateMachine: Sendable {
 
     package var gauges: Gauges {
         Gauges(
-            values: values.count,
+            values: keyspace.index.count,
             sessions: sessions.count - tombstones,
             tombstones: tombstones,
             subjects: subjects.count,
@@ -150,9 +160,7 @@ extension StateMachine {
         applyPolicy(to: record)
         guard isExpired(record) else { return }
         switch records.kind(record) {
-        case .value:
-            counters.valuesExpired &+= 1
-            removeValue(record)
+        case .value: keyspace.removeExpired(record)
         case .session:
             counters.sessionsExpired &+= 1
             end(record, .expired)
@@ -161,17 +169,11 @@ extension StateMachine {
         }
     }
 
-    /// Whether the record has expired. False for a free slot.
-    func isExpired(_ record: RecordID) -> Bool {
-        guard let deadline = records.deadline(record) else { return false }
-        return deadline <= time
-    }
+    func isExpired(_ record: RecordID) -> Bool { keyspace.isExpired(record) }
 
-    func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 {
-        UInt32(truncatingIfNeeded: SipHash.hash(bytes, seed: seed))
-    }
+    func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 { keyspace.hash(bytes) }
 
     func hash(_ handle: SessionHandle) -> UInt32 {
-        UInt32(truncatingIfNeeded: SipHash.hash(handle, seed: seed))
+        UInt32(truncatingIfNeeded: SipHash.hash(handle, seed: keyspace.seed))
     }
 }

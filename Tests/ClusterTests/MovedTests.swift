@@ -34,7 +34,7 @@ struct MovedTests {
                         ["GET", "key-\(key)"],
                         timeout: .seconds(60)
                     )
-                    #expect(reply == .bulk(Array("\(key)".utf8)))
+                    #expect(reply == .bulk(ArraySlice("\(key)".utf8)))
                 }
             }
         }

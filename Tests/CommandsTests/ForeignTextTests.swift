@@ -9,9 +9,9 @@ import Testing
 
 @Suite("Foreign text")
 struct ForeignTextTests {
-    private func absent(_ words: [String]) throws -> AbsentReply? {
+    private func absent(_ words: [String]) throws -> RESPValue? {
         let frame = RequestFrame(arguments: words.map { Array($0.utf8) })
-        guard case .local(.absent(let reply)) = try read(frame) else { return nil }
+        guard case .local(.reply(let reply)) = try read(frame) else { return nil }
         return reply
     }
 
@@ -44,10 +44,10 @@ struct ForeignTextTests {
     @Test("a key that is too long to be stored does not exist")
     func longKey() throws {
         let key = String(repeating: "k", count: RequestBounds.keyBytesMax + 1)
-        let replies: [(String, AbsentReply)] = [
+        let replies: [(String, RESPValue)] = [
             ("GET", .null), ("GETDEL", .null), ("GETEX", .null), ("STRLEN", .integer(0)),
             ("DEL", .integer(0)), ("EXISTS", .integer(0)), ("PERSIST", .integer(0)),
-            ("TTL", .integer(-2)), ("TYPE", .noType),
+            ("TTL", .integer(-2)), ("TYPE", .status("none")),
         ]
         for (command, reply) in replies {
             #expect(try absent([command, key]) == reply, "\(command)")
@@ -90,7 +90,7 @@ struct RefusedTransactionTests {
         var transaction = RefusedTransaction()
         return lines.map { line in
             let words = line.split(separator: " ").map { Array($0.utf8) }
-            do throws(RequestError) {
+            do throws(ErrorReply) {
                 try transaction.check(RequestFrame(arguments: words))
                 return "run"
             } catch {
@@ -118,17 +118,34 @@ struct RefusedTransactionTests {
 @Suite("Commands that clients send first")
 struct GreetingTests {
     @Test(
-        "HELP names the subcommands",
+        "HELP shows the subcommands with their arguments",
         arguments: CommandTable.all.filter { !$0.subcommands.isEmpty }.map(\.name)
     )
     func help(name: String) throws {
-        guard case .local(.help(let lines)) = try read(frame(name, "help")) else {
+        guard case .local(.reply(.array(let lines))) = try read(frame(name, "help")) else {
             Issue.record("\(name) HELP is not parsed as help")
             return
         }
         let spec = try #require(CommandTable.spec(named: name.utf8))
-        #expect(lines.first?.hasPrefix(name.uppercased()) == true)
-        #expect(spec.subcommands.allSatisfy { lines.contains($0.name.uppercased()) })
+        for leaf in spec.leaves {
+            #expect(lines.contains(.status(String(leaf.row.syntax.text.dropFirst(name.count + 1)))))
+        }
+    }
+
+    @Test("COMMAND DOCS has arguments, and only one level of subcommands, as redis-cli needs")
+    func docs() throws {
+        func find(_ path: String...) -> RESPValue? {
+            path.reduce(CommandQuery.docs([]).reply) { value, name in
+                guard case .map(let pairs)? = value else { return nil }
+                return pairs.first { $0.hasKey(name) }?.value
+            }
+        }
+        let subject = RESPValue.map([
+            .init("name", .text("subject")), .init("type", .text("string")),
+        ])
+        #expect(find("session", "subcommands", "session|list", "arguments") == .array([subject]))
+        #expect(find("holdfast", "subcommands", "holdfast|policy", "arguments") != nil)
+        #expect(find("holdfast", "subcommands", "holdfast|policy", "subcommands") == nil)
     }
 
     @Test("AUTH and HELLO are parsed with and without a user")

@@ -1,10 +1,12 @@
 // Tests parsing `HOLDFAST POLICY`, `SESSION EVENTS` and device keys, and merging the groups'
 // replies.
 
-import Commands
 import HoldfastWire
+import Keyspace
 import StateMachine
 import Testing
+
+@testable import Commands
 
 @Suite("Policies, events and device keys")
 struct PolicyAndEventTests {
@@ -69,7 +71,7 @@ struct PolicyAndEventTests {
             ),
             case .keyed(let events) = try read(
                 frame("SESSION", "EVENTS", "*", "AFTER", "12-3", "COUNT", "9", "SLOT", "16383")
-            ), case .read(.events(let wanted)) = events.action
+            ), case .read(let page) = events.action
         else {
             Issue.record("not of one group")
             return
@@ -77,8 +79,9 @@ struct PolicyAndEventTests {
         #expect(policy.slot == 700)
         #expect(policy.isWrite)
         #expect(events.slot == 16_383)
-        #expect(wanted.position == .after(EventID(index: 12, ordinal: 3)))
-        #expect(wanted.count == 9)
+        // The position is ahead of an empty group, so the reader has missed events.
+        let empty = StateMachine(seed: HashSeed(low: 1, high: 2))
+        #expect(page(empty) == .array([.integer(1), .text("0-0"), .array([])]))
         #expect(refusal("HOLDFAST POLICY LIST SLOT 16384") != nil)
         #expect(refusal("HOLDFAST POLICY SET web IDLE 5 SLOT 700")?.contains("REVISION") == true)
     }
@@ -98,7 +101,7 @@ struct PolicyAndEventTests {
         }
     }
 
-    private func bulk(_ text: String) -> RESPValue { .bulk(Array(text.utf8)) }
+    private func bulk(_ text: String) -> RESPValue { .text(text) }
 
     private func policy(_ name: String, _ revision: Int64) -> RESPValue {
         .map([
@@ -115,7 +118,7 @@ struct PolicyAndEventTests {
             .array([policy("a", 1), policy("b", 5)]), .array([policy("a", 2)]),
             .array([policy("a", 2), policy("b", 5)]),
         ]
-        guard case .array(let joined)? = GroupReplies.policies(parts) else {
+        guard case .array(let joined)? = PolicyCommand.joined(parts) else {
             Issue.record("nothing")
             return
         }
@@ -128,8 +131,8 @@ struct PolicyAndEventTests {
                 [bulk("b"), .integer(5), .integer(2), .integer(3)],
             ]
         )
-        #expect(GroupReplies.policies([.integer(1)]) == nil)
-        #expect(GroupReplies.policies([.array([.integer(1)])]) == nil)
+        #expect(PolicyCommand.joined([.integer(1)]) == nil)
+        #expect(PolicyCommand.joined([.array([.integer(1)])]) == nil)
     }
 
     @Test("events are returned group by group, with one cursor")
@@ -138,7 +141,7 @@ struct PolicyAndEventTests {
             .array([.integer(0), bulk("3-1"), .array([.integer(1)])]),
             .array([.integer(1), bulk("9-0"), .array([.integer(2), .integer(3)])]),
         ]
-        guard case .map(let pairs)? = GroupReplies.events(parts, of: 255) else {
+        guard case .map(let pairs)? = EventCursor.joined(parts, of: 255) else {
             Issue.record("nothing")
             return
         }
@@ -147,8 +150,8 @@ struct PolicyAndEventTests {
                 bulk("cff.3-1.9-0"), .integer(1), .array([.integer(1), .integer(2), .integer(3)]),
             ]
         )
-        #expect(GroupReplies.events([.array([])], of: 1) == nil)
-        #expect(GroupReplies.events([.error("ERR")], of: 1) == nil)
+        #expect(EventCursor.joined([.array([])], of: 1) == nil)
+        #expect(EventCursor.joined([.error("ERR")], of: 1) == nil)
     }
 
     @Test("each value has one text in base64url, which is decoded back")

@@ -3,6 +3,7 @@
 import Bytes
 import Commands
 import HoldfastWire
+import Keyspace
 import StateMachine
 import Testing
 
@@ -49,7 +50,7 @@ func frame(_ words: String...) -> RequestFrame {
     RequestFrame(arguments: words.map { Array($0.utf8) })
 }
 
-func read(_ frame: RequestFrame) throws(RequestError) -> Operation {
+func read(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
     let reader = RequestReader(
         secrets: PlainSecrets(),
         bounds: RequestBounds(valueBytesMax: 1_024)
@@ -78,31 +79,8 @@ struct RequestReaderTests {
             ("GET", "ERR wrong number of arguments for 'get' command"),
             ("get a b", "ERR wrong number of arguments for 'get' command"),
             ("SET a", "ERR wrong number of arguments for 'set' command"),
-            ("SET a b NX XX", "ERR syntax error"),
-            ("SET a b EX", "ERR syntax error"),
-            ("SET a b EX x", "ERR value is not an integer or out of range"),
-            ("SET a b EX 0", "ERR invalid expire time in 'set' command"),
-            ("SET a b EX -1", "ERR invalid expire time in 'set' command"),
-            ("SET a b EX 9223372036854775807", "ERR invalid expire time in 'set' command"),
-            ("SET a b EX 1 PX 1", "ERR syntax error"),
-            ("SET a b EX 1 PX x", "ERR syntax error"),
-            ("SET a b EX 1 EX 0", "ERR invalid expire time in 'set' command"),
-            ("SET a b KEEPTTL EX 1", "ERR syntax error"),
-            ("SET a b EX 1 KEEPTTL", "ERR syntax error"),
-            ("SETEX a 0 b", "ERR invalid expire time in 'setex' command"),
-            ("PSETEX a x b", "ERR value is not an integer or out of range"),
-            ("GETEX a PERSIST EX 1", "ERR syntax error"),
-            ("EXPIRE a 1 ZZ", "ERR Unsupported option ZZ"),
-            (
-                "EXPIRE a 1 NX GT",
-                "ERR NX and XX, GT or LT options at the same time are not compatible"
-            ),
-            ("EXPIRE a 1 GT LT", "ERR GT and LT options at the same time are not compatible"),
-            ("EXPIRE a 99999999999999999", "ERR invalid expire time in 'expire' command"),
             ("SCAN x", "ERR invalid cursor"),
             ("SCAN 18446744073709551615", "ERR invalid cursor"),
-            ("SCAN 0 COUNT 0", "ERR syntax error"),
-            ("SCAN 0 MATCH", "ERR syntax error"),
             ("CLIENT FOO", "ERR unknown subcommand 'FOO'. Try CLIENT HELP."),
             ("CLUSTER KEYSLOT", "ERR wrong number of arguments for 'cluster|keyslot' command"),
             ("CONFIG SET a b", "ERR unknown subcommand 'SET'. Try CONFIG HELP."),
@@ -135,17 +113,6 @@ struct RequestReaderTests {
     }
 
     @Test(
-        "SET and GETEX accept a repeated option and read only its last value, as Redis does",
-        arguments: [
-            "SET a b NX NX", "SET a b XX XX", "SET a b EX 10 EX 20", "SET a b EX x EX 30",
-            "SET a b KEEPTTL KEEPTTL", "GETEX a EX 5 EX 50", "GETEX a PERSIST PERSIST",
-        ]
-    )
-    func repeatedOptions(line: String) {
-        #expect(refusal(line) == nil)
-    }
-
-    @Test(
         "commands of Redis clients are parsed",
         arguments: [
             "get a", "SET a b", "set a b nx ex 10 get", "SET a b KEEPTTL", "SETNX a b",
@@ -166,16 +133,15 @@ struct RequestReaderTests {
         #expect(refusal(line) == nil)
     }
 
-    @Test("keys, values and subjects over their limits are refused, and the error has the limit")
+    @Test("keys and subjects over their limits are refused, and the error has the limit")
     func bounds() {
         let key = String(repeating: "k", count: RequestBounds.keyBytesMax + 1)
         #expect(refusal("SET \(key) v") == "ERR key is longer than 4096 bytes")
         #expect(refusal("SET \(key.dropLast()) v") == nil)
-        let value = String(repeating: "v", count: 1_025)
-        #expect(
-            refusal("SET a \(value)") == "ERR value is longer than 1024 bytes (limits.value-bytes)"
-        )
-        #expect(refusal("SET a \(value.dropLast())") == nil)
+        let keys = Array(repeating: key.dropLast(), count: 1_030).joined(separator: " ")
+        #expect(refusal("DEL \(keys)")?.hasPrefix("ERR the arguments have more than") == true)
+        let many = String(repeating: " k", count: 16_385)
+        #expect(refusal("EXISTS\(many)") == "ERR more than 16384 keys in one command")
         let subject = String(repeating: "s", count: RequestBounds.subjectBytesMax + 1)
         #expect(refusal("SESSION CREATE \(subject)") == "ERR a subject has 1 to 1024 bytes")
         #expect(refusal("SESSION CREATE ") == "ERR a subject has 1 to 1024 bytes")
@@ -202,7 +168,7 @@ struct RequestReaderTests {
                 == "ERR the id was not created for this subject"
         )
         guard case .keyed(let validate) = try read(frame("SESSION", "VALIDATE", id.text)),
-            case .validate(let action) = validate.action
+            case .validate(let action, _) = validate.action
         else {
             Issue.record("a validate is a validate")
             return
@@ -352,7 +318,7 @@ struct RequestReaderTests {
         "errors after the session's id are reported",
         arguments: [
             ("SET ID", "ERR wrong number of arguments for 'session|set' command"),
-            ("SET ID a", "ERR syntax error"),
+            ("SET ID a b c", "ERR syntax error"),
             ("SET ID REQ 1", "ERR wrong number of arguments for 'session|set' command"),
             ("SET ID REQ 0 a 1", "ERR REQ must be above 0"),
             ("SET ID IFVERSION -1 a 1", "ERR IFVERSION must be 0 or more"),
@@ -388,7 +354,7 @@ struct RequestReaderTests {
             frame("SESSION", "SET", id, "REQ", "5", "IFVERSION", "3", "REQ", "x", "IFVERSION", "y")
         )
         guard case .keyed(let operation) = read,
-            case .write(.setFields(let set), .nullIfNoSession) = operation.action
+            case .write(.setFields(let set), _) = operation.action
         else {
             Issue.record("not a set")
             return
@@ -407,7 +373,7 @@ struct RequestReaderTests {
         let cases = [(id.text, digest), (id.handle.text, nil)]
         for (word, expected) in cases {
             guard case .keyed(let operation) = try read(frame("SESSION", "REVOKE", word)),
-                case .write(.revoke(let revoke), .revokedCount) = operation.action
+                case .write(.revoke(let revoke), _) = operation.action
             else {
                 Issue.record("no logout")
                 return
@@ -424,7 +390,7 @@ struct RequestReaderTests {
             let line = "SESSION LOCK \(id) 5\(words)"
             let arguments = line.split(separator: " ").map { Array($0.utf8) }
             guard case .keyed(let operation) = try read(RequestFrame(arguments: arguments)),
-                case .write(.lock(let lock), .nullIfNoSession) = operation.action
+                case .write(.lock(let lock), _) = operation.action
             else {
                 Issue.record("no lock")
                 return
@@ -440,7 +406,7 @@ struct RequestReaderTests {
         let new = Self.sessionID(2)
         let read = try read(frame("SESSION", "ROTATE", old.text, "ID", new.text, "GRACE", "9"))
         guard case .keyed(let operation) = read,
-            case .write(.rotate(let rotate), .rotatedSession) = operation.action
+            case .write(.rotate(let rotate), _) = operation.action
         else {
             Issue.record("not a rotation")
             return

@@ -1,5 +1,6 @@
 import ClusterConfig
 import Foundation
+import NodeBasics
 import Sealing
 import TestKit
 import Testing

@@ -10,7 +10,7 @@ struct AuditEventTests {
         .map(entries.map { RESPPair(key: text($0.0), value: $0.1) })
     }
 
-    private static func text(_ text: String) -> RESPValue { .bulk(Array(text.utf8)) }
+    private static func text(_ text: String) -> RESPValue { .bulk(ArraySlice(text.utf8)) }
 
     private static func page(_ event: [(String, RESPValue)]) -> RESPValue {
         let words = ["id", "kind", "subject", "reason", "by", "ip"].map { ($0, text($0)) }

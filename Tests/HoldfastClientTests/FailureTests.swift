@@ -162,7 +162,7 @@ import Testing
                 #expect(throws: HoldfastError.self) { try result.get() }
                 async let next = client.text("next")
                 await nodes[0].received(2, of: "GET")
-                late.succeed(.bulk(Array("slow".utf8)))
+                late.succeed(.bulk(ArraySlice("slow".utf8)))
                 let value = try await next
                 #expect(value == "next")
             }

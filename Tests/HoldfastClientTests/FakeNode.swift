@@ -18,7 +18,7 @@ enum FakeAnswer: Sendable {
 
     static let ok = FakeAnswer.reply(.status("OK"))
     static func error(_ text: String) -> FakeAnswer { .reply(.error(text)) }
-    static func bulk(_ text: String) -> FakeAnswer { .reply(.bulk(Array(text.utf8))) }
+    static func bulk(_ text: String) -> FakeAnswer { .reply(.bulk(ArraySlice(text.utf8))) }
 }
 
 final class FakeNode: Sendable {

@@ -181,7 +181,7 @@ import Testing
                 Issue.record("\(reply)")
                 return
             }
-            #expect(value == Array("v".utf8))
+            #expect(value == ArraySlice("v".utf8))
             await connection.closeAndWait("the test is over")
             await until { open.openConnections == 0 }
         }

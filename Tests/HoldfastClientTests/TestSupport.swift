@@ -76,8 +76,8 @@ func range(_ start: Int64, _ end: Int64, _ address: NodeAddress) -> RESPValue {
     .array([
         .integer(start), .integer(end),
         .array([
-            .bulk(Array(address.host.utf8)), .integer(Int64(address.port)),
-            .bulk(Array("id".utf8)),
+            .bulk(ArraySlice(address.host.utf8)), .integer(Int64(address.port)),
+            .bulk(ArraySlice("id".utf8)),
         ]),
     ])
 }
@@ -86,7 +86,7 @@ func map(_ entries: [(String, RESPValue)]) -> RESPValue {
     .map(entries.map { RESPPair(key: bulk($0.0), value: $0.1) })
 }
 
-func bulk(_ text: String) -> RESPValue { .bulk(Array(text.utf8)) }
+func bulk(_ text: String) -> RESPValue { .bulk(ArraySlice(text.utf8)) }
 
 /// A server's reply to the SESSION CREATE with these arguments.
 func created(_ words: [String]) -> RESPValue {

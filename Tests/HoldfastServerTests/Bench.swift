@@ -13,6 +13,7 @@ import Replica
 import Sealing
 import TestKit
 import Testing
+import Transport
 
 @testable import HoldfastServer
 
@@ -103,7 +104,7 @@ final class Bench {
     }
 
     func target(_ sequence: UInt64) -> ReplyTarget {
-        ReplyTarget(reactor: 0, connection: 1, sequence: sequence, version: .two)
+        ReplyTarget(reactor: 0, connection: 1, sequence: sequence)
     }
 
     /// Returns what was written to the socket.

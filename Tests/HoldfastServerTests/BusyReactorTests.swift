@@ -7,6 +7,7 @@ import NIOCore
 import NIOEmbedded
 import NIOPosix
 import RaftCore
+import Routing
 import Testing
 
 @testable import HoldfastServer
@@ -114,7 +115,7 @@ struct ForwarderTests {
                 connection.received(&bytes)
                 _ = connection.serve(steps: 2, until: .distantFuture)
                 let target = connection.target(of: 0)
-                connection.redirected(target, to: Self.leader)
+                connection.follow(.forward(Self.leader), for: target)
                 return target
             }.get()
             try await server.received.get()

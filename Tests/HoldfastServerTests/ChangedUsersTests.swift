@@ -24,7 +24,7 @@ struct ChangedUsersTests {
         bench.reactor.loginRule = .needed
         bench.connection.usersChanged()
         #expect(try bench.written() == "")
-        bench.connection.complete(write) { $0.status("OK") }
+        bench.connection.complete(write, with: .status("OK"))
         bench.reactor.serveConnections(until: .distantFuture)
         return try bench.written()
     }

@@ -1,6 +1,7 @@
 // Tests which requests a node counts, and which events it keeps for the dashboard.
 
 import HoldfastWire
+import Keyspace
 import NIOCore
 import NIOEmbedded
 import StateMachine
@@ -21,7 +22,7 @@ struct FiguresTests {
         let errors: [String: UInt64] = name == "app" ? ["ERR": 1, "OVERLOADED": 1] : [:]
         let bench = try Bench(peers: [5, 6])
         bench.receive("HOLDFAST NONCE\r\nHELLO 2 SETNAME \(name)\r\nnonsense\r\nGET a\r\n")
-        bench.connection.complete(bench.target(3)) { $0.error("OVERLOADED") }
+        bench.connection.complete(bench.target(3), with: .error("OVERLOADED"))
         #expect(try bench.written().hasSuffix("-OVERLOADED\r\n"))
         let report = bench.node.report()
         #expect(report.reads.count == count)
@@ -35,7 +36,7 @@ struct FiguresTests {
         let bench = try Bench()
         bench.reactor.loginRule = .needed
         bench.receive("HELLO 2 SETNAME \(NodeProbe.clientName)\r\nINFO\r\n")
-        bench.receive("AUTH \(Links.Login.clusterUser) wrong\r\n")
+        bench.receive("AUTH \(Login.clusterUser) wrong\r\n")
         #expect(try bench.written().contains("-NOAUTH Authentication"))
         #expect(bench.node.report().errors == ["WRONGPASS": 1])
     }
@@ -44,7 +45,7 @@ struct FiguresTests {
     func probe(pieceSize: Int) throws {
         let channel = EmbeddedChannel(handler: RequestHandler(.none, isProbeOfNode: true))
         let reply = channel.eventLoop.makePromise(of: RESPValue.self)
-        try channel.writeOutbound(Links.Request(["PING"], reply))
+        try channel.writeOutbound(Request(["PING"], reply))
         let first = try #require(try channel.readOutbound(as: ByteBuffer.self))
         #expect(String(buffer: first).contains(NodeProbe.clientName))
         var replies = ByteBuffer(string: "-NOAUTH HELLO\r\n+PONG\r\n")

@@ -13,8 +13,7 @@ struct ForwardQueueTests {
         ReplyTarget(
             reactor: 0,
             connection: connection,
-            sequence: UInt64(sequence),
-            version: .two
+            sequence: UInt64(sequence)
         )
     }
 

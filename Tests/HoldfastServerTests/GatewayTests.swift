@@ -54,7 +54,7 @@ struct GatewayTests {
             ("a b\r\nX: y", "a%20b%0D%0AX:%20y"), ("é%", "%C3%A9%25"),
         ]
         for (text, expected) in pairs {
-            #expect(GatewayCheck.encoded(text.map { .bulk(Array($0.utf8)) }) == expected)
+            #expect(GatewayCheck.encoded(text.map { .bulk(ArraySlice($0.utf8)) }) == expected)
         }
         #expect(GatewayCheck.encoded(.bulk([0xff, 0x61])) == "%FFa")
     }

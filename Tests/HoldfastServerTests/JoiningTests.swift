@@ -2,6 +2,7 @@
 
 import ClusterConfig
 import Foundation
+import LogStore
 import NodeBasics
 import NodeData
 import RaftCore

@@ -1,6 +1,7 @@
 // Replies that are valid up to a moment: if the lease has ended when such a reply is complete, no
 // byte of it may be left.
 
+import ClusterStatus
 import Commands
 import HoldfastWire
 import NIOCore
@@ -14,54 +15,25 @@ import Testing
 
 @Suite("Late replies", .serialized)
 struct LateReplyTests {
-    @Test("a late reply leaves nothing, and the next one takes its place")
-    func late() throws {
-        let bench = try Bench()
-        bench.receive("GET k\r\n")
-        let first = bench.connection.complete(bench.target(0), validUntil: .zero) {
-            $0.bulk("stale")
-        }
-        #expect(first == .leaseExpired)
-        #expect(try bench.written() == "")
-        let second = bench.connection.complete(bench.target(0), validUntil: .distantFuture) {
-            $0.bulk("fresh")
-        }
-        #expect(second == .done)
-        #expect(try bench.written() == "$5\r\nfresh\r\n")
-        // It was the only reply to that request.
-        bench.connection.complete(bench.target(0)) { $0.bulk("again") }
-        #expect(try bench.written() == "")
-    }
-
-    @Test("a late reply removes nothing of the replies before and after it")
-    func between() throws {
+    @Test("replies keep the order of the requests, and only the first to each counts")
+    func order() throws {
         let bench = try Bench()
         bench.receive("GET a\r\nGET b\r\nGET c\r\n")
-        bench.connection.complete(bench.target(0)) { $0.bulk("A") }
-        let late = bench.connection.complete(bench.target(1), validUntil: .zero) { $0.bulk("x") }
-        #expect(late == .leaseExpired)
-        bench.connection.complete(bench.target(2), validUntil: .distantFuture) { $0.bulk("C") }
-        // The same for a reply behind the front.
-        bench.receive("GET d\r\n")
-        let behind = bench.connection.complete(bench.target(3), validUntil: .zero) { $0.bulk("x") }
-        #expect(behind == .leaseExpired)
+        for (sequence, text) in [(0 as UInt64, "A"), (2, "C"), (0, "again"), (2, "again")] {
+            bench.connection.complete(bench.target(sequence), with: .text(text))
+        }
         #expect(try bench.written() == "$1\r\nA\r\n")
-        bench.connection.complete(bench.target(1)) { $0.bulk("B") }
-        bench.connection.complete(bench.target(3)) { $0.bulk("D") }
-        #expect(try bench.written() == "$1\r\nB\r\n$1\r\nC\r\n$1\r\nD\r\n")
+        bench.connection.complete(bench.target(1), with: .text("B"))
+        #expect(try bench.written() == "$1\r\nB\r\n$1\r\nC\r\n")
     }
 
     @Test("the reactor keeps a read whose lease has ended, and submits it again")
     func reactor() throws {
         let bench = try Bench()
         bench.receive("GET k\r\n")
-        let group = try #require(bench.reactor.groups.compactMap(\.self).first)
-        let read = GroupRequest(
-            group: group.id,
-            slot: 0,
-            action: .read(.keyCount),
-            target: bench.target(0)
-        )
+        let taken = bench.reactor.requests.take(RequestToken(rawValue: 0))
+        let read = try #require(taken)
+        let group = bench.reactor.localGroup(read.group)
         let now = WallClock.now()
         bench.reactor.reply(with: .readable(validUntil: .zero), to: read, group, now)
         #expect(group.lateReads.count == 1)
@@ -72,7 +44,7 @@ struct LateReplyTests {
         #expect(bench.reactor.requests.count == before + 1)
         bench.reactor.reply(with: .readable(validUntil: .distantFuture), to: read, group, now)
         #expect(group.lateReads.isEmpty)
-        #expect(try bench.written() == ":0\r\n")
+        #expect(try bench.written() == "$-1\r\n")
     }
 
     @Test(
@@ -86,18 +58,13 @@ struct LateReplyTests {
         bench.receive("SESSION \(command) \(id)\(options)\r\n")
         let taken = bench.reactor.requests.take(RequestToken(rawValue: 0))
         let request = try #require(taken)
-        guard case .validate(let validate) = request.action else {
+        guard case .validate(let validate, _) = request.action else {
             Issue.record("the request is no validate")
             return
         }
         let group = bench.reactor.localGroup(request.group)
         let now = WallClock.now()
-        let validation = group.replica.machine.validate(
-            validate.handle,
-            validate.digest,
-            now: now,
-            purpose: validate.purpose
-        )
+        let validation = group.replica.machine.validate(validate, now: now)
         bench.reactor.reply(
             with: .validated(validation, validUntil: .zero),
             to: request,
@@ -117,22 +84,12 @@ struct LateReplyTests {
 
 @Suite("Parts of replies", .serialized)
 struct PartReplyTests {
-    @Test("parts of replies are in RESP3, whichever version the client uses; whole replies are not")
-    func versions() throws {
-        let bench = try Bench()
-        bench.receive("SESSION EVENTS *\r\nGET k\r\n")
-        let versions = (0..<3).map {
-            bench.reactor.requests.take(RequestToken(rawValue: $0))?.target.version
-        }
-        #expect(versions == [.three, .three, .two])
-    }
-
     @Test("a write that only some groups execute has an unknown outcome, and names the cause")
     func partialWrite() throws {
         let bench = try Bench(peers: [5, 6])
         bench.receive("HOLDFAST POLICY SET web IDLE 60\r\n")
-        let refusal = ByteBuffer(string: "-TRYAGAIN busy; nothing was done\r\n")
-        bench.connection.complete(part: 0, with: ByteBuffer(string: "+OK\r\n"))
+        let refusal = RESPValue(.notDone("TRYAGAIN busy"))
+        bench.connection.complete(part: 0, with: .ok)
         bench.connection.complete(part: 1, with: refusal)
         let expected =
             "-UNAVAILABLE not all groups have answered; the outcome is unknown "

@@ -70,7 +70,7 @@ struct NodeProbeTests {
     func otherProtocol() throws {
         let channel = EmbeddedChannel(handler: RequestHandler(Encryption.none))
         let reply = channel.eventLoop.makePromise(of: RESPValue.self)
-        try channel.writeOutbound(Links.Request(["PING"], reply))
+        try channel.writeOutbound(Request(["PING"], reply))
         try channel.writeInbound(ByteBuffer(string: "HTTP/1.1 400 Bad Request\r\n\r\n"))
         _ = try? channel.finish(acceptAlreadyClosed: true)
         let error = #expect(throws: ProbeError.self) { try reply.futureResult.wait() }

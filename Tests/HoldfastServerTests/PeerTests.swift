@@ -2,6 +2,7 @@
 
 import ClusterConfig
 import Foundation
+import Keyspace
 import NIOCore
 import NIOEmbedded
 import NIOPosix

@@ -93,7 +93,7 @@ struct RequestPipelineTests {
     func postponed() {
         let pipeline = Self.pipeline([Self.write, Self.write])
         check(pipeline.startNext(unsentBytes: 0)?.request, 0)
-        let target = ReplyTarget(reactor: 0, connection: 1, sequence: 0, version: .two)
+        let target = ReplyTarget(reactor: 0, connection: 1, sequence: 0)
         pipeline.postpone(.init(target: target))
         check(Self.started(pipeline), [])
         check(pipeline.takePostponed().map(\.target), [target])

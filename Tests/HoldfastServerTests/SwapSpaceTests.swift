@@ -1,5 +1,6 @@
 // Which swap areas could bring sessions to a disk, by copies of files in /proc and /sys.
 
+import CoreFoundation
 import Foundation
 import Testing
 

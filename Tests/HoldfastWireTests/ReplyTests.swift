@@ -34,7 +34,6 @@ func written(
             $0.bulk([13, 10])
         }
         both("$-1\r\n", "_\r\n") { $0.null() }
-        both("*-1\r\n", "_\r\n") { $0.nullArray() }
         both(":1\r\n:0\r\n", "#t\r\n#f\r\n") {
             $0.boolean(true)
             $0.boolean(false)
@@ -64,7 +63,7 @@ func written(
             $0.pair("bytes", [13, 10, 0][...])
             $0.pair("text", "")
             $0.pair("long", long)
-            $0.pair("handle", handle)
+            $0.pair("handle", handle.text)
         }
         let apart = written(.three) {
             $0.bulk("n")
@@ -113,9 +112,9 @@ func written(
         switch value {
         case .boolean(let flag): .integer(flag ? 1 : 0)
         case .double(let number):
-            .bulk(Array(written(.two) { $0.double(number) }.utf8.dropFirst(4).dropLast(2)))
-        case .bigNumber(let digits): .bulk(Array(digits.utf8))
-        case .verbatim(_, let bytes): .bulk(bytes)
+            .bulk(ArraySlice(written(.two) { $0.double(number) }.utf8.dropFirst(4).dropLast(2)))
+        case .bigNumber(let digits): .bulk(ArraySlice(digits.utf8))
+        case .verbatim(_, let bytes): .bulk(bytes[...])
         case .array(let all), .set(let all), .push(let all): .array(all.map(inRESP2))
         case .map(let pairs): .array(pairs.flatMap { [inRESP2($0.key), inRESP2($0.value)] })
         default: value
@@ -139,7 +138,7 @@ func written(
         case 5: return .double([0.5, -3.25, 1e8, .infinity, -.infinity, 0.1][chance.below(6)])
         case 6: return .bigNumber("-123456789012345678901234567890")
         case 7: return .verbatim(format: "mkd", chance.bytes(chance.below(5)))
-        case 8: return .bulk(chance.bytes(chance.below(20)))
+        case 8: return .bulk(chance.bytes(chance.below(20))[...])
         case 9: return .array(some(&chance))
         case 10: return .set(some(&chance))
         case 11: return isOutermost ? .push(some(&chance)) : .array(some(&chance))

@@ -1,6 +1,7 @@
 // Tests that a turn applies a limited number of entries, and that requests waiting for the rest
 // keep their order.
 
+import Keyspace
 import RaftCore
 import StateMachine
 import Testing

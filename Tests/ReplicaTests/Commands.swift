@@ -1,6 +1,7 @@
 // Creates commands, keys and ids for the tests, in the same way as in StateMachineTests.
 
 import Bytes
+import Keyspace
 import Replica
 import StateMachine
 
@@ -11,7 +12,7 @@ extension MachineTime {
 
 func bytes(_ text: String) -> ArraySlice<UInt8> { Array(text.utf8)[...] }
 
-func key(_ text: String) -> Key { Key(bytes(text)) }
+func key(_ text: String) -> ArraySlice<UInt8> { bytes(text) }
 
 func handle(_ number: Int) -> SessionHandle {
     SessionHandle(high: 0xabcd_0000 + UInt64(number), low: UInt64(number) &* 0x9e37_79b9)
@@ -36,20 +37,30 @@ func login(_ number: Int, idle: Milliseconds = .zero, life: Milliseconds = hours
 
 func logout(_ number: Int) -> Command { .revoke(RevokeSession(handle: handle(number))) }
 
-func store(_ name: String, _ value: String = "") -> Command {
-    .set(
-        SetValue(
-            key: key(name),
-            value: bytes(value),
-            expiry: .clear,
-            condition: .always,
-            reply: .status
-        )
-    )
+func redis(_ words: String...) -> Command {
+    guard let call = Call(words.map(bytes)) else { preconditionFailure("no such command") }
+    return .call(call)
 }
 
-func proof(_ number: Int, _ purpose: ValidatePurpose = .use) -> SessionProof {
-    SessionProof(handle: handle(number), digest: secret(number), purpose: purpose)
+func store(_ name: String, _ value: String = "") -> Command { redis("SET", name, value) }
+
+extension StateMachine {
+    func get(_ key: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
+        keyspace.value(of: keyspace.find(key))
+    }
+
+    func validate(
+        _ handle: SessionHandle,
+        _ digest: SecretDigest,
+        now: MachineTime,
+        purpose: ValidatePurpose
+    ) -> Validation {
+        validate(ValidateSession(handle: handle, digest: digest, purpose: purpose), now: now)
+    }
+}
+
+func proof(_ number: Int, _ purpose: ValidatePurpose = .use) -> ValidateSession {
+    ValidateSession(handle: handle(number), digest: secret(number), purpose: purpose)
 }
 
 func hours(_ count: UInt64) -> Milliseconds { .seconds(count * 3_600) }
@@ -75,7 +86,7 @@ extension StateMachine {
         validate(handle(number), secret(number), now: time, purpose: .peek).status.word
     }
 
-    func has(_ name: String) -> Bool { exists(key(name)) }
+    func has(_ name: String) -> Bool { get(key(name)) != nil }
 
     /// Simulates a memory error: the state machine gets a record that is not in the log.
     mutating func flip() { _ = apply(store("flipped")) }

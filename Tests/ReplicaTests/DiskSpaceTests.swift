@@ -1,6 +1,8 @@
 // Tests which requests a leader refuses when its disk is nearly full or full, and which it still
 // accepts.
 
+import HoldfastWire
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine
@@ -27,8 +29,8 @@ struct DiskSpaceTests {
         logout(1),
         .renew(RenewSession(handle: handle(2), digest: secret(2), idle: nil, lifetime: hours(2))),
         .revokeAll(RevokeSubject(subject: bytes("user-2"))),
-        .touch([handle(2)]), .getAndExpire(key("a"), .keep), .getAndDelete(key("a")),
-        .delete([key("a")]), .expire(key("a"), .after(hours(1)), .always), .persist(key("a")),
+        .touch([handle(2)]), redis("GETEX", "a", "PERSIST"), redis("GETDEL", "a"),
+        redis("DEL", "a"), redis("EXPIRE", "a", "3600"), redis("PERSIST", "a"),
         .time,
     ]
 
@@ -141,7 +143,7 @@ struct DiskSpaceTests {
         group.tickAll(count: 3)
         // The expiration that was due was logged automatically.
         #expect(group[leader].machine.status(1) == .expired)
-        #expect(group.write(store("b"), at: leader) == .ok)
+        #expect(group.write(store("b"), at: leader) == .reply(.ok))
         expectEqualMachines(&group)
     }
 
@@ -151,7 +153,7 @@ struct DiskSpaceTests {
         for follower in group.followers(of: leader) {
             group.turn(follower) { replica, _ in replica.space = .exhausted }
         }
-        #expect(group.write(store("b"), at: leader) == .ok)
+        #expect(group.write(store("b"), at: leader) == .reply(.ok))
         expectEqualMachines(&group)
     }
 }

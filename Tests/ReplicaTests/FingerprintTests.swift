@@ -1,6 +1,7 @@
 // Tests that replicas that differ are detected through the log, and that a majority stops them and
 // no others.
 
+import Keyspace
 import RaftCore
 import StateMachine
 import Testing
@@ -227,7 +228,7 @@ extension FingerprintTests {
     func aReplicaDetectsItsOwnMemoryErrors(size: Int) {
         var group = Self.group(size: size)
         let leader = group.elect()
-        group.write(.set(SetValue(key: key("a"), value: bytes("1"))), at: leader)
+        group.write(store("a", "1"), at: leader)
         group.tickAll(count: 5)
         let strayed = group.ids[size - 1]
         group.planted.insert(strayed)

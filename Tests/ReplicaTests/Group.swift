@@ -6,6 +6,7 @@
 //
 // `GroupDisk.swift` contains the drivers' handling of disks and snapshots.
 
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine

@@ -1,6 +1,7 @@
 // Tests reads under a lease: they need no round trip, and no answer may depend on a clock reading
 // that is too old.
 
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine

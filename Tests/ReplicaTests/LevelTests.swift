@@ -1,6 +1,8 @@
 // Tests the cluster level of a group: its log contains nothing that a member does not support.
 
 import Bytes
+import HoldfastWire
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine
@@ -25,6 +27,28 @@ struct LevelTests {
 
     private static func levels(_ group: Group) -> [ClusterLevel] {
         group.ids.map { group[$0].machine.level }
+    }
+
+    @Test("Redis commands are logged in the old format until level 3, and invalid ones not at all")
+    func formats() throws {
+        var (group, leader) = Self.group()
+        Self.greet(&group, leader, [.latest, .latest])
+        for level in [ClusterLevel.first, .second, .third] {
+            if level > .first { #expect(group.write(.raiseLevel(level), at: leader) == .ok) }
+            #expect(group.write(store("a", "\(level)"), at: leader) == .reply(.ok))
+            let last = group[leader].raft.log.last.index
+            guard case .command(let payload) = group[leader].raft.log[last].content else {
+                Issue.record("the write is not the last entry")
+                return
+            }
+            var entry = try EntryPayload(decoding: payload)
+            #expect(try entry.next()?.level == (level == .third ? .third : .first))
+            #expect(
+                group.write(redis("SET", "a", "b", "EX"), at: leader) == .reply(RESPValue(.syntax))
+            )
+            #expect((group[leader].raft.log.last.index == last) == (level < .third))
+            #expect(group[leader].machine.get(key("a")) == bytes("\(level)"))
+        }
     }
 
     @Test("the level only rises if every member has a link and supports it")

@@ -1,6 +1,7 @@
 // Tests members that join and leave while clients write, and messages of nodes that are not members
 // yet or any more.
 
+import HoldfastWire
 import RaftCore
 import StateMachine
 import Testing
@@ -58,7 +59,7 @@ struct MembershipTests {
         expectEqualMachines(&group)
         // Now three of four are needed, and the new node can be one of them.
         group.crash(group.followers(of: leader)[0])
-        #expect(group.write(store("c"), at: leader) == .ok)
+        #expect(group.write(store("c"), at: leader) == .reply(.ok))
         group.restart(group.followers(of: leader)[0])
         expectEqualMachines(&group)
     }
@@ -74,7 +75,7 @@ struct MembershipTests {
         #expect(!group[leader].raft.membership.isVoter(new))
         // It decides nothing: the two remaining voters are a majority of three, not of four.
         group.crash(group.followers(of: leader)[0])
-        #expect(group.write(store("a"), at: leader) == .ok)
+        #expect(group.write(store("a"), at: leader) == .reply(.ok))
         group.restart(group.followers(of: leader)[0])
         group.tickAll(count: 3)
         group.change(.promote(new), at: leader)
@@ -119,7 +120,7 @@ struct MembershipTests {
             let answer = group.answers[token]?.answer
             #expect(answer?.target == leader || answer?.word == .noLeader)
         }
-        #expect(group.write(store("c"), at: leader) == .ok)
+        #expect(group.write(store("c"), at: leader) == .reply(.ok))
         #expect(!group[leader].machine.has("b"))
         #expect(group.broken == nil)
     }

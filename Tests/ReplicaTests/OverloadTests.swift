@@ -1,6 +1,7 @@
 // Tests more writes than the group can commit: accepted ones are answered in time, the others are
 // refused at once.
 
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine

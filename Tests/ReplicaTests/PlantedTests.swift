@@ -1,5 +1,6 @@
 // Tests that each check of the test group and of the storm's clients can fail.
 
+import Keyspace
 import RaftCore
 import StateMachine
 import Testing
@@ -247,7 +248,7 @@ struct PlantedClientTests {
         storm.client.asked(.create(1), token, at: storm.group.now)
         storm.group.settle()
         storm.client.checkAnswers(&storm.group)
-        #expect(storm.broken == "create(1) came out as ok")
+        #expect(storm.broken?.hasPrefix("create(1) came out as reply") == true)
     }
 
     /// The same checks on an answer, with the state machine at the time of the answer.

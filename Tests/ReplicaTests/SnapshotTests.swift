@@ -1,6 +1,8 @@
 // Tests when snapshots are created, how a restarted node and a follower far behind use them, and
 // the requests that wait while the state is replaced.
 
+import HoldfastWire
+import Keyspace
 import RaftCore
 import StateMachine
 import TestKit
@@ -281,7 +283,7 @@ struct SnapshotTests {
         expectEqualMachines(&group)
         // It counts again: with the other one down there is still a majority.
         group.crash(other)
-        #expect(group.write(store("c"), at: leader) == .ok)
+        #expect(group.write(store("c"), at: leader) == .reply(.ok))
         // And the snapshot that it received survives its own restart.
         group.crash(away)
         group.restart(away)

@@ -1,5 +1,6 @@
 // Tests which time a node uses after its start, given its own and its peers' clocks.
 
+import Keyspace
 import RaftCore
 import StateMachine
 import Testing

@@ -1,5 +1,6 @@
 // Tests the clock that ends sessions, while the host's clock is changed.
 
+import Keyspace
 import RaftCore
 import StateMachine
 import Testing

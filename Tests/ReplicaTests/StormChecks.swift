@@ -1,6 +1,8 @@
 // The checks of the storm's clients: compares each answer, and the final state, with the known
 // results.
 
+import HoldfastWire
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine
@@ -35,7 +37,7 @@ extension StormClient {
             // A logout that found no session may have arrived before a login that is still in
             // flight.
             if count == 1 || asked.session?.created == .done { revoke(number, .done) }
-        case (.store(let name), .ok):
+        case (.store(let name), .reply(.ok)):
             stored[name] = .done
         default:
             fail("\(asked.operation) came out as \(outcome)")

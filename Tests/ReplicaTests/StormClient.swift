@@ -1,6 +1,7 @@
 // The clients of a storm: their requests, the answers, and the results that follow from them. Every
 // write is sent once and has a name of its own, so the final state shows the result of each.
 
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine

@@ -2,6 +2,7 @@
 // Then every acknowledged write must exist, every "nothing was done" must be true, every request
 // must have exactly one answer, and the state machines must be equal.
 
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine

@@ -1,6 +1,7 @@
 // Tests validations that must write first: a use that is due for logging, and an expiration that is
 // not in the log yet. Also tests the time entries of an idle leader.
 
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine
@@ -128,7 +129,7 @@ struct TouchTests {
         group.settle()
         #expect(group.answers.words([validate, write]) == [.validated, .applied])
         let flat = try Self.commands(group, after: start, at: leader).flatMap(\.self)
-        #expect(flat == [store("a"), .touch([handle(1)])])
+        #expect(flat.map(\.addsState) == [true, false] && flat.last == .touch([handle(1)]))
         expectEqualMachines(&group)
     }
 

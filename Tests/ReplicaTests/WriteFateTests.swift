@@ -1,6 +1,7 @@
 // Tests the results of writes whose leader was deposed: certainly lost, unknown, or done. "Nothing
 // was done" must be true, because the client may then retry elsewhere.
 
+import HoldfastWire
 import RaftCore
 import Replica
 import StateMachine
@@ -27,7 +28,7 @@ struct WriteFateTests {
     func anOverwrittenWriteIsCertainlyLost() {
         var group = Group()
         let (old, new, tokens) = Self.deposed(writes: 1, &group)
-        #expect(group.write(store("kept"), at: new) == .ok)
+        #expect(group.write(store("kept"), at: new) == .reply(.ok))
         #expect(group.answers[tokens[0]] == nil)
         group.heal()
         group.tickAll(count: 3)
@@ -75,7 +76,7 @@ struct WriteFateTests {
         #expect(group.answers[token] == nil)
         group.heal()
         group.tickAll(count: 3)
-        #expect(group.answers[token]?.answer.outcome == .ok)
+        #expect(group.answers[token]?.answer.outcome == .reply(.ok))
         #expect(group[old].isLeader == false)
         expectEqualMachines(&group)
     }

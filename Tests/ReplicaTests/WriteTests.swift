@@ -1,5 +1,6 @@
 // Tests how writes are gathered, where they wait, and how they are answered.
 
+import HoldfastWire
 import RaftCore
 import Replica
 import StateMachine
@@ -23,7 +24,7 @@ struct WriteTests {
         #expect(group.answers[token] == nil)
         group.settle()
         let given = try #require(group.answers[token])
-        #expect(given.answer.outcome == .ok)
+        #expect(given.answer.outcome == .reply(.ok))
         #expect(given.applied > before)
         #expect(group[leader].machine.has("a"))
         #expect(group.broken == nil)
@@ -47,7 +48,7 @@ struct WriteTests {
         let leader = group.elect()
         let before = group[leader].raft.log.last.index
         let writes: [Command] = [
-            login(1), login(1), store("a"), .delete([key("a")]), .delete([key("a")]), logout(1),
+            login(1), login(1), store("a"), redis("DEL", "a"), redis("DEL", "a"), logout(1),
         ]
         let tokens = group.submit(writes.map { .write($0) }, at: leader)
         group.settle()
@@ -56,7 +57,9 @@ struct WriteTests {
         let outcomes = tokens.map { group.answers[$0]?.answer.outcome }
         // The second login is a retry of the first, so both have the same outcome.
         #expect(outcomes[0] == outcomes[1])
-        #expect(outcomes[2...] == [.ok, .integer(1), .integer(0), .revoked(1)])
+        #expect(
+            outcomes[2...] == [.reply(.ok), .reply(.integer(1)), .reply(.integer(0)), .revoked(1)]
+        )
         expectEqualMachines(&group)
     }
 
@@ -101,7 +104,7 @@ struct WriteTests {
         for (id, token) in zip(group.ids, tokens) {
             let answer = group.answers[token]?.answer
             if id == leader {
-                #expect(answer?.outcome == .ok)
+                #expect(answer?.outcome == .reply(.ok))
             } else {
                 #expect(answer?.target == leader)
             }

@@ -1,3 +1,5 @@
+import Checkers
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine
@@ -7,7 +9,7 @@ import Testing
 
 @Suite("The checker of a leader whose disk is short of space")
 struct DiskSpaceCheckerTests {
-    private static let set = Command.set(SetValue(key: Key([1]), value: [2]))
+    private static let set = Command.call(Work.call([1], .set(RegisterSet(value: 2)), 0))
     private static let attest = Command.attest(Attestation(index: 1, votes: []))
 
     private func entry(_ index: UInt64, _ commands: [Command]) -> Entry {

@@ -5,6 +5,7 @@ import Bytes
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Events of cluster administration")

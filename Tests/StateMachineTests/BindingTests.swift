@@ -5,6 +5,7 @@ import TestKit
 import Testing
 
 @testable import Bytes
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Binding")

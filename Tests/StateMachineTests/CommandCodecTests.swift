@@ -2,6 +2,7 @@ import Bytes
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Command codec")
@@ -25,6 +26,7 @@ struct CommandCodecTests {
         for _ in 0..<5_000 {
             let command = source.next()
             #expect(try decoded(encoded(command)) == command)
+            #expect(try decoded(encoded(command.asCall)) == command.asCall)
         }
     }
 
@@ -53,7 +55,7 @@ struct CommandCodecTests {
                 == [65, 9, 1, 2, 1, 2, 3, 4, 5, 6, 7, 8]
         )
         #expect(encoded(.raiseLevel(.second)) == [66, 2])
-        #expect(encoded(.persist(key("k"))) == [37, 1, 0x6b])
+        #expect(encoded(Command.delete([key("k")]).asCall).first == 38)
         #expect(
             encoded(.set(SetValue(key: key("k"), value: bytes("v"))))
                 == [32, 0, 0, 0, 1, 0x6b, 1, 0x76]
@@ -64,7 +66,7 @@ struct CommandCodecTests {
     func prefixes() {
         var source = CommandSource(seed: 2)
         for _ in 0..<300 {
-            let whole = encoded(source.next())
+            let whole = encoded(source.next().asCall)
             for length in 0..<whole.count {
                 #expect(throws: DecodeError.self) { try decoded(Array(whole[..<length])) }
             }
@@ -74,9 +76,9 @@ struct CommandCodecTests {
     @Test("lengths over their limits are rejected before memory is allocated")
     func limits() {
         var writer = ByteWriter()
-        writer.write(CommandTag.persist.rawValue)
-        writer.writeCount(Limits.keyBytes + 1)
-        #expect(throws: DecodeError.tooLarge(Limits.keyBytes + 1)) {
+        writer.write(37 as UInt8)
+        writer.writeCount(KeyspaceLimits.keyBytes + 1)
+        #expect(throws: DecodeError.tooLarge(KeyspaceLimits.keyBytes + 1)) {
             try decoded(writer.bytes)
         }
         var touch = ByteWriter()

@@ -5,6 +5,7 @@
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 /// Everything that the digest covers.

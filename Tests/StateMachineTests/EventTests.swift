@@ -3,6 +3,7 @@
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Events")

@@ -6,6 +6,7 @@ import Bytes
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 /// A section of a snapshot.

@@ -2,6 +2,7 @@
 
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Invariants")
@@ -53,7 +54,7 @@ struct InvariantTests {
 
     @Test("a malformed value: a key over its limit, or longer than the record")
     func malformedValue() {
-        let long = [UInt8](repeating: 9, count: Limits.keyBytes + 1)
+        let long = [UInt8](repeating: 9, count: KeyspaceLimits.keyBytes + 1)
         for payload in [ValueLayout.payload(key: Key(long), value: []), [1, 200, 0, 65], [1]] {
             let found = Self.violations {
                 $0.records.replace(Self.lasting, with: payload, deadline: nil)
@@ -141,10 +142,10 @@ struct InvariantTests {
         let twice = Self.violations { machine in
             let payload = machine.records.payload(Self.lasting)
             let id = machine.records.insert(payload, deadline: nil)
-            machine.values.insert(id, hash: Self.hash("b"))
+            machine.keyspace.index.insert(id, hash: Self.hash("b"))
         }
         #expect(twice == ["record 5 is not found by its key"])
-        let lost = Self.violations { $0.values.remove(Self.lasting, hash: Self.hash("b")) }
+        let lost = Self.violations { $0.keyspace.index.remove(Self.lasting, hash: Self.hash("b")) }
         #expect(
             lost == ["record 1 is not found by its key", "the value index has other entries"]
         )
@@ -156,7 +157,7 @@ struct InvariantTests {
 
     @Test("index entries without a record")
     func otherEntries() {
-        let value = Self.violations { $0.values.insert(Self.freed, hash: 77) }
+        let value = Self.violations { $0.keyspace.index.insert(Self.freed, hash: 77) }
         #expect(value == ["the value index has other entries"])
         let session = Self.violations { $0.sessions.insert(Self.freed, hash: 77) }
         #expect(session == ["the session index has other entries", "a session is in no list"])
@@ -177,7 +178,7 @@ struct InvariantTests {
         index.misplace(bucket: 0, to: 1)
         let wrong = [String](repeating: "a wrong bucket", count: moved)
         #expect(index.checkInvariants() == wrong)
-        let found = Self.violations { $0.values = index }
+        let found = Self.violations { $0.keyspace.index = index }
         #expect(found.contains("a wrong bucket"))
         let sessions = Self.violations { machine in tamper(&machine.sessions, \.count) { $0 += 1 } }
         #expect(sessions.contains("the index is miscounted"))

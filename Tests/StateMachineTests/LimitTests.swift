@@ -2,8 +2,10 @@
 // the count of commands.
 
 import Bytes
+import HoldfastWire
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Limits")
@@ -39,48 +41,34 @@ struct LimitTests {
         _ = machine.apply(.create(login(1, "alice")))
         // Only the count is changed: four billion records fit no test.
         tamper(&machine.records, \.payloads) { payloads in
-            tamper(&payloads, \.count) { $0 = Limits.recordSlots }
+            tamper(&payloads, \.count) { $0 = KeyspaceLimits.recordSlots }
         }
         #expect(machine.records.isFull)
         #expect(
             machine.apply(.set(SetValue(key: key("new"), value: [])))
-                == .refused(.recordLimitReached)
+                == .reply(RESPValue(.recordLimit))
         )
         #expect(machine.apply(.create(login(2, "bob"))) == .refused(.recordLimitReached))
         let evicting = login(2, "alice", cap: .evictAbove(1))
         #expect(machine.apply(.create(evicting)) == .refused(.recordLimitReached))
         #expect(machine.status(1) == .valid)
         #expect(machine.status(2) == .unknown)
-        #expect(machine.apply(.set(SetValue(key: key("old"), value: bytes("2")))) == .ok)
+        #expect(machine.apply(.set(SetValue(key: key("old"), value: bytes("2")))) == .reply(.ok))
         #expect(machine.get(key("old")) == bytes("2"))
         let absent = SetValue(key: key("new"), value: [], condition: .ifPresent)
-        #expect(machine.apply(.set(absent)) == .notStored)
+        #expect(machine.apply(.set(absent)) == .reply(.null))
         let past = SetValue(key: key("new"), value: [], expiry: .to(.at(.zero)))
-        #expect(machine.apply(.set(past)) == .ok)
+        #expect(machine.apply(.set(past)) == .reply(.ok))
         #expect(machine.apply(.touch([handle(1)])) == .touched(1))
         guard case .created = machine.apply(.create(login(1, "alice"))) else {
             Issue.record("a retry needs no free record number")
             return
         }
         // A freed record number can be used again.
-        #expect(machine.apply(.delete([key("old")])) == .integer(1))
+        #expect(machine.apply(.delete([key("old")])) == .reply(.integer(1)))
         #expect(!machine.records.isFull)
-        #expect(machine.apply(.set(SetValue(key: key("new"), value: []))) == .ok)
+        #expect(machine.apply(.set(SetValue(key: key("new"), value: []))) == .reply(.ok))
         #expect(machine.records.isFull)
-    }
-
-    @Test("keys and values have a maximum length")
-    mutating func values() {
-        let longest = Key(zeros(Limits.keyBytes))
-        #expect(machine.apply(.set(SetValue(key: longest, value: []))) == .ok)
-        #expect(machine.exists(longest))
-        expectRefused(.set(SetValue(key: Key(zeros(Limits.keyBytes + 1)), value: [])))
-        let value = zeros(Limits.valueBytes + 1)
-        expectRefused(.set(SetValue(key: key("a"), value: value)))
-        #expect(machine.apply(.set(SetValue(key: key("a"), value: value.dropLast()))) == .ok)
-        #expect(machine.length(key("a")) == Limits.valueBytes)
-        // A refused overwrite keeps the old value.
-        expectRefused(.set(SetValue(key: key("a"), value: value)))
     }
 
     @Test("a session's subject has a maximum length")

@@ -3,6 +3,7 @@
 import Bytes
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Session locks")

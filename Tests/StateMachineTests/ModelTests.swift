@@ -3,9 +3,11 @@
 // timer wheel, because readers must not notice which expired records are still stored.
 
 import Bytes
+import HoldfastWire
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 /// A machine and its model with the same history. Differences are collected instead of checked one
@@ -49,7 +51,8 @@ private struct Histories {
             vary(&create)
             command = .create(create)
         }
-        let outcome = machine.apply(command)
+        // Both formats of the commands on keys must match the model.
+        let outcome = machine.apply(clock.isMultiple(of: 2) ? command : command.asCall)
         if outcome == .refused(.policyChangeInProgress) {
             tally["sweeping", default: 0] += 1
             return
@@ -105,11 +108,10 @@ private struct Histories {
         case .rotate(let rotate):
             check(rotate.handle)
             check(rotate.successor)
-        case .set(let set): check(set.key)
-        case .delete(let keys): for key in keys { check(key) }
-        case .getAndExpire(let key, _), .getAndDelete(let key), .persist(let key),
-            .expire(let key, _, _):
-            check(key)
+        case .oldCall, .call:
+            if case .call(let call) = command.asCall {
+                for at in call.keyPositions { check(call[at]) }
+            }
         case .misuse(let misuses): for misuse in misuses { check(misuse.handle) }
         case .challenge(let request): check(request.handle)
         case .prove(let proof): check(proof.handle)
@@ -128,25 +130,15 @@ private struct Histories {
             check(key("key-\(number)"))
         }
         for user in 0..<3 { check(subject: bytes("user-\(user)")) }
-        var keys: Set<Key> = []
-        var cursor: UInt64 = 0
-        repeat {
-            let page = machine.scan(from: cursor, count: 3)
-            keys.formUnion(page.keys)
-            cursor = page.next
-        } while cursor != 0
-        if keys != Set(model.values.keys) { differences.append("the scan") }
+        if Set(machine.scanned(count: 3)) != Set(model.values.keys) {
+            differences.append("the scan")
+        }
         differences += machine.checkInvariants()
     }
 
     private mutating func check(_ key: Key) {
         let value = model.values[key]
-        let expiry = value.map { $0.deadline.map { .at($0) } ?? .persistent } ?? KeyExpiry.missing
-        let agrees =
-            machine.get(key) == value?.bytes && machine.exists(key) == (value != nil)
-            && machine.length(key) == value?.bytes.count ?? 0
-            && machine.type(key) == (value == nil ? .none : .string)
-            && machine.expiry(key) == expiry
+        let agrees = machine.get(key) == value?.bytes && machine.deadline(key) == value?.deadline
         if !agrees { differences.append("\(key) reads otherwise") }
     }
 
@@ -226,12 +218,13 @@ private struct Histories {
             case .prove: "prove"
             case .setPolicy: "setPolicy"
             case .endPolicy: "endPolicy"
-            case .set: "set"
-            case .getAndExpire: "getAndExpire"
-            case .getAndDelete: "getAndDelete"
-            case .delete: "delete"
-            case .expire: "expire"
-            case .persist: "persist"
+            case .oldCall(.set): "set"
+            case .oldCall(.getAndExpire): "getAndExpire"
+            case .oldCall(.getAndDelete): "getAndDelete"
+            case .oldCall(.delete): "delete"
+            case .oldCall(.expire): "expire"
+            case .oldCall(.persist): "persist"
+            case .call: "call"
             case .time: "time"
             case .attest: "attest"
             case .raiseLevel: "raiseLevel"
@@ -248,7 +241,8 @@ private struct Histories {
             case .integer(let count), .touched(let count), .revoked(let count):
                 count > 0 ? "done" : "nothing"
             case .value(let value): value == nil ? "nothing" : "done"
-            case .notStored: "nothing"
+            case .notStored, .reply(.null), .reply(.integer(0)): "nothing"
+            case .reply: "done"
             case .handleTaken: "taken"
             case .limitReached: "limit"
             case .ended(.expired): "expired"

@@ -2,6 +2,7 @@
 
 import Bytes
 
+@testable import Keyspace
 @testable import StateMachine
 
 extension PlainMachine {

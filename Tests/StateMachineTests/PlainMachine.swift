@@ -3,7 +3,9 @@
 // must return the same outcomes.
 
 import Bytes
+import HoldfastWire
 
+@testable import Keyspace
 @testable import StateMachine
 
 /// A model of `StateMachine`: the same commands, the same outcomes, the same reads.
@@ -139,21 +141,8 @@ struct PlainMachine {
             return change(unset.handle, unset.digest, unset.request) { $0.unset(unset) }
         case .takeField(let take):
             return change(take.handle, take.digest, take.request) { $0.take(take) }
-        case .set(let set): return apply(set)
-        case .getAndExpire(let key, let change):
-            let old = values[key]
-            let new = deadline(change, of: old)
-            values[key]?.deadline = new
-            return .value(old?.bytes)
-        case .getAndDelete(let key): return .value(values.removeValue(forKey: key)?.bytes)
-        case .delete(let keys):
-            return .integer(keys.count { values.removeValue(forKey: $0) != nil })
-        case .expire(let key, let expiry, let condition):
-            return .integer(expire(key, deadline(.to(expiry), of: nil), condition) ? 1 : 0)
-        case .persist(let key):
-            guard values[key]?.deadline != nil else { return .integer(0) }
-            values[key]?.deadline = nil
-            return .integer(1)
+        case .oldCall(let call): return .reply(reply(to: call))
+        case .call: preconditionFailure("the model takes parsed commands")
         case .misuse(let misuses):
             for misuse in misuses { report(misuse) }
             return .ok
@@ -514,7 +503,27 @@ extension PlainMachine {
         }
     }
 
-    private mutating func apply(_ set: SetValue) -> Outcome {
+    private mutating func reply(to call: OldCall) -> RESPValue {
+        switch call {
+        case .set(let set): return apply(set)
+        case .getAndExpire(let key, let change):
+            let old = values[key]
+            let new = deadline(change, of: old)
+            values[key]?.deadline = new
+            return .bulkOrNull(old?.bytes)
+        case .getAndDelete(let key): return .bulkOrNull(values.removeValue(forKey: key)?.bytes)
+        case .delete(let keys): return .number(keys.count { values.removeValue(forKey: $0) != nil })
+        case .expire(let change):
+            let deadline = deadline(.to(change.time), of: nil)
+            return .integer(expire(change.key, deadline, change.condition) ? 1 : 0)
+        case .persist(let key):
+            guard values[key]?.deadline != nil else { return .integer(0) }
+            values[key]?.deadline = nil
+            return .integer(1)
+        }
+    }
+
+    private mutating func apply(_ set: SetValue) -> RESPValue {
         let old = values[set.key]
         let isStored =
             switch set.condition {
@@ -525,16 +534,13 @@ extension PlainMachine {
         if isStored {
             values[set.key] = Value(bytes: set.value, deadline: deadline(set.expiry, of: old))
         }
-        switch set.reply {
-        case .oldValue: return .value(old?.bytes)
-        case .status: return isStored ? .ok : .notStored
-        }
+        return set.returnsOld ? .bulkOrNull(old?.bytes) : isStored ? .ok : .null
     }
 
     private mutating func expire(
         _ key: Key,
         _ deadline: MachineTime?,
-        _ condition: ExpireCondition
+        _ condition: SetExpiry.Condition
     ) -> Bool {
         guard let old = values[key] else { return false }
         // No expiry is infinitely late.

@@ -4,6 +4,7 @@
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Corrupted memory")
@@ -39,12 +40,12 @@ struct ScrubTests {
     @Test("every record of a large machine is checked, some at a time")
     func large() {
         var machine = StateMachine.fresh()
-        let count = 2 * Limits.recordsPerSum + 1
+        let count = 2 * KeyspaceLimits.recordsPerSum + 1
         for number in 0..<count {
             _ = machine.apply(.set(SetValue(key: key("\(number)"), value: bytes("v"))))
         }
         #expect(Self.found(in: machine, sums: 6) == nil)
-        for (record, place) in [(0, 1), (Limits.recordsPerSum, 2), (count - 1, 3)] {
+        for (record, place) in [(0, 1), (KeyspaceLimits.recordsPerSum, 2), (count - 1, 3)] {
             var changed = machine
             changed.records.flipBit(30, of: RecordID(record))
             #expect(Self.found(in: changed, sums: 3) == place)

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Sessions")
@@ -355,8 +356,8 @@ struct SessionCommandTests {
     @Test("sessions and plain values are separate")
     mutating func namespaces() {
         _ = apply(.create(login(1, "alice")))
-        #expect(machine.valueCount == 0)
-        #expect(machine.scan(from: 0, count: 100) == ScanPage(keys: [], next: 0))
+        #expect(machine.gauges.values == 0)
+        #expect(machine.scanned().isEmpty)
         _ = apply(.set(SetValue(key: key("alice"), value: [])))
         #expect(machine.list(bytes("alice")).count == 1)
     }

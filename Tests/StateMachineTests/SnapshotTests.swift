@@ -5,21 +5,10 @@ import Bytes
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 extension StateMachine {
-    /// Every key, in the order of a scan.
-    func scanned(count: Int = 10) -> [Key] {
-        var keys: [Key] = []
-        var cursor: UInt64 = 0
-        repeat {
-            let page = scan(from: cursor, count: count)
-            keys += page.keys
-            cursor = page.next
-        } while cursor != 0
-        return keys
-    }
-
     /// Returns a machine after `steps` random commands, and its clock.
     static func random(seed: UInt64, steps: Int) -> (machine: StateMachine, clock: UInt64) {
         var source = CommandSource(seed: seed)
@@ -216,15 +205,15 @@ struct SnapshotTests {
     @Test("the longest key and the latest time are decoded as they were encoded")
     func extremes() throws {
         var machine = StateMachine.fresh()
-        let longest = Key([UInt8](repeating: 7, count: Limits.keyBytes))
+        let longest = Key([UInt8](repeating: 7, count: KeyspaceLimits.keyBytes))
         _ = machine.apply(.set(SetValue(key: longest, value: [])))
         _ = machine.apply(.set(SetValue(key: Key([]), value: [])))
         let never = SetValue(key: key("z"), value: [], expiry: .to(.at(.latest)))
         _ = machine.apply(.set(never))
         _ = machine.apply(.create(login(1, "", idle: .max, lifetime: .max)))
         let decoded = try Self.copy(of: machine)
-        #expect(decoded.exists(longest))
-        #expect(decoded.expiry(key("z")) == .at(.latest))
+        #expect(decoded.get(longest) != nil)
+        #expect(decoded.deadline(key("z")) == .latest)
         #expect(decoded.status(1) == .valid)
     }
 
@@ -234,8 +223,8 @@ struct SnapshotTests {
         // Three bytes of header, two of key, three and one around: one under the target.
         let filling = [UInt8](repeating: 1, count: Limits.snapshotSectionBytes - 10)
         _ = machine.apply(.set(SetValue(key: key("ab"), value: filling[...])))
-        let longest = Key([UInt8](repeating: 7, count: Limits.keyBytes))
-        let most = [UInt8](repeating: 2, count: Limits.valueBytes)
+        let longest = Key([UInt8](repeating: 7, count: KeyspaceLimits.keyBytes))
+        let most = [UInt8](repeating: 2, count: KeyspaceLimits.valueBytes)
         let never = ExpiryChange.to(.at(.latest))
         _ = machine.apply(.set(SetValue(key: longest, value: most[...], expiry: never)))
         var encoder = SnapshotEncoder(machine)
@@ -245,10 +234,10 @@ struct SnapshotTests {
             longestSection = max(longestSection, section.count - SnapshotFormat.frameBytes)
             try decoder.append(section[...])
         }
-        #expect(longestSection > Limits.snapshotSectionBytes + Limits.valueBytes)
+        #expect(longestSection > Limits.snapshotSectionBytes + KeyspaceLimits.valueBytes)
         #expect(longestSection <= Limits.sectionBytesMax)
         let decoded = try decoder.finish()
         #expect(decoded.digest == machine.digest)
-        #expect(decoded.length(longest) == Limits.valueBytes)
+        #expect(decoded.get(longest)?.count == KeyspaceLimits.valueBytes)
     }
 }

@@ -2,6 +2,7 @@
 // method such as `withWheel` gives access, the write uses the property's offset in memory, which
 // Swift provides for key paths, even read-only ones.
 
+@testable import Keyspace
 @testable import StateMachine
 
 /// Changes a stored property whose setter is private.

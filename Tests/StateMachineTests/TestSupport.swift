@@ -1,6 +1,7 @@
 import Bytes
 import TestKit
 
+@testable import Keyspace
 @testable import StateMachine
 
 extension SeededRandom {
@@ -52,7 +53,7 @@ extension RequestID {
 
 func bytes(_ text: String) -> ArraySlice<UInt8> { Array(text.utf8)[...] }
 
-func key(_ text: String) -> Key { Key(bytes(text)) }
+func key(_ text: String) -> Key { bytes(text) }
 
 func handle(_ number: Int) -> SessionHandle {
     SessionHandle(high: 0xabcd_0000 + UInt64(number), low: UInt64(number) &* 0x9e37_79b9)
@@ -98,6 +99,18 @@ func login(
 }
 
 extension StateMachine {
+    func validate(
+        _ handle: SessionHandle,
+        _ digest: SecretDigest,
+        now: MachineTime,
+        purpose: ValidatePurpose,
+        client: ClientInfo = ClientInfo()
+    ) -> Validation {
+        var request = ValidateSession(handle: handle, digest: digest, purpose: purpose)
+        request.client = client
+        return validate(request, now: now)
+    }
+
     /// Returns the status of session `number` without touching it.
     func status(_ number: Int, digest: SecretDigest? = nil) -> StatusWord {
         let validation = validate(
@@ -159,13 +172,15 @@ struct CommandSource {
             default: return .time
             }
         case 7, 8: return .set(set())
-        case 9: return .getAndExpire(name(), expiry())
-        case 10: return .getAndDelete(name())
+        case 9: return .oldCall(.getAndExpire(name(), expiry()))
+        case 10: return .oldCall(.getAndDelete(name()))
         case 11: return .delete((0..<random.below(4)).map { _ in name() })
         case 12:
-            let condition = ExpireCondition(rawValue: UInt8(random.below(6))) ?? .always
-            return .expire(name(), expiryTime(), condition)
-        default: return .persist(name())
+            let condition = SetExpiry.Condition(rawValue: UInt8(random.below(6))) ?? .always
+            return .oldCall(
+                .expire(SetExpiry(key: name(), time: expiryTime(), condition: condition))
+            )
+        default: return .oldCall(.persist(name()))
         }
     }
 
@@ -359,8 +374,8 @@ struct CommandSource {
             key: name(),
             value: random.bytes(random.below(40))[...],
             expiry: expiry(),
-            condition: SetCondition(rawValue: UInt8(random.below(3))) ?? .always,
-            reply: SetReply(rawValue: UInt8(random.below(2))) ?? .status
+            condition: SetValue.Condition(rawValue: UInt8(random.below(3))) ?? .always,
+            returnsOld: random.below(2) == 1
         )
     }
 

@@ -4,6 +4,7 @@ import Bytes
 import TestKit
 import Testing
 
+@testable import Keyspace
 @testable import StateMachine
 
 @Suite("Users")

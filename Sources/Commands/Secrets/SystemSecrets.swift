@@ -17,6 +17,28 @@ package import HoldfastWire
 import Randomness
 package import StateMachine
 
+/// Cryptographic functions for the parser, provided by the server.
+package protocol SessionSecrets: Sendable {
+    /// Returns the SHA-256 of a secret.
+    func digest(ofSecret bytes: [UInt8]) -> SecretDigest
+    /// Returns a new random id in this slot.
+    func mint(slot: UInt16) -> SessionID
+    /// Returns a random id for a request without `REQ`.
+    func mintRequest() -> RequestID
+    /// Returns an unpredictable number for a device to sign.
+    func mintChallenge() -> Challenge
+    /// Returns whether the bytes are a P-256 public key (SEC 1, uncompressed).
+    func isPublicKey(_ bytes: [UInt8]) -> Bool
+    /// Verifies `signature` (r and s, 32 bytes each) over the SHA-256 of `text` with the public
+    /// `key`.
+    func isSigned(_ text: [UInt8], _ signature: [UInt8], by key: [UInt8]) -> Bool
+    /// Encrypts the secret of `new` so that only `old` can decrypt it. The result is at most
+    /// `Limits.sealedSecretBytes`.
+    func seal(_ new: SessionID, for old: SessionID) -> [UInt8]
+    /// Decrypts the output of `seal` for the successor with that handle; `nil` if it is invalid.
+    func open(_ sealed: [UInt8], of handle: SessionHandle, for old: SessionID) -> SessionID?
+}
+
 package struct SystemSecrets: SessionSecrets {
     package init() {}
 

@@ -159,7 +159,7 @@ final class LoadConnection: ChannelInboundHandler {
         guard let isWrite = inFlight.popFirst() else { return }
         defer { if inFlight.isEmpty { proceed(context) } }
         if case .error(let text) = reply {
-            let errorCode = String(text.prefix { $0 != " " })
+            let errorCode = ErrorReply(text).code
             if errorCode == "MOVED" {
                 result.redirected += 1
             } else {
@@ -183,7 +183,8 @@ final class LoadConnection: ChannelInboundHandler {
         }
         // Another node may lead the key's group, or none at the moment. Any other error ends the
         // test.
-        if case .error(let text) = reply, !text.hasPrefix("MOVED"), !text.hasPrefix("UNAVAILABLE") {
+        if case .error(let text) = reply, !["MOVED", "UNAVAILABLE"].contains(ErrorReply(text).code)
+        {
             milestones.connected.fail(ProbeError(description: text))
             return finish(context)
         }

@@ -2,6 +2,8 @@
 //
 // An error with an unknown prefix counts as a refusal, so the client does not retry it.
 
+import HoldfastWire
+
 /// The meaning of an error reply for the retry logic.
 enum ServerError: Equatable {
     /// Another node leads the slot.
@@ -17,29 +19,25 @@ enum ServerError: Equatable {
 
     /// Classifies an error reply. `address` supplies the host if a MOVED reply omits it.
     init(_ text: String, answeredBy address: NodeAddress) {
-        let codeAndMessage = text.split(separator: " ", maxSplits: 1)
-        let code = codeAndMessage.first.map(String.init) ?? ""
-        let message = codeAndMessage.count > 1 ? codeAndMessage[1] : ""
-        switch code {
+        let error = ErrorReply(text)
+        switch error.code {
+        case _ where error.effect == .unknown: self = .unknown
         case "MOVED":
-            let parts = message.split(separator: " ")
-            if parts.count >= 2, let slot = UInt16(parts[0]), slot < 16_384,
-                let leader = NodeAddress(moved: parts[1], answeredBy: address)
+            if let (slot, text) = error.redirect,
+                let leader = NodeAddress(moved: text, answeredBy: address)
             {
                 self = .moved(slot: slot, leader: leader)
             } else {
                 self = .notDone
             }
         case "OVERLOADED", "BUSY": self = .overloaded
-        case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "ASK": self = .notDone
-        case "UNAVAILABLE":
-            // The server uses this prefix for both cases; only this phrase tells them apart.
-            self = message.contains("outcome is unknown") ? .unknown : .notDone
-        case "ERR" where message.hasPrefix("max number of clients"): self = .notDone
-        case "ERR" where message.hasPrefix("unknown command"):
+        case "UNAVAILABLE", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "ASK":
+            self = .notDone
+        case _ where error.isTooManyClients: self = .notDone
+        case _ where error.isUnknownCommand:
             // The rest of the text contains the arguments, which may include tokens.
             self = .refused(.error, "\(address) does not know the command: is it a Holdfast node?")
-        default: self = .refused(HoldfastError.Refusal(rawValue: code), String(message))
+        default: self = .refused(HoldfastError.Refusal(rawValue: error.code), error.message)
         }
     }
 }

@@ -197,7 +197,7 @@ final class ConnectionCore: ChannelInboundHandler {
             return false
         }
         if case .bulk(let info) = reply,
-            let refusal = Handshake.clusterError(info, expected: expected)
+            let refusal = Handshake.clusterError(Array(info), expected: expected)
         {
             close(refusal.message, refusal: refusal)
             return false

@@ -6,33 +6,34 @@ import Commands
 import HoldfastWire
 import NIOCore
 import RaftCore
+import Routing
 
 extension ClientConnection {
-    /// Starts a step of a backup. Returns `false` if the reply is already written.
-    func begin(_ command: BackupCommand) -> Bool {
+    /// Starts a step of a backup. Returns an error, or `nil` if the reply comes later.
+    func start(_ command: BackupCommand) -> RESPValue? {
         switch command {
         case .snapshot(let number):
-            guard let group = validatedGroup(number) else { return false }
-            let groupCount = reactor.node.configuration.groupCount
-            let slots = HashSlot.range(ofGroup: Int(number), groupCount: groupCount)
+            if let error = unknownGroup(number) { return error }
             let request = GroupRequest(
-                group: group,
-                slot: slots.lowerBound,
+                group: GroupID(number),
+                slot: reactor.directory.slots(ofGroup: Int(number)).lowerBound,
                 action: .backup,
-                target: target(of: pipeline.front)
+                target: target(of: pipeline.front),
+                // The client reads the snapshot from the node that it asked.
+                elsewhere: .refuse
             )
             reactor.submit(request)
         case .read(let number, let term, let index, let offset, let tag):
-            guard let group = validatedGroup(number) else { return false }
+            if let error = unknownGroup(number) { return error }
             let position = LogPosition(term: Term(term), index: LogIndex(index))
             let request = BackupChunkRequest(
-                group: group,
+                group: GroupID(number),
                 position: position,
                 offset: offset,
                 tag: tag
             )
             reactor.read(request, for: target(of: pipeline.front))
         }
-        return true
+        return nil
     }
 }

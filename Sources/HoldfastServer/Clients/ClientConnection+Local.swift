@@ -3,79 +3,68 @@
 import ClusterConfig
 import Commands
 import HoldfastWire
+import Keyspace
 import NIOCore
 import StateMachine
 import Transport
 
 extension ClientConnection {
-    func answer(_ command: LocalCommand) {
+    /// Returns the reply; `nil` if the command is answered later.
+    func start(_ command: LocalCommand, _ frame: RequestFrame) -> RESPValue? {
         switch command {
-        case .ping(let text):
-            if let text { writer.bulk(text) } else { writer.status("PONG") }
-        case .echo(let text): writer.bulk(text)
-        case .select(let number): select(number)
-        case .client(let command): answer(command)
+        case .reply(let reply):
+            if reply == .unknownSession { recordMalformedID(frame) }
+            return reply
+        case .select(0): return .ok
+        case .select:
+            return .error(
+                port == .cluster
+                    ? "ERR SELECT is not allowed in cluster mode" : "ERR DB index is out of range"
+            )
+        case .client(let command): return reply(to: command)
         case .quit:
-            writer.status("OK")
             closeAfterRunningRequests()
+            return .ok
         case .reset:
-            writer.version = .two
-            name = []
-            identity = .anonymous
-            writer.status("RESET")
+            (writer.version, name, identity) = (.two, [], .anonymous)
+            return .status("RESET")
         case .info(let sections):
             var info = NodeInfo(reactor.node, port: port)
-            writer.bulk(info.text(sections))
-        case .command(let query): CommandDescriptions.write(query, into: &writer)
-        case .configGet(let patterns): answerConfiguration(patterns)
-        case .role:
-            writer.array(3)
-            writer.bulk("master")
-            writer.integer(0)
-            writer.array(0)
+            return .text(info.text(sections))
+        case .command(let query): return query.reply
+        case .configGet(let patterns): return settings(matching: patterns)
         case .time:
             let now = WallClock.microseconds()
-            writer.array(2)
-            writer.bulk(String(now / 1_000_000))
-            writer.bulk(String(now % 1_000_000))
-        case .readMode: writer.status("OK")
-        case .cluster(let query): answer(query)
-        case .absent(let reply): writer.absent(reply)
+            return .array([.text("\(now / 1_000_000)"), .text("\(now % 1_000_000)")])
+        case .cluster(let query): return reply(to: query)
         case .nonce:
             nonce = Array("\(UInt64.random(in: 0 ... .max))-\(UInt64.random(in: 0 ... .max))".utf8)
-            writer.bulk(nonce)
-        case .help(let lines):
-            writer.array(lines.count)
-            for line in lines { writer.status(line) }
-        case .upgradeStatus: writeLevels()
-        case .users(let query): answer(query)
-        case .salt(let name):
-            if let salt = reactor.node.users.salt(of: name) {
-                writer.bulk(salt)
-            } else {
-                writer.null()
-            }
-        case .slowLog(let command): answer(command)
-        case .latency(let query): answer(query)
-        // `ClientConnection` passes these to other handlers: their replies may have to wait.
-        case .members, .backup, .hello, .authenticate: break
+            return .bulk(nonce[...])
+        case .upgradeStatus: return levels
+        case .users(let query): return reply(to: query)
+        case .salt(let name): return reactor.node.users.salt(of: name).map(RESPValue.text) ?? .null
+        case .slowLog(let command): return reply(to: command)
+        case .latencies(let names): return latencies(of: names)
+        case .members(let command): return start(command)
+        case .backup(let command): return start(command)
+        case .authenticate(let credentials): logIn(credentials)
+        case .hello(let hello): handleHello(hello)
         }
+        return nil
     }
 
-    func answer(_ hello: HelloRequest) {
-        if hello.isVersionUnknown { return writer.error("NOPROTO unsupported protocol version") }
+    func reply(to hello: HelloRequest) -> RESPValue {
+        if hello.isVersionUnknown { return .error("NOPROTO unsupported protocol version") }
         if let version = hello.version { writer.version = version }
         if let name = hello.name { self.name = name }
-        writer.map(8)
-        writer.pair("server", "redis")
-        writer.pair("version", NodeInfo.redisVersion)
-        writer.pair("holdfast", NodeContext.version)
-        writer.pair("proto", Int64(writer.version.rawValue))
-        writer.pair("id", number)
-        writer.pair("mode", port == .cluster ? "cluster" : "standalone")
-        writer.pair("role", "master")
-        writer.bulk("modules")
-        writer.array(0)
+        return .map([
+            .init("server", .text("redis")), .init("version", .text(NodeInfo.redisVersion)),
+            .init("holdfast", .text(NodeContext.version)),
+            .init("proto", .number(writer.version.rawValue)),
+            .init("id", .integer(number)),
+            .init("mode", .text(port == .cluster ? "cluster" : "standalone")),
+            .init("role", .text("master")), .init("modules", .array([])),
+        ])
     }
 
     /// The client's id, unique on this node.
@@ -83,47 +72,34 @@ extension ClientConnection {
         Int64(clamping: id &* UInt64(reactor.node.reactorCount) &+ UInt64(reactor.index))
     }
 
-    private func select(_ number: Int64) {
-        if number == 0 {
-            writer.status("OK")
-        } else if port == .cluster {
-            writer.error("ERR SELECT is not allowed in cluster mode")
-        } else {
-            writer.error("ERR DB index is out of range")
-        }
-    }
-
-    private func answer(_ command: ClientCommand) {
+    private func reply(to command: ClientCommand) -> RESPValue {
         switch command {
-        case .id: writer.integer(number)
-        case .name: name.isEmpty ? writer.null() : writer.bulk(name)
+        case .id: return .integer(number)
+        case .name: return name.isEmpty ? .null : .bulk(name[...])
         case .setName(let name):
             self.name = name
-            writer.status("OK")
-        case .accepted: writer.status("OK")
-        case .info: writer.bulk(clientInfo + "\n")
+            return .ok
+        case .info: return .text(clientInfo + "\n")
         case .list:
             // Only clients of this reactor: enough for a connection pool that looks for its own
             // client.
             let all = reactor.connections.values.filter { $0.call == nil }.sorted { $0.id < $1.id }
-            writer.bulk(all.map { $0.clientInfo + "\n" }.joined())
-        case .user: writer.bulk(user)
+            return .text(all.map { $0.clientInfo + "\n" }.joined())
+        case .user: return .text(user)
         }
     }
 
     /// Lists the users as Redis does, with the role instead of a command category.
-    private func answer(_ query: UsersQuery) {
-        let users = reactor.node.users.all
-        writer.array(users.count)
-        for user in users {
-            let name = String(decoding: user.name, as: UTF8.self)
-            switch query {
-            case .names: writer.bulk(name)
-            case .rules:
-                let state = user.isEnabled ? "on" : "off"
-                writer.bulk("user \(name) \(state) ~* &* -@all +@\(user.role.name)")
+    private func reply(to query: UsersQuery) -> RESPValue {
+        .array(
+            reactor.node.users.all.map { user in
+                guard query == .rules else { return .bulk(user.name) }
+                let (name, state) = (
+                    String(decoding: user.name, as: UTF8.self), user.isEnabled ? "on" : "off"
+                )
+                return .text("user \(name) \(state) ~* &* -@all +@\(user.role.name)")
             }
-        }
+        )
     }
 
     private var user: String {
@@ -141,7 +117,7 @@ extension ClientConnection {
         return "id=\(number) addr=\(remoteEndpoint) name=\(name) db=0 user=\(user) resp=\(version)"
     }
 
-    private func answerConfiguration(_ patterns: [GlobPattern]) {
+    private func settings(matching patterns: [GlobPattern]) -> RESPValue {
         let limits = reactor.limits
         let values: [(String, String)] = [
             ("appendfsync", "always"), ("appendonly", "yes"),
@@ -150,28 +126,22 @@ extension ClientConnection {
             ("maxmemory-policy", "noeviction"), ("notify-keyspace-events", ""),
             ("proto-max-bulk-len", String(limits.valueBytesMax)), ("save", ""), ("timeout", "0"),
         ]
-        let found = values.filter { value in
-            patterns.contains { $0.matches(value.0.utf8) }
-        }
-        writer.map(found.count)
-        for (name, value) in found {
-            writer.bulk(name)
-            writer.bulk(value)
-        }
+        let found = values.filter { value in patterns.contains { $0.matches(value.0.utf8) } }
+        return .map(found.map { RESPPair(key: .text($0), value: .text($1)) })
     }
 
-    private func answer(_ query: ClusterQuery) {
+    private func reply(to query: ClusterQuery) -> RESPValue {
         guard port == .cluster else {
-            return writer.error("ERR This instance has cluster support disabled")
+            return .error("ERR This instance has cluster support disabled")
         }
         let view = ClusterView(reactor.node, from: channel?.localAddress)
-        switch query {
-        case .slots: view.writeSlots(into: &writer)
-        case .shards: view.writeShards(into: &writer)
-        case .nodes: writer.bulk(view.nodesText)
-        case .info: writer.bulk(view.infoText)
-        case .myID: writer.bulk(view.identifier(of: reactor.node.id))
-        case .keySlot(let key): writer.integer(Int64(HashSlot.of(key)))
+        return switch query {
+        case .slots: view.slotsReply
+        case .shards: view.shardsReply
+        case .nodes: .text(view.nodesText)
+        case .info: .text(view.infoText)
+        case .myID: .text(view.identifier(of: reactor.node.id))
+        case .keySlot(let key): .number(HashSlot.of(key))
         }
     }
 }

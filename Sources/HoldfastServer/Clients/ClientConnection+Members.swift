@@ -8,21 +8,19 @@ import Commands
 import HoldfastWire
 import NIOCore
 import RaftCore
+import Routing
 import StateMachine
 
 extension ClientConnection {
-    /// Writes the list, or starts a change. Returns `false` if the reply is already written.
-    func begin(_ command: MembersCommand) -> Bool {
+    /// Returns the list or an error; `nil` if a change was started.
+    func start(_ command: MembersCommand) -> RESPValue? {
         switch command {
-        case .list:
-            writeMembers()
-            return false
+        case .list: return .array(reactor.node.board.snapshot().enumerated().map(Self.members))
         case .add(let group, let id, let contact, let entry):
             guard let node = NodeConfiguration(NodeID(id), contact: contact) else {
-                writer.error(
+                return .error(
                     "ERR the contact must be 'NAME HOST CLUSTER-PORT STANDALONE-PORT PEER-PORT'"
                 )
-                return false
             }
             let promotion: MembershipChange.Promotion =
                 switch entry {
@@ -38,17 +36,17 @@ extension ClientConnection {
         }
     }
 
-    private func begin(_ change: MembershipChange, of group: UInt16) -> Bool {
-        guard let group = validatedGroup(group) else { return false }
+    private func begin(_ change: MembershipChange, of group: UInt16) -> RESPValue? {
+        if let error = unknownGroup(group) { return error }
         reactor.submit(
             ChangeRequest(
-                group: group,
+                group: GroupID(group),
                 change: change,
                 event: event(of: change),
                 target: target(of: pipeline.front)
             )
         )
-        return true
+        return nil
     }
 
     private func event(of change: MembershipChange) -> SessionEvent {
@@ -74,52 +72,47 @@ extension ClientConnection {
         )
     }
 
-    /// Returns the group with this number. Writes an error if there is none.
-    func validatedGroup(_ number: UInt16) -> GroupID? {
-        if Int(number) < reactor.node.configuration.groupCount { return GroupID(number) }
-        writer.error("ERR there is no group \(number); see HOLDFAST MEMBERS LIST")
-        return nil
+    /// Returns the error for a group that does not exist.
+    func unknownGroup(_ number: UInt16) -> RESPValue? {
+        guard Int(number) >= reactor.directory.entries.count else { return nil }
+        return .error("ERR there is no group \(number); see HOLDFAST MEMBERS LIST")
     }
 
-    /// Writes one map for each group, with `-1` for values that only a leader knows.
-    private func writeMembers() {
-        let groups = reactor.node.board.snapshot()
-        writer.array(groups.count)
-        for (number, group) in groups.enumerated() {
-            writer.map(8)
-            writer.pair("group", Int64(number))
-            writer.pair("role", "\(group.role)")
-            writer.pair("term", Int64(clamping: group.term.rawValue))
-            writer.pair("leader", Int64(clamping: group.leader?.rawValue ?? 0))
-            writer.pair("commit", Int64(clamping: group.commit.rawValue))
-            writer.pair("last", Int64(clamping: group.last.index.rawValue))
-            writer.pair("highest-id", Int64(clamping: group.membership.highestID.rawValue))
-            writer.bulk("members")
-            writer.array(group.membership.members.count)
-            for member in group.membership.members {
-                write(member, group.progress.first { $0.id == member.id })
-            }
+    /// Describes one group, with `-1` for values that only a leader knows.
+    private static func members(_ number: Int, _ group: GroupStatus) -> RESPValue {
+        let members = group.membership.members.map { member -> RESPValue in
+            let progress = group.progress.first { $0.id == member.id }
+            return .map([
+                .init("id", .number(member.id.rawValue)), .init("role", .text("\(member.role)")),
+                .init("replaces", .number(member.replaces?.rawValue ?? 0)),
+                .init("contact", .bulk(member.contact[...])),
+                .init("match", progress.map { .number($0.match.rawValue) } ?? .integer(-1)),
+                .init("caught-up", .integer(progress.map { $0.isCaughtUp ? 1 : 0 } ?? -1)),
+                .init(
+                    "snapshot-bytes",
+                    progress?.snapshotBytes.map(RESPValue.number) ?? .integer(-1)
+                ),
+            ])
         }
+        return .map([
+            .init("group", .number(number)), .init("role", .text("\(group.role)")),
+            .init("term", .number(group.term.rawValue)),
+            .init("leader", .number(group.leader?.rawValue ?? 0)),
+            .init("commit", .number(group.commit.rawValue)),
+            .init("last", .number(group.last.index.rawValue)),
+            .init("highest-id", .number(group.membership.highestID.rawValue)),
+            .init("members", .array(members)),
+        ])
     }
 
     /// Answers `HOLDFAST UPGRADE STATUS`: the lowest and the highest level of this node's groups,
     /// and the highest that it supports.
-    func writeLevels() {
-        let levels = reactor.node.board.snapshot().map(\.level)
-        writer.map(3)
-        writer.pair("level", Int64((levels.min() ?? .first).rawValue))
-        writer.pair("highest", Int64((levels.max() ?? .first).rawValue))
-        writer.pair("understands", Int64(ClusterLevel.latest.rawValue))
-    }
-
-    private func write(_ member: Member, _ progress: MemberProgress?) {
-        writer.map(7)
-        writer.pair("id", Int64(clamping: member.id.rawValue))
-        writer.pair("role", "\(member.role)")
-        writer.pair("replaces", Int64(clamping: member.replaces?.rawValue ?? 0))
-        writer.pair("contact", member.contact[...])
-        writer.pair("match", progress.map { Int64(clamping: $0.match.rawValue) } ?? -1)
-        writer.pair("caught-up", progress.map { $0.isCaughtUp ? 1 : 0 } ?? -1)
-        writer.pair("snapshot-bytes", progress?.snapshotBytes.map { Int64(clamping: $0) } ?? -1)
+    var levels: RESPValue {
+        let levels = reactor.node.board.snapshot().map(\.level.rawValue)
+        return .map([
+            .init("level", .number(levels.min() ?? 1)),
+            .init("highest", .number(levels.max() ?? 1)),
+            .init("understands", .number(ClusterLevel.latest.rawValue)),
+        ])
     }
 }

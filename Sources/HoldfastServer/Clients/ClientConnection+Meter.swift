@@ -6,14 +6,14 @@
 import ClusterStatus
 import Commands
 import HoldfastWire
+import Keyspace
 import NIOCore
 import RaftCore
 import StateMachine
 
 extension ClientConnection {
-    /// Counts a request whose reply begins at `start`.
-    func measure(_ request: Received, _ reply: ByteBuffer, from start: Int) {
-        let error = reply.errorWord(at: start)
+    /// Counts an answered request. `error` is the code of its reply, if that is an error.
+    func measure(_ request: Received, error: String?) {
         if request.access == .anyone, request.operation.announcesNode { claimsToBeNode = true }
         // A wrong password always counts, whatever the client calls itself.
         if isFromNode || request.operation.isClusterLogin, error != "WRONGPASS" { return }
@@ -48,7 +48,7 @@ extension ClientConnection {
     /// Counts the error reply to a request that could not be parsed or admitted.
     func measure(refusal text: String) {
         guard !isFromNode else { return }
-        reactor.meter.recordError(String(text.prefix { $0 != " " }))
+        reactor.meter.recordError(ErrorReply(text).code)
     }
 
     /// Whether the client is a node. Nodes never log in as users, so a user cannot hide its
@@ -74,62 +74,44 @@ extension ClientConnection {
 
     /// Answers SLOWLOG. Shows the command, its slot and its size instead of the arguments: keys and
     /// values are secrets.
-    func answer(_ command: SlowLogCommand) {
+    func reply(to command: SlowLogCommand) -> RESPValue {
         let log = reactor.node.slowLog
         switch command {
-        case .count: writer.integer(Int64(log.requests.count))
+        case .count: return .number(log.requests.count)
         case .reset:
             log.removeAll()
-            writer.status("OK")
-        case .list(let count):
-            let requests = log.requests.prefix(count)
-            writer.array(requests.count)
-            for request in requests { write(request) }
+            return .ok
+        case .list(let count): return .array(log.requests.prefix(count).map(Self.entry))
         }
     }
 
-    private func write(_ request: SlowRequest) {
-        writer.array(6)
-        writer.integer(request.id)
-        writer.integer(Int64(clamping: request.answeredAt.millisecondsSince1970 / 1_000))
-        writer.integer(Int64(clamping: request.durationMicroseconds))
+    private static func entry(_ request: SlowRequest) -> RESPValue {
         let slot = request.slot.map { ["slot \($0)"] } ?? []
         let arguments = [request.command] + slot + ["\(request.requestBytes) bytes"]
-        writer.array(arguments.count)
-        for argument in arguments { writer.bulk(argument) }
-        writer.bulk(request.clientAddress)
-        writer.bulk(request.clientName)
+        return .array([
+            .integer(request.id), .number(request.answeredAt.millisecondsSince1970 / 1_000),
+            .number(request.durationMicroseconds), .array(arguments.map(RESPValue.text)),
+            .text(request.clientAddress), .bulk(request.clientName[...]),
+        ])
     }
 
-    /// Answers LATENCY.
-    func answer(_ query: LatencyQuery) {
-        guard case .histogram(let names) = query else { return writer.array(0) }
+    /// Answers LATENCY HISTOGRAM.
+    func latencies(of names: [String]) -> RESPValue {
         let reports = reactor.node.commandReports.filter { report in
             names.isEmpty || names.contains { report.name == $0 || report.name.hasPrefix($0 + "|") }
         }
-        writer.map(reports.count)
-        for report in reports {
-            writer.bulk(report.name)
-            writer.map(2)
-            writer.pair("calls", Int64(clamping: report.times.count))
-            let buckets = report.times.cumulativeBuckets
-            writer.bulk("histogram_usec")
-            writer.map(buckets.count)
-            for bucket in buckets {
-                writer.integer(Int64(clamping: bucket.microseconds))
-                writer.integer(Int64(clamping: bucket.count))
+        return .map(
+            reports.map { report in
+                let buckets = report.times.cumulativeBuckets.map {
+                    RESPPair(key: .number($0.microseconds), value: .number($0.count))
+                }
+                let pairs: [RESPPair] = [
+                    .init("calls", .number(report.times.count)),
+                    .init("histogram_usec", .map(buckets)),
+                ]
+                return RESPPair(key: .text(report.name), value: .map(pairs))
             }
-        }
-    }
-}
-
-extension ByteBuffer {
-    /// The first word of the reply that begins at `start`, if the reply is an error.
-    fileprivate func errorWord(at start: Int) -> String? {
-        guard getInteger(at: start, as: UInt8.self) == UInt8(ascii: "-") else { return nil }
-        let word = readableBytesView[(start + 1)...].prefix(Limits.errorWordBytesMax)
-            .prefix { $0 > UInt8(ascii: " ") }
-        return String(decoding: word, as: UTF8.self)
+        )
     }
 }
 

@@ -6,7 +6,9 @@ import Bytes
 import Commands
 import HoldfastWire
 import NIOCore
+import RaftCore
 import Replica
+import Routing
 import StateMachine
 import Transport
 
@@ -29,10 +31,10 @@ extension ClientConnection {
     /// The client's address without the port.
     var address: String { channel?.remoteAddress?.ipAddress ?? "" }
 
-    /// Adds the requester to `part` if it is a change that is recorded as an event.
-    func withRequester(_ part: Part) -> Part {
+    /// Adds the requester to a part of `request` if it is a change that is recorded as an event.
+    func withRequester(_ part: KeyedOperation, _ request: RequestFrame) -> KeyedOperation {
         guard case .write(let change, let reply) = part.action, change.isAdministrative,
-            HashSlot.group(of: part.slot, groupCount: groupCount) == 0
+            reactor.directory.group(ofSlot: part.slot).rawValue == 0
         else { return part }
         var part = part
         // Record the settings of a policy: the arguments between `HOLDFAST POLICY SET name` and
@@ -40,10 +42,11 @@ extension ClientConnection {
         // verifiers or add nothing to the event.
         var arguments: [String] = []
         if case .setPolicy = change {
-            arguments = (4..<max(4, part.frame.count - 2)).map(part.frame.string)
+            let frame = part.frame ?? request
+            arguments = (4..<max(4, frame.count - 2)).map(frame.string)
         }
         let attributed = Command.audited(change, by: requester(arguments: arguments))
-        part.action = .write(attributed, reply)
+        part.action = .write(attributed, reply: reply)
         // If the part is forwarded, the requester must travel with it: `HOLDFAST LOG` carries the
         // wrapped change. At cluster level 1, forward the original command instead, because the
         // leader may run the first release, which records no such events.

@@ -5,8 +5,8 @@
 // `RequestPipeline` holds the unanswered requests and decides which may start. The oldest one is
 // the request "in front". Its reply goes directly into the output; later replies are buffered.
 //
-// This file: serving, replies, closing. `+MultiGroup`: requests that several groups answer.
-// `+Redirects`: groups that other nodes lead. `+Login`, `+Permissions`: access control.
+// This file: serving, output, closing. `+MultiGroup`: requests that several groups answer.
+// `+Routing`: groups that other nodes lead. `+Login`, `+Permissions`: access control.
 
 import ClusterConfig
 import Commands
@@ -75,8 +75,6 @@ final class ClientConnection {
     var largeRequestTick: Int?
     /// MULTI is not supported; this refuses the commands between it and EXEC.
     private var transaction = RefusedTransaction()
-    /// Where the reply to the request in front begins in the output.
-    private var replyStart = 0
 
     /// Whether the connection closes once all replies are written. No further request is read.
     private var isClosing = false
@@ -201,7 +199,7 @@ final class ClientConnection {
     }
 
     private func process(_ frame: RequestFrame) {
-        do throws(RequestError) {
+        do throws(ErrorReply) {
             try transaction.check(frame)
             let command = try reactor.reader.command(frame)
             guard port == .cluster || !command.access.requiresClusterPort else {
@@ -247,7 +245,7 @@ final class ClientConnection {
     /// Refuses the connection, because there are too many clients.
     func refuseConnection() {
         reactor.node.board.refuse()
-        refuse("ERR max number of clients reached")
+        refuse(ErrorReply.tooManyClients.text)
         closeWhenDone()
     }
 
@@ -256,132 +254,42 @@ final class ClientConnection {
         served += 1
         measure(refusal: text)
         var writer = ReplyWriter(buffer: ByteBuffer(), version: self.writer.version)
-        writer.error(text)
+        writer.value(.error(text))
         pipeline.append(answered: writer.buffer)
         writeReplies()
     }
 
     private func start(_ request: Received, _ sequence: UInt64) {
         if let text = authorize(request) {
-            guard case .keyed = request.operation else { return fail(text) }
-            complete(target(of: sequence)) { $0.error(text) }
-            return
+            return complete(target(of: sequence), with: .error(text))
         }
         switch request.operation {
         case .keyed: submit(target(of: sequence))
         case .multiGroup(let operation): start(operation, request.frame)
-        case .local(.members(let command)): if !begin(command) { finishFront() }
-        case .local(.backup(let command)): if !begin(command) { finishFront() }
-        case .local(.authenticate(let credentials)): logIn(credentials)
-        case .local(.hello(let hello)): handleHello(hello)
         case .local(let command):
-            if case .absent(.unknownSession) = command { recordMalformedID(request.frame) }
-            answer(command)
-            finishFront()
-        }
-    }
-
-    /// Returns the target of the reply to a request, or to one part of it.
-    func target(of sequence: UInt64, part: Int? = nil) -> ReplyTarget {
-        ReplyTarget(
-            reactor: reactor.index,
-            connection: id,
-            sequence: sequence,
-            part: part,
-            // Parts use RESP3: the client's protocol version may lack types that they need.
-            version: part == nil ? writer.version : .three
-        )
-    }
-
-    /// Sends a running request, or one part of it, to its group.
-    func submit(_ target: ReplyTarget) {
-        guard let part = part(target), let request = pipeline.running(target.sequence) else {
-            return
-        }
-        let group = HashSlot.group(
-            of: part.slot,
-            groupCount: reactor.node.configuration.groupCount
-        )
-        reactor.submit(
-            GroupRequest(
-                group: GroupID(UInt16(group)),
-                slot: part.slot,
-                action: part.action,
-                target: target,
-                ticksWaited: reactor.ticks - request.tick
-            )
-        )
-    }
-
-    /// Returns the single-group request that `target` refers to; `nil` if it is no longer running.
-    func part(_ target: ReplyTarget) -> Part? {
-        guard let request = pipeline.running(target.sequence) else { return nil }
-        switch request.operation {
-        case .keyed(let operation):
-            return withRequester(
-                Part(slot: operation.slot, action: operation.action, frame: request.frame)
-            )
-        case .multiGroup:
-            guard let join, let part = target.part, part < join.parts.count else { return nil }
-            return join.parts[part]
-        case .local:
-            return nil
+            if let reply = start(command, request.frame) { answerFront(reply) }
         }
     }
 
     // MARK: Replies
 
-    /// Writes the reply to a request, or to one part of it, with `body`. `validUntil` is the end of
-    /// the leader's lease, for a read that depends on it. If the lease has ended when the reply is
-    /// complete, drops the reply, and the request stays running.
-    @discardableResult
-    func complete(
-        _ target: ReplyTarget,
-        validUntil: Instant? = nil,
-        _ body: (inout ReplyWriter) -> Void
-    ) -> ReplyStatus {
-        guard let request = pipeline.running(target.sequence) else { return .done }
-        if let part = target.part {
-            // After an error, the replies to the other parts are dropped.
-            guard join != nil else { return .done }
-            var writer = ReplyWriter(buffer: ByteBuffer(), version: .three)
-            body(&writer)
-            if Self.isLeaseExpired(validUntil) { return .leaseExpired }
-            complete(part: part, with: writer.buffer)
-            return .done
-        }
-        if target.sequence == pipeline.front {
-            let start = writer.buffer.writerIndex
-            body(&writer)
-            if Self.isLeaseExpired(validUntil) {
-                writer.buffer.moveWriterIndex(to: start)
-                return .leaseExpired
-            }
-            finishFront()
-        } else {
-            let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
-            var writer = ReplyWriter(buffer: buffer, version: writer.version)
-            body(&writer)
-            if Self.isLeaseExpired(validUntil) { return .leaseExpired }
-            measure(request, writer.buffer, from: 0)
-            pipeline.finish(target.sequence, with: writer.buffer)
-            continueServing()
-        }
-        return .done
+    /// Answers a request, or one part of it. The reply in front goes straight into the output.
+    func complete(_ target: ReplyTarget, with reply: RESPValue) {
+        guard let request = pipeline.running(target.sequence) else { return }
+        if let part = target.part { return complete(part: part, with: reply) }
+        if target.sequence == pipeline.front { return answerFront(reply) }
+        let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
+        var writer = ReplyWriter(buffer: buffer, version: writer.version)
+        writer.value(reply)
+        measure(request, error: reply.asError?.code)
+        pipeline.finish(target.sequence, with: writer.buffer)
+        continueServing()
     }
 
-    /// Whether the lease has expired. Called after the lookup: a lease that is valid now was also
-    /// valid during the lookup.
-    private static func isLeaseExpired(_ validUntil: Instant?) -> Bool {
-        guard let validUntil else { return false }
-        return MonotonicClock.now() >= validUntil
-    }
-
-    /// Ends the request in front, whose reply is in the output.
-    func finishFront() {
-        if let request = pipeline.removeFront() {
-            measure(request, writer.buffer, from: replyStart)
-        }
+    /// Answers the request in front.
+    func answerFront(_ reply: RESPValue) {
+        if channel == nil { call?.reply = reply } else { writer.value(reply) }
+        if let request = pipeline.removeFront() { measure(request, error: reply.asError?.code) }
         writeReplies()
         flushLater()
         continueServing()
@@ -390,10 +298,9 @@ final class ClientConnection {
     /// Writes the replies that waited for the request in front.
     private func writeReplies() {
         while let reply = pipeline.popReply() {
-            writer.append(reply)
+            writer.buffer.writeImmutableBuffer(reply)
             flushLater()
         }
-        replyStart = writer.buffer.writerIndex
         if isClosing, pipeline.isEmpty { flushLater() }
     }
 
@@ -414,12 +321,11 @@ final class ClientConnection {
     func flush() {
         isFlushPending = false
         guard let channel else {
-            if pipeline.isEmpty { endCall(.success(writer.buffer)) }
+            if let reply = call?.reply { endCall(.success(reply)) }
             return
         }
         if writer.buffer.readableBytes > 0 {
             channel.writeAndFlush(writer.buffer, promise: isBeforeLogin ? pauseUntilSent() : nil)
-            replyStart = 0
             // Reuse only a small buffer, so that idle connections hold little memory.
             if writer.buffer.storageCapacity == Limits.replyBytesKept {
                 writer.buffer.clear()
@@ -471,12 +377,5 @@ final class ClientConnection {
     func closed() {
         isClosed = true
         reportMissingLogin()
-    }
-}
-
-extension ReplyWriter {
-    /// Appends a reply that is already encoded.
-    mutating func append(_ bytes: ByteBuffer) {
-        buffer.writeImmutableBuffer(bytes)
     }
 }

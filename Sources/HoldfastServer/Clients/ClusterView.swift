@@ -13,10 +13,11 @@ import HoldfastWire
 import NIOCore
 import NodeBasics
 import RaftCore
+import Routing
 
 struct ClusterView {
     private let node: NodeContext
-    private let groups: [GroupStatus]
+    private let directory: GroupDirectory
     private let localNode: NodeConfiguration
     private let members: [NodeConfiguration]
     /// Nodes that lead a group, with their slots in ascending ranges.
@@ -25,19 +26,14 @@ struct ClusterView {
     /// Creates the view of a client that reached this node at `address`.
     init(_ node: NodeContext, from address: SocketAddress?) {
         self.node = node
-        groups = node.board.snapshot()
+        directory = node.board.directory
         localNode = node.members.advertised(node.localNode, to: address)
         members = node.members.members.map { node.members.advertised($0, to: address) }
         let known = Set(members.map(\.id))
         var ranges: [NodeID: [ClosedRange<UInt16>]] = [:]
-        for (group, status) in groups.enumerated() {
-            // Name the latest leader, or else this node. If neither is a member of the group, name
-            // any member, which can redirect the client.
-            let candidates = status.membership.members.map(\.id).filter(known.contains)
-            let firstChoices = [status.latestLeader, node.id].compactMap(\.self)
-            let leader =
-                firstChoices.first(where: candidates.contains) ?? candidates.first ?? node.id
-            let range = HashSlot.range(ofGroup: group, groupCount: groups.count)
+        for group in directory.entries.indices {
+            let leader = directory.nodeForClients(ofGroup: group, hasAddress: known.contains)
+            let range = directory.slots(ofGroup: group)
             var merged = ranges[leader] ?? []
             if let last = merged.last, last.upperBound + 1 == range.lowerBound {
                 merged[merged.count - 1] = last.lowerBound...range.upperBound
@@ -54,46 +50,37 @@ struct ClusterView {
         node.configuration.cluster.text + UInt32(truncatingIfNeeded: id.rawValue).hexadecimal
     }
 
-    func writeSlots(into writer: inout ReplyWriter) {
-        writer.array(shards.reduce(0) { $0 + $1.ranges.count })
-        for shard in shards {
-            for range in shard.ranges {
-                writer.array(3)
-                writer.integer(Int64(range.lowerBound))
-                writer.integer(Int64(range.upperBound))
-                writer.array(4)
-                writer.bulk(shard.node.host)
-                writer.integer(Int64(shard.node.clusterPort))
-                writer.bulk(identifier(of: shard.node.id))
-                writer.array(0)
+    var slotsReply: RESPValue {
+        .array(
+            shards.flatMap { member, ranges -> [RESPValue] in
+                let address = RESPValue.array([
+                    .text(member.host), .number(member.clusterPort),
+                    .text(identifier(of: member.id)), .array([]),
+                ])
+                return ranges.map {
+                    .array([.number($0.lowerBound), .number($0.upperBound), address])
+                }
             }
-        }
+        )
     }
 
-    func writeShards(into writer: inout ReplyWriter) {
-        writer.array(shards.count)
-        for shard in shards {
-            writer.map(2)
-            writer.bulk("slots")
-            writer.array(shard.ranges.count * 2)
-            for range in shard.ranges {
-                writer.integer(Int64(range.lowerBound))
-                writer.integer(Int64(range.upperBound))
+    var shardsReply: RESPValue {
+        .array(
+            shards.map { member, ranges in
+                var pairs: [RESPPair] = [
+                    .init("id", .text(identifier(of: member.id))), .init("ip", .text(member.host)),
+                    .init("endpoint", .text(member.host)), .init("role", .text("master")),
+                    .init("health", .text("online")),
+                ]
+                // TLS and plain connections use the same port.
+                let mode = node.configuration.transport?.clients(of: member) ?? .plain
+                if mode != .tls { pairs.append(.init("port", .number(member.clusterPort))) }
+                if mode != .plain { pairs.append(.init("tls-port", .number(member.clusterPort))) }
+                pairs.append(.init("replication-offset", .integer(0)))
+                let slots = ranges.flatMap { [$0.lowerBound, $0.upperBound] }.map(RESPValue.number)
+                return .map([.init("slots", .array(slots)), .init("nodes", .array([.map(pairs)]))])
             }
-            writer.bulk("nodes")
-            writer.array(1)
-            let mode = node.configuration.transport?.clients(of: shard.node) ?? .plain
-            writer.map(mode == .both ? 8 : 7)
-            writer.pair("id", identifier(of: shard.node.id))
-            writer.pair("ip", shard.node.host)
-            writer.pair("endpoint", shard.node.host)
-            writer.pair("role", "master")
-            writer.pair("health", "online")
-            // TLS and plain connections use the same port.
-            if mode != .tls { writer.pair("port", Int64(shard.node.clusterPort)) }
-            if mode != .plain { writer.pair("tls-port", Int64(shard.node.clusterPort)) }
-            writer.pair("replication-offset", 0)
-        }
+        )
     }
 
     /// One line for each shard, and one for this node if it leads no group.
@@ -114,18 +101,17 @@ struct ClusterView {
     }
 
     var infoText: String {
-        let withLeader = groups.indices.filter { groups[$0].leader != nil }
-        let slots = withLeader.reduce(0) {
-            $0 + HashSlot.range(ofGroup: $1, groupCount: groups.count).count
+        let failed = directory.groups(ledBy: nil).reduce(0) {
+            $0 + directory.slots(ofGroup: $1).count
         }
         let lines = [
             "cluster_enabled:1",
-            "cluster_state:\(withLeader.count == groups.count ? "ok" : "fail")",
-            "cluster_slots_assigned:16384", "cluster_slots_ok:\(slots)",
-            "cluster_slots_pfail:0", "cluster_slots_fail:\(HashSlot.count - slots)",
+            "cluster_state:\(failed == 0 ? "ok" : "fail")",
+            "cluster_slots_assigned:16384", "cluster_slots_ok:\(HashSlot.count - failed)",
+            "cluster_slots_pfail:0", "cluster_slots_fail:\(failed)",
             "cluster_known_nodes:\(members.count)",
             "cluster_size:\(shards.count)",
-            "cluster_current_epoch:\(groups.map(\.term.rawValue).max() ?? 0)",
+            "cluster_current_epoch:\(node.board.snapshot().map(\.term.rawValue).max() ?? 0)",
             "cluster_my_epoch:\(node.id.rawValue)",
         ]
         return lines.map { $0 + "\r\n" }.joined()

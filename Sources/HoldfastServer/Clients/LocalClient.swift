@@ -13,18 +13,21 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import RaftCore
+import Routing
 
 final class LocalClient: Sendable {
     fileprivate struct Call: Sendable {
         let operation: Operation
         let frame: RequestFrame
         let command: CommandSpec
-        let group: Int?
+        let group: GroupID?
         let limit: TimeAmount
         let result: EventLoopPromise<LocalCall.Outcome>
     }
 
     private let reactors: [Reactor]
+    /// Only for the slots and reactors of groups, which do not change.
+    private let directory: GroupDirectory
     /// Keeps the limits of the start: calls store no values.
     private let reader: RequestReader
     /// By reactor, the calls that are not handed over yet.
@@ -33,11 +36,12 @@ final class LocalClient: Sendable {
 
     init(_ reactors: [Reactor]) {
         self.reactors = reactors
+        directory = reactors[0].node.board.directory
         reader = reactors[0].node.limits.reader
         waiting = reactors.map { _ in NIOLockedValueBox([]) }
     }
 
-    /// Runs a command, and returns its reply in RESP2, or the reason why there is none within
+    /// Runs a command, and returns its reply, or the reason why there is none within
     /// `limit`. A write without a reply may still take effect. The future never fails.
     func call(
         _ arguments: [[UInt8]],
@@ -47,16 +51,14 @@ final class LocalClient: Sendable {
         let frame = RequestFrame(arguments: arguments)
         let command: CommandSpec
         let operation: Operation
-        do throws(RequestError) {
+        do throws(ErrorReply) {
             command = try reader.command(frame)
             operation = try reader.read(frame, of: command)
         } catch {
             return loop.makeSucceededFuture(.success(.error(error.text)))
         }
-        let group = operation.slot.map {
-            HashSlot.group(of: $0, groupCount: reactors[0].node.configuration.groupCount)
-        }
-        let index = (group ?? 0) % reactors.count
+        let group = operation.slot.map(directory.group)
+        let index = group.flatMap { directory[$0].reactor } ?? 0
         let call = Call(
             operation: operation,
             frame: frame,
@@ -72,7 +74,7 @@ final class LocalClient: Sendable {
         // Tasks run after the loop has read all sockets that are ready. So the reactor gets their
         // calls together, and they share one turn and one round to the other nodes.
         if isFirst { loop.execute { self.handOver(to: index) } }
-        return call.result.futureResult.map { $0.map(RESPValue.init(encoded:)) }
+        return call.result.futureResult
     }
 
     private func handOver(to index: Int) {
@@ -105,8 +107,9 @@ final class LocalClient: Sendable {
 
     /// Runs `body` on the reactor that owns a group, unless the node is stopping.
     func withGroup(_ number: Int, _ body: @escaping @Sendable (LocalGroup) -> Void) {
-        let reactor = reactors[number % reactors.count]
-        execute(on: reactor) { body(reactor.localGroup(GroupID(UInt16(number)))) }
+        let group = GroupID(UInt16(number))
+        guard let reactor = directory[group].reactor.map({ reactors[$0] }) else { return }
+        execute(on: reactor) { body(reactor.localGroup(group)) }
     }
 
     /// Refuses further calls. Call this before the reactors stop.
@@ -115,12 +118,14 @@ final class LocalClient: Sendable {
 
 /// The caller that waits for the reply of a connection without a channel.
 struct LocalCall {
-    typealias Outcome = Result<ByteBuffer, ProbeError>
+    typealias Outcome = Result<RESPValue, ProbeError>
 
     static let stopping = ProbeError(description: "the node is stopping")
 
     let result: EventLoopPromise<Outcome>
     let timeout: Scheduled<Void>
+    /// Waits for the end of the turn.
+    var reply: RESPValue?
 }
 
 extension Reactor {
@@ -143,11 +148,11 @@ extension Reactor {
         connection.call = LocalCall(result: call.result, timeout: timeout)
         // Waiting bridges an election. A node that is cut off must fail at once instead, so that a
         // proxy asks another one without delay.
-        if let group = call.group, let since = node.board.leaderlessSince(group),
+        if let group = call.group, let since = node.board.directory[group].leaderlessSince,
             MonotonicClock.now().milliseconds(since: since) > node.configuration.timing.electionMax
         {
-            let error = "-UNAVAILABLE this node knows no leader; nothing was done\r\n"
-            return connection.failCall(request, .success(ByteBuffer(string: error)))
+            let error = ErrorReply.notDone("UNAVAILABLE this node knows no leader")
+            return connection.failCall(request, .success(RESPValue(error)))
         }
         connection.serveLater()
     }
@@ -167,7 +172,7 @@ extension ClientConnection {
     fileprivate func failCall(_ request: Received, _ outcome: LocalCall.Outcome) {
         // The reply may be written, and wait for the end of the turn.
         guard !pipeline.isEmpty else { return flush() }
-        measure(request, ByteBuffer(string: "-UNAVAILABLE"), from: 0)
+        measure(request, error: "UNAVAILABLE")
         endCall(outcome)
     }
 }

@@ -112,34 +112,29 @@ struct DashboardRoutes {
             return HttpReply(status, text + "\n")
         } catch {
             // A write that was sent may still take effect.
-            let effect = isWrite ? "; the outcome is unknown" : ""
-            return HttpReply(.serviceUnavailable, "\(error)\(effect)\n")
+            let text = isWrite ? ErrorReply.unknown("\(error)").message : "\(error)"
+            return HttpReply(.serviceUnavailable, text + "\n")
         }
     }
 
     /// Whether an error reply means that the request is invalid, so that a retry cannot help.
-    static func blamesRequest(_ error: String) -> Bool { error.utf8.starts(with: "ERR ".utf8) }
+    static func blamesRequest(_ error: String) -> Bool { ErrorReply(error).code == "ERR" }
 }
 
 extension JSON {
-    /// Converts a reply in RESP2, where a map is an array. An array that starts with a bulk string
-    /// is treated as a map.
     fileprivate init(_ value: RESPValue) {
         switch value {
         case .integer(let number): self = .integer(number)
         case .bulk(let bytes): self = .text(String(decoding: bytes, as: UTF8.self))
-        case .array(let items):
-            guard case .bulk? = items.first else {
-                self = .list(items.map(JSON.init))
-                return
-            }
+        case .array(let items): self = .list(items.map(JSON.init))
+        case .map(let pairs):
             self = .object(
-                stride(from: 0, to: items.count - 1, by: 2).map { index in
-                    guard case .bulk(let key) = items[index] else { return ("?", .null) }
-                    return (String(decoding: key, as: UTF8.self), JSON(items[index + 1]))
+                pairs.map { pair in
+                    guard case .bulk(let key) = pair.key else { return ("?", .null) }
+                    return (String(decoding: key, as: UTF8.self), JSON(pair.value))
                 }
             )
-        case .null, .status, .error, .boolean, .double, .bigNumber, .verbatim, .map, .set, .push:
+        case .null, .status, .error, .boolean, .double, .bigNumber, .verbatim, .set, .push:
             self = .null
         }
     }

@@ -5,6 +5,7 @@ import ClusterConfig
 import ClusterStatus
 import HoldfastWire
 import RaftCore
+import Routing
 
 struct Readiness {
     let node: NodeContext
@@ -18,8 +19,7 @@ struct Readiness {
         if node.board.clientCounts.clients >= clientsMax {
             return "all \(clientsMax) connections for clients are in use"
         }
-        let groups = node.board.snapshot()
-        let leaderless = groups.indices.filter { groups[$0].leader == nil }
+        let leaderless = node.board.directory.groups(ledBy: nil)
         guard leaderless.isEmpty else {
             let numbers = leaderless.map { "\($0)" }.joined(separator: ", ")
             return "no leader in groups \(numbers)"
@@ -54,7 +54,7 @@ struct Readiness {
     }
 
     private func read(_ group: Int, within limit: Duration) async -> String? {
-        let slots = HashSlot.range(ofGroup: group, groupCount: node.configuration.groupCount)
+        let slots = node.board.directory.slots(ofGroup: group)
         do {
             let arguments = ["HOLDFAST", "POLICY", "LIST", "SLOT", "\(slots.lowerBound)"]
             let reply = try await client.send(arguments, within: limit)

@@ -6,6 +6,7 @@
 
 import Bytes
 import Commands
+import Keyspace
 import NIOCore
 import NIOPosix
 import Replica

@@ -7,6 +7,7 @@ import ClusterStatus
 import HoldfastWire
 import NIOCore
 import RaftCore
+import Routing
 
 struct RemovalWatch {
     let context: NodeContext
@@ -56,9 +57,10 @@ struct RemovalWatch {
     }
 
     private func report(_ number: Int) {
-        let reactor = reactors[number % reactors.count]
-        reactor.loop.execute {
-            reactor.reportRemoval(from: reactor.localGroup(GroupID(UInt16(number))))
+        let group = GroupID(UInt16(number))
+        guard let reactor = context.board.directory[group].reactor.map({ reactors[$0] }) else {
+            return
         }
+        reactor.loop.execute { reactor.reportRemoval(from: reactor.localGroup(group)) }
     }
 }

@@ -3,10 +3,12 @@
 import ClusterConfig
 import ClusterStatus
 import Commands
+import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import PeerWire
 import RaftCore
+import Routing
 import StateMachine
 import Transport
 
@@ -78,7 +80,13 @@ final class NodeContext: Sendable {
         self.logger = logger
         guesses = GuessWatch(.unknownIDs, reports: reports, logger: logger)
         denials = GuessWatch(.denials, reports: reports, logger: logger)
-        board = StatusBoard(groupCount: configuration.groupCount)
+        board = StatusBoard(
+            GroupDirectory(
+                of: localNode.id,
+                groupCount: configuration.groupCount,
+                reactorCount: reactorCount
+            )
+        )
         users = UserDirectory(groupCount: configuration.groupCount)
         members = MemberDirectory(configuration: configuration)
     }

@@ -23,6 +23,7 @@
 import Bytes
 import ClusterConfig
 import Glibc
+import Keyspace
 import LogStore
 import Logging
 import NodeBasics

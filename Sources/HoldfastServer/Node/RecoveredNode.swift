@@ -8,6 +8,7 @@ import NIOCore
 import PeerWire
 import RaftCore
 import Replica
+import Routing
 import Transport
 
 struct RecoveredNode {
@@ -19,8 +20,8 @@ struct RecoveredNode {
     /// One for each group, in order.
     var replicas: [Replica]
 
-    /// Creates a reactor for each of `loops`, and their shared context. Groups are assigned to the
-    /// reactors round-robin. Starts the disk and snapshot threads, but not the reactors.
+    /// Creates a reactor for each of `loops`, and their shared context. Starts
+    /// the disk and snapshot threads, but not the reactors.
     func makeReactors(
         on loops: [any EventLoop],
         _ configuration: ClusterConfiguration,
@@ -51,7 +52,7 @@ struct RecoveredNode {
         )
         let reactors = loops.enumerated().map { index, loop in
             let groups = replicas.map { replica in
-                Int(replica.group.rawValue) % loops.count == index
+                node.board.directory[replica.group].reactor == index
                     ? LocalGroup(id: replica.group, replica: replica) : nil
             }
             return Reactor(index: index, loop: loop, node: node, groups: groups)

@@ -5,6 +5,7 @@ import ClusterConfig
 import ClusterStatus
 import NIOConcurrencyHelpers
 import RaftCore
+import Routing
 
 struct ServiceWatch {
     private let context: NodeContext
@@ -50,7 +51,7 @@ extension NodeContext {
 
     private var serviceState: String {
         if let reason = notMemberReason { return reason }
-        let groups = board.snapshot()
+        let groups = board.directory.entries
         if members.byID.isEmpty { return "waits for 'holdfast members add' or 'replace'" }
         let leaderless = groups.count { $0.leader == nil }
         guard leaderless > 0 else { return "serving as \(localNode.name)" }

@@ -3,6 +3,7 @@
 // Unlike in Redis, an entry does not contain the request's arguments: keys, values and session ids
 // are secret. It has the slot and the size of the request instead.
 
+import Keyspace
 import NIOConcurrencyHelpers
 import RaftCore
 import StateMachine

@@ -5,17 +5,14 @@
 import Bytes
 import NIOConcurrencyHelpers
 import RaftCore
+import Routing
 import StateMachine
 
-/// One group as this node sees it.
+/// This node's replica of one group. For where a group is and who leads it, ask `GroupDirectory`.
 struct GroupStatus: Sendable {
     var role = Role.follower
     var term = Term.zero
     var leader: NodeID?
-    /// The leader or, if there is none, the previous one. Set by the board.
-    var latestLeader: NodeID?
-    /// Since when this node has known no leader; `nil` if it knows one. Set by the board.
-    var leaderlessSince: Instant?
     var commit = LogIndex.zero
     var applied = LogIndex.zero
     var last = LogPosition.origin
@@ -47,6 +44,7 @@ struct MemberProgress: Sendable {
 /// The status of each group, the counts of client connections, and whether the disk is stalled.
 final class StatusBoard: Sendable {
     private let groups: NIOLockedValueBox<[GroupStatus]>
+    private let places: NIOLockedValueBox<GroupDirectory>
     private let counts = NIOLockedValueBox(Counts())
 
     struct Counts: Sendable {
@@ -60,24 +58,26 @@ final class StatusBoard: Sendable {
         var isStopping = false
     }
 
-    init(groupCount: Int) {
-        groups = NIOLockedValueBox(Array(repeating: GroupStatus(), count: groupCount))
+    init(_ directory: GroupDirectory) {
+        groups = NIOLockedValueBox(directory.entries.map { _ in GroupStatus() })
+        places = NIOLockedValueBox(directory)
     }
 
-    func update(_ group: GroupID, _ status: GroupStatus) {
-        groups.withLockedValue { groups in
-            let previous = groups[Int(group.rawValue)]
-            var status = status
-            status.latestLeader = status.leader ?? previous.latestLeader
-            if status.leader == nil {
-                status.leaderlessSince = previous.leaderlessSince ?? MonotonicClock.now()
-            }
-            groups[Int(group.rawValue)] = status
+    var directory: GroupDirectory { places.withLockedValue { $0 } }
+
+    /// Publishes a replica's status, and returns the updated directory.
+    func update(_ group: GroupID, _ status: GroupStatus) -> GroupDirectory {
+        groups.withLockedValue { $0[Int(group.rawValue)] = status }
+        let members = status.membership.members.map(\.id)
+        return places.withLockedValue { directory in
+            directory.update(
+                group,
+                members: members,
+                leader: status.leader,
+                at: MonotonicClock.now()
+            )
+            return directory
         }
-    }
-
-    func leaderlessSince(_ group: Int) -> Instant? {
-        groups.withLockedValue { $0[group].leaderlessSince }
     }
 
     /// Bytes that the sessions and values of all groups use.

@@ -2,6 +2,7 @@
 // decide when the next is due. Sessions expire by the logged time, so all replicas agree.
 
 import Glibc
+import Keyspace
 import StateMachine
 
 enum WallClock {

@@ -7,6 +7,7 @@ import HoldfastWire
 import NIOCore
 import RaftCore
 import Replica
+import Routing
 
 /// Identifies the request, or the part of a request, that a reply answers.
 struct ReplyTarget: Hashable, Sendable {
@@ -18,7 +19,6 @@ struct ReplyTarget: Hashable, Sendable {
     var sequence: UInt64
     /// The part of the request, if several groups answer it.
     var part: Int?
-    var version: RESPVersion
 }
 
 /// A request to one group.
@@ -28,16 +28,16 @@ struct GroupRequest: Sendable {
     var slot: UInt16
     var action: Action
     var target: ReplyTarget
+    var elsewhere: Route.Elsewhere
     /// Ticks since the request arrived. They count against the timeout for finding a leader.
     var ticksWaited = 0
 }
 
 /// The result of a request to a group.
 enum GroupReply: Sendable {
-    /// RESP, in the target's version of the protocol.
-    case bytes(ByteBuffer)
-    /// Nothing was done. Retry at this node: the leader or, if the sender was removed, any member.
-    case redirect(NodeID)
+    case reply(RESPValue)
+    /// Nothing was done: the request has to leave this node, or to wait.
+    case route(Route)
 }
 
 /// The requests that a reactor's groups are working on, by their tokens.

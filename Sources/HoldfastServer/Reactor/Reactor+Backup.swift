@@ -54,17 +54,14 @@ extension Reactor {
         group.backups = []
         for waiter in waiting {
             if waiter.through <= position.index, !waiter.needsNewSnapshot {
-                writeReply(to: waiter.target) { writer in
-                    writer.array(2)
-                    writer.integer(Int64(clamping: position.term.rawValue))
-                    writer.integer(Int64(clamping: position.index.rawValue))
-                }
+                send(
+                    .array([.number(position.term.rawValue), .number(position.index.rawValue)]),
+                    to: waiter.target
+                )
             } else if isLeader {
                 group.backups.append(waiter)
             } else {
-                writeReply(to: waiter.target) {
-                    $0.error("UNAVAILABLE another node leads the group now")
-                }
+                send(.error("UNAVAILABLE another node leads the group now"), to: waiter.target)
             }
         }
     }
@@ -74,32 +71,28 @@ extension Reactor {
         let waiting = group.backups
         group.backups = []
         for waiter in waiting {
-            writeReply(to: waiter.target) {
-                $0.error("ERR the snapshot could not be stored; the node's log says why")
-            }
+            send(
+                .error("ERR the snapshot could not be stored; the node's log says why"),
+                to: waiter.target
+            )
         }
     }
 
     /// Reads a chunk on the snapshot thread, and answers on this reactor.
     func read(_ request: BackupChunkRequest, for target: ReplyTarget) {
         node.snapshots.read(request) { result in
-            self.loop.execute { self.writeReply(to: target) { Self.write(result, &$0) } }
+            self.loop.execute { self.send(Self.reply(for: result), to: target) }
         }
     }
 
-    private static func write(
-        _ result: Result<SnapshotThread.Chunk?, LogStoreError>,
-        _ writer: inout ReplyWriter
-    ) {
+    private static func reply(for result: Result<SnapshotThread.Chunk?, LogStoreError>) -> RESPValue
+    {
         switch result {
         case .success(let chunk?):
-            writer.array(3)
-            writer.integer(Int64(clamping: chunk.total))
-            writer.integer(Int64(chunk.tag))
-            writer.bulk(chunk.bytes)
-        case .success(nil): writer.error("GONE this snapshot no longer exists")
+            .array([.number(chunk.total), .number(chunk.tag), .bulk(chunk.bytes[...])])
+        case .success(nil): .error("GONE this snapshot no longer exists")
         case .failure:
-            writer.error("ERR the snapshot is damaged; run the backup again, which makes a new one")
+            .error("ERR the snapshot is damaged; run the backup again, which makes a new one")
         }
     }
 }

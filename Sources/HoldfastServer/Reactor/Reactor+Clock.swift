@@ -1,6 +1,7 @@
 // Maintains the time of day that a reactor writes into the logs of the groups it leads. Compares
 // this time with the other nodes' clocks, and warns the operator if the host's clock deviates.
 
+import Keyspace
 import Logging
 import RaftCore
 import Replica

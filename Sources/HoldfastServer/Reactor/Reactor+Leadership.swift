@@ -70,7 +70,7 @@ extension Reactor {
         status.counters = group.replica.machine.counters
         // Users first: `holdfast users` concludes from the board that logins use the new list.
         publishUsers(of: group)
-        node.board.update(group.id, status)
+        directory = node.board.update(group.id, status)
     }
 
     /// Logs that a group which had lost a part of its log is complete again.

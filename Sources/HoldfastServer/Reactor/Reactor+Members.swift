@@ -9,6 +9,7 @@
 
 import ClusterConfig
 import HoldfastWire
+import Keyspace
 import LogStore
 import Logging
 import NIOCore
@@ -16,6 +17,7 @@ import NodeBasics
 import PeerWire
 import RaftCore
 import Replica
+import Routing
 import Sealing
 import StateMachine
 
@@ -227,7 +229,12 @@ extension Reactor {
 
     /// Passes a change to its group, here or on the reactor that owns it.
     func submit(_ request: ChangeRequest) {
-        let owner = Int(request.group.rawValue) % reactors.count
+        guard let owner = directory[request.group].reactor else {
+            return send(
+                .route(.refuse(leader: directory[request.group].leader)),
+                to: request.target
+            )
+        }
         guard owner == index else {
             outgoing[owner].changes.append(request)
             return scheduleTurn()
@@ -256,10 +263,10 @@ extension Reactor {
                         "group": "\(group.id.rawValue)", "entry": "\(position.index.rawValue)",
                     ]
                 )
-                writeReply(to: target) { $0.integer(Int64(clamping: position.index.rawValue)) }
+                send(.number(position.index.rawValue), to: target)
             case .refused(let refusal):
                 let text = MemberErrors.text(refusal, group.id) { self.address(of: $0) }
-                writeReply(to: target) { $0.error(text) }
+                send(.error(text), to: target)
             }
         }
     }

@@ -15,6 +15,7 @@
 import ClusterStatus
 import Commands
 import HoldfastWire
+import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -129,10 +130,10 @@ extension Reactor {
     /// Prefetches into the CPU cache the values for the GETs that the group may now answer.
     private func prefetchValues(of group: LocalGroup) {
         guard group.effects.answers.count >= StateMachine.prefetchCountMin else { return }
-        let keys: [Key] = group.effects.answers.compactMap { token, answer in
-            guard case .readable = answer, case .read(.get(let key))? = requests.action(of: token)
+        let keys: [ArraySlice<UInt8>] = group.effects.answers.compactMap { token, answer in
+            guard case .readable = answer, case .readKeys(let call)? = requests.action(of: token)
             else { return nil }
-            return key
+            return call.command.syntax.keys.first == 1 ? call[1] : nil
         }
         group.replica.withMachine { $0.prefetch(values: keys) }
     }

@@ -1,5 +1,5 @@
 // A reactor is one event loop with the Raft groups and the client connections that it owns. A node
-// has several; group `n` belongs to reactor `n % reactors.count`. Inputs are collected as they
+// has several; `GroupDirectory` says which one runs a group. Inputs are collected as they
 // arrive, and then processed together in a "turn". A "tick" is one period of the Raft timer.
 //
 //     bytes from clients -> requests  ┐                      ┌ replies to clients
@@ -7,7 +7,7 @@
 //     completed disk writes, ticks    ┘                      ├ one batch to the disk thread
 //                                                            └ jobs for the snapshot thread
 //
-// This file: state and inputs. `+Turn`: the turn. `+Replies`: answers become RESP. `+Members`: peer
+// This file: state and inputs. `+Turn`: the turn. `+Requests`: routes and replies. `+Members`: peer
 // links and membership. `+Leadership`: leader balancing.
 //
 // Confinement makes it Sendable: every stored property that is not constant is used on `loop` only.
@@ -23,6 +23,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
+import Routing
 import StateMachine
 
 /// A group's replica, with its effects that are still to be executed.
@@ -78,6 +79,8 @@ final class Reactor: @unchecked Sendable {
 
     /// By group number; `nil` for the groups of other reactors.
     var groups: [LocalGroup?]
+    /// This reactor's copy of the board's, as of the last time that it published a group.
+    var directory: GroupDirectory
     var requests = RequestTable()
     /// This reactor's copy of `NodeContext.limits`.
     var limits: ServerLimits
@@ -148,6 +151,7 @@ final class Reactor: @unchecked Sendable {
         self.node = node
         meter = node.meters[index]
         self.groups = groups
+        directory = node.board.directory
         limits = node.limits
         reader = limits.reader
         isBootstrapping = node.bootstrap != nil
@@ -247,7 +251,7 @@ final class Reactor: @unchecked Sendable {
     /// Passes a peer's message, which arrived at `now`, to its group.
     func received(_ message: Message, for group: GroupID, at now: Instant) {
         peers[message.from]?.received(at: ticks)
-        let owner = Int(group.rawValue) % reactors.count
+        guard let owner = directory[group].reactor else { return }
         guard owner == index else {
             outgoing[owner].messages.append((group, message, now))
             return scheduleTurn()
@@ -282,72 +286,12 @@ final class Reactor: @unchecked Sendable {
         }
     }
 
-    static let removedError = """
-        UNAVAILABLE this node was removed from the cluster, connect to another one; nothing was done
-        """
-
-    /// Passes a request to its group, here or on the reactor that owns it.
-    func submit(_ request: GroupRequest) {
-        let owner = Int(request.group.rawValue) % reactors.count
-        guard owner == index else {
-            outgoing[owner].requests.append(request)
-            return scheduleTurn()
-        }
-        let local = localGroup(request.group)
-        guard local.memberState != .removed else {
-            let others = local.replica.raft.membership.members.map(\.id).filter { $0 != node.id }
-            if !others.isEmpty, !request.action.isBackup {
-                // This node no longer learns who leads, so redirect to a remaining member.
-                // `ticksWaited` grows with each retry, which varies the choice.
-                return sendToOwningReactor(
-                    .redirect(others[request.ticksWaited % others.count]),
-                    to: request.target
-                )
-            }
-            writeReply(to: request.target) { $0.error(Self.removedError) }
-            return
-        }
-        // Redirect without waiting for the group's turn, unless that could overtake an earlier
-        // request. A part of a multi-group request takes the normal path, so that its result does
-        // not arrive while the other parts are being submitted.
-        if let leader = local.redirectTarget, !local.isDirty, answers.isEmpty,
-            request.target.part == nil, !request.action.isBackup
-        {
-            return sendToOwningReactor(.redirect(leader), to: request.target)
-        }
-        let token = requests.insert(request)
-        local.replica.submit(
-            Self.replicaRequest(request.action),
-            token,
-            // The time already spent counts against the wait for a leader, up to that timeout.
-            waited: min(request.ticksWaited, node.configuration.timing.parkingTicks),
-            into: &local.effects
-        )
-        markDirty(local)
-    }
-
     /// Returns a group that this reactor owns.
     func localGroup(_ group: GroupID) -> LocalGroup {
         guard let local = groups[Int(group.rawValue)] else {
             preconditionFailure("another reactor owns this group")
         }
         return local
-    }
-
-    private static func replicaRequest(_ action: Action) -> Request {
-        switch action {
-        case .write(let command, _): .write(command)
-        case .read, .backup: .read
-        case .validate(let validate):
-            .validate(
-                SessionProof(
-                    handle: validate.handle,
-                    digest: validate.digest,
-                    purpose: validate.purpose,
-                    client: validate.client
-                )
-            )
-        }
     }
 
     func markDirty(_ group: LocalGroup) {
@@ -383,6 +327,6 @@ final class Reactor: @unchecked Sendable {
         for (group, message, now) in outbox.messages { process(message, for: group, at: now) }
         for request in outbox.requests { submit(request) }
         for change in outbox.changes { submit(change) }
-        for (target, reply) in outbox.replies { deliverLocally(reply, to: target) }
+        for (target, reply) in outbox.replies { send(reply, to: target) }
     }
 }

@@ -23,11 +23,7 @@ extension ClientConnection {
     /// Answers `AUTH`.
     func logIn(_ credentials: Credentials) {
         let target = target(of: pipeline.front)
-        authenticate(credentials) { error in
-            self.complete(target) { writer in
-                if let error { writer.error(error) } else { writer.status("OK") }
-            }
-        }
+        authenticate(credentials) { self.complete(target, with: $0.map(RESPValue.error) ?? .ok) }
     }
 
     /// Answers `HELLO`, with or without `AUTH`.
@@ -38,8 +34,7 @@ extension ClientConnection {
             withdrawReservation()
         }
         let finish = { (error: String?) in
-            if let error { self.writer.error(error) } else { self.answer(hello) }
-            self.finishFront()
+            self.answerFront(error.map(RESPValue.error) ?? self.reply(to: hello))
         }
         if hello.isVersionUnknown {
             // As in Redis, NOPROTO comes before any check of the credentials.
@@ -128,7 +123,7 @@ extension ClientConnection {
         """
 
     private static let tooManyLoginsError =
-        "OVERLOADED too many logins wait; nothing was done, try later"
+        ErrorReply.notDone("OVERLOADED too many logins wait", advice: ", try later").text
 }
 
 extension Credentials {

@@ -55,7 +55,7 @@ extension ClientConnection {
     func refuseBeforeLogin() -> String {
         switch reactor.loginRule {
         case .unknown: return Self.usersUnknownError
-        case .removed: return Reactor.removedError
+        case .removed: return ErrorReply.removed.text
         case .notNeeded, .neededUnlessLocal, .needed:
             refusedAddress = address
             return reactor.loginRule == .needed ? Self.loginRequiredError : Self.noUsersError
@@ -106,7 +106,7 @@ extension ClientConnection {
         case .keyed where port == .cluster: return nil
         case .local where !(isForOperators && reactor.node.users.isLoginRequired): return nil
         case .keyed, .local, .multiGroup:
-            return isAnonymous && isForOperators ? Self.loginRequiredError : Reactor.removedError
+            return isAnonymous && isForOperators ? Self.loginRequiredError : ErrorReply.removed.text
         }
     }
 
@@ -128,7 +128,7 @@ extension ClientConnection {
     private static let loginRequiredError = "NOAUTH Authentication required."
 
     static let usersUnknownError =
-        "UNAVAILABLE this node does not know the cluster's users yet; nothing was done"
+        ErrorReply.notDone("UNAVAILABLE this node does not know the cluster's users yet").text
 
     private static let noUsersError = """
         NOAUTH the cluster has no users yet, so each node serves only clients on its own machine; \

@@ -44,7 +44,7 @@ package final class Login: Sendable {
     /// not a nonce or this process has no keys.
     package func proof(after reply: RESPValue) -> [String]? {
         guard case .bulk(let nonce) = reply, let ring else { return nil }
-        return ["AUTH", Self.clusterUser, ring.proof(of: nonce, cluster: cluster)]
+        return ["AUTH", Self.clusterUser, ring.proof(of: Array(nonce), cluster: cluster)]
     }
 
     /// Returns whether a client's proof for `nonce` shows that it knows the cluster's keys.
@@ -74,7 +74,7 @@ package final class Login: Sendable {
         _ step: inout Step
     ) -> [String]? {
         switch (step, reply) {
-        case (.sent, .error(let text)) where text.hasPrefix("NOAUTH"):
+        case (.sent, .error(let text)) where ErrorReply(text).code == "NOAUTH":
             if let user {
                 step = .authenticating
                 return ["AUTH"] + user

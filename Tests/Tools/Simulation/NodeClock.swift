@@ -2,6 +2,7 @@
 // process or the host is suspended (CLOCK_BOOTTIME). The wall clock is off by some amount and jumps
 // when an operator sets it. Both stop only if a whole virtual machine is paused.
 
+import Keyspace
 import RaftCore
 import StateMachine
 

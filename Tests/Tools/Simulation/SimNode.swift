@@ -4,6 +4,7 @@
 // two of them.
 
 import Bytes
+import Keyspace
 import NIOCore
 import PeerWire
 import RaftCore

@@ -3,6 +3,8 @@
 
 import Bytes
 import Checkers
+import HoldfastWire
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine
@@ -61,7 +63,7 @@ enum NodeReply {
 }
 
 extension Work {
-    static func name(ofKey key: Int) -> Key { Key(Array("key:\(key)".utf8)) }
+    static func name(ofKey key: Int) -> ArraySlice<UInt8> { Array("key:\(key)".utf8)[...] }
 
     static func name(ofSubject subject: Int) -> ArraySlice<UInt8> {
         Array("user:\(subject)".utf8)[...]
@@ -122,10 +124,10 @@ extension Work {
         switch self {
         case .key(_, .get, _), .session(_, .list): .read
         case .key(let key, let call, let bytes):
-            .write(Self.command(Self.name(ofKey: key), call, bytes))
+            .write(.call(Self.call(Self.name(ofKey: key), call, bytes)))
         case .session(_, .validate(let session, let isUse)):
             .validate(
-                SessionProof(
+                ValidateSession(
                     handle: Self.handle(session),
                     digest: Self.digest(session),
                     purpose: isUse ? .use : .peek
@@ -135,40 +137,37 @@ extension Work {
         }
     }
 
-    private static func command(_ key: Key, _ call: RegisterCall, _ bytes: Int) -> Command {
+    /// Returns the Redis command for an operation on a key.
+    static func call(_ key: ArraySlice<UInt8>, _ call: RegisterCall, _ bytes: Int) -> Call {
+        let name: String
+        var value: [ArraySlice<UInt8>] = []
+        var options: [String] = []
         switch call {
-        // `.get` does not occur here: `request` turns it into a read.
-        case .get, .delete: .delete([key])
-        case .take: .getAndDelete(key)
-        case .getAndExpire(let expiry): .getAndExpire(key, change(expiry))
-        case .expire(let life): .expire(key, .after(milliseconds(life)), .always)
-        case .persist: .persist(key)
+        case .get: name = "GET"
+        case .delete: name = "DEL"
+        case .take: name = "GETDEL"
+        case .persist: name = "PERSIST"
+        case .expire(let life): (name, options) = ("PEXPIRE", ["\(milliseconds(life).count)"])
+        case .getAndExpire(let expiry):
+            (name, options) = ("GETEX", Self.options(expiry, clear: ["PERSIST"], keep: []))
         case .set(let set):
-            .set(
-                SetValue(
-                    key: key,
-                    value: value(set.value, bytes: bytes),
-                    expiry: change(set.expiry),
-                    condition: condition(set.condition),
-                    reply: set.returnsOld ? .oldValue : .status
-                )
-            )
+            (name, value) = ("SET", [Self.value(set.value, bytes: bytes)])
+            options = Self.options(set.expiry, clear: [], keep: ["KEEPTTL"])
+            if set.condition != .always { options.append(set.condition == .ifAbsent ? "NX" : "XX") }
+            if set.returnsOld { options.append("GET") }
         }
+        let arguments = [Array(name.utf8)[...], key] + value + options.map { Array($0.utf8)[...] }
+        guard let call = Call(arguments) else { preconditionFailure("\(name) is in the table") }
+        return call
     }
 
-    private static func change(_ expiry: RegisterExpiry) -> ExpiryChange {
+    private static func options(_ expiry: RegisterExpiry, clear: [String], keep: [String])
+        -> [String]
+    {
         switch expiry {
-        case .clear: .clear
-        case .keep: .keep
-        case .after(let life): .to(.after(milliseconds(life)))
-        }
-    }
-
-    private static func condition(_ condition: RegisterSet.Condition) -> SetCondition {
-        switch condition {
-        case .always: .always
-        case .ifAbsent: .ifAbsent
-        case .ifPresent: .ifPresent
+        case .clear: clear
+        case .keep: keep
+        case .after(let life): ["PX", "\(milliseconds(life).count)"]
         }
     }
 
@@ -243,10 +242,11 @@ extension Work {
     /// Returns the reply for the outcome of a command; `nil` if the outcome is impossible.
     func reply(to outcome: Outcome) -> WorkReply? {
         switch (self, outcome) {
-        case (.key, .ok): .key(.ok)
-        case (.key, .notStored): .key(.notStored)
-        case (.key, .integer(let count)): .key(.integer(count))
-        case (.key, .value(let value)): .key(.value(Self.number(value)))
+        case (.key(_, .set(let set), _), .reply(.null)) where !set.returnsOld: .key(.notStored)
+        case (.key, .reply(.status("OK"))): .key(.ok)
+        case (.key, .reply(.integer(let count))): .key(.integer(Int(count)))
+        case (.key, .reply(.null)): .key(.value(nil))
+        case (.key, .reply(.bulk(let value))): .key(.value(Self.number(value)))
         case (.session, .created(let info, let evicted)):
             .session(
                 .created(birth: info.createdAt.millisecondsSince1970, evicted: evicted)
@@ -272,7 +272,8 @@ extension Work {
     func reply(from machine: StateMachine) -> WorkReply? {
         switch self {
         case .key(let key, .get, _):
-            return .key(.value(Self.number(machine.get(Self.name(ofKey: key)))))
+            let get = Self.call(Self.name(ofKey: key), .get, 0)
+            return reply(to: .reply(machine.keyspace.read(get, now: machine.time)))
         case .key: return nil
         case .session(let subject, .list):
             let sessions = machine.list(Self.name(ofSubject: subject))
@@ -284,13 +285,7 @@ extension Work {
     /// Returns the reply from the state machine, even if it is outdated; `nil` for a write.
     func unconfirmedReply(from machine: StateMachine) -> WorkReply? {
         guard case .validate(let proof) = request else { return reply(from: machine) }
-        let validation = machine.validate(
-            proof.handle,
-            proof.digest,
-            now: machine.time,
-            purpose: proof.purpose
-        )
-        return reply(to: validation)
+        return reply(to: machine.validate(proof, now: machine.time))
     }
 
     /// Returns the reply to a validate; `nil` if the result is impossible here.

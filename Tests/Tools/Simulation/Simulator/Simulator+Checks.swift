@@ -3,6 +3,7 @@
 
 import Bytes
 import Checkers
+import Keyspace
 import PeerWire
 import RaftCore
 import Replica

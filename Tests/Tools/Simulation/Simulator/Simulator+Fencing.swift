@@ -41,8 +41,8 @@ extension Simulator {
             counts[.flippedMemory] += 1
             return changed
         }
-        let key = Key(Array("bit flip".utf8)[...])
-        _ = changed.apply(.set(SetValue(key: key, value: [1])))
+        let key = Array("bit flip".utf8)[...]
+        _ = changed.apply(.call(Work.call(key, .set(RegisterSet(value: 1)), 0)))
         return changed
     }
 

@@ -2,6 +2,7 @@
 // followers have the entries up to their match indexes. These invariants follow from the rules of
 // Raft, and expose a bug long before an entry is lost.
 
+import Keyspace
 import RaftCore
 import Replica
 import StateMachine

@@ -3,6 +3,7 @@
 // step: for example after reading the clock, before a lookup, or between the lookup and the reply.
 
 import Bytes
+import Keyspace
 import PeerWire
 import RaftCore
 import Replica

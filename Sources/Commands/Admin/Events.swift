@@ -1,0 +1,200 @@
+// `SESSION EVENTS` and `HOLDFAST EVENTS`, which read events starting at a cursor.
+//
+// Each group has its own events. The node that receives the request asks all groups and returns one
+// cursor for the next read. Between nodes the command ends with `SLOT n`, and the cursor is a
+// position in that slot's group alone.
+
+import Bytes
+import HoldfastWire
+package import StateMachine
+
+extension CommandTable {
+    static let sessionEvents: [CommandRow] = [
+        .init(
+            "SESSION EVENTS * [AFTER cursor] [COUNT count] [SLOT slot]",
+            "Returns the events of sessions after a cursor.",
+            .app,
+            RequestReader.events
+        )
+    ]
+
+    static let allEvents: [CommandRow] = [
+        .init(
+            "HOLDFAST EVENTS [AFTER cursor] [COUNT count] [SLOT slot]",
+            "Returns the events of sessions and of administration after a cursor.",
+            .admin,
+            RequestReader.allEvents
+        ),
+        .init(
+            "HOLDFAST LOG command",
+            "Records an administrative change or event.",
+            .node,
+            RequestReader.logEvent
+        ),
+    ]
+}
+
+extension RequestReader {
+    func events(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard frame.equals(2, "*") else {
+            throw ErrorReply("ERR events can only be read for all subjects: SESSION EVENTS * ...")
+        }
+        return try events(frame, from: 3, includesAdminEvents: false)
+    }
+
+    func allEvents(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        try events(frame, from: 2, includesAdminEvents: true)
+    }
+
+    /// Parses `HOLDFAST LOG`. Its argument is a state machine command in base64url, which another
+    /// node has already checked. The command goes to the group of slot 0.
+    func logEvent(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        do throws(DecodeError) {
+            guard let bytes = Base64URL.decode(frame.bytes(2)) else {
+                throw .invalid("not base64url")
+            }
+            var reader = ByteReader(bytes[...])
+            let command = try Command(from: &reader)
+            try reader.expectEnd()
+            switch command {
+            case .audited, .report:
+                return .keyed(slot: 0, action: .write(command, reply: PolicyCommand.reply))
+            default: throw .invalid("not a command that records an event")
+            }
+        } catch {
+            throw ErrorReply("ERR HOLDFAST LOG is for nodes: \(error)")
+        }
+    }
+
+    private func events(
+        _ frame: RequestFrame,
+        from first: Int,
+        includesAdminEvents: Bool
+    ) throws(ErrorReply) -> Operation {
+        let (slot, end) = try trailingSlot(frame)
+        var cursorText = "0"
+        var count = RequestBounds.eventsDefault
+        for index in stride(from: first, to: end, by: 2) {
+            guard index + 1 < end else { throw .syntax }
+            if frame.equals(index, "AFTER") {
+                cursorText = frame.string(index + 1)
+            } else if frame.equals(index, "COUNT") {
+                let requested = try integer(frame, index + 1)
+                guard requested > 0 else { throw ErrorReply("ERR COUNT must be above 0") }
+                count = min(Int(clamping: requested), Limits.eventsPerRead)
+            } else {
+                throw .syntax
+            }
+        }
+        let invalid = ErrorReply(
+            "ERR invalid cursor; start with 0, or with $ for new events only"
+        )
+        guard let slot else {
+            guard let cursor = EventCursor(cursorText) else { throw invalid }
+            return .multiGroup(
+                .events(cursor, count: count, includesAdminEvents: includesAdminEvents)
+            )
+        }
+        guard let position = EventPosition(cursorText) else { throw invalid }
+        return .keyed(
+            slot: slot,
+            action: .events(after: position, count: count, includesAdminEvents: includesAdminEvents)
+        )
+    }
+}
+
+extension Action {
+    /// Reads one group's events. The reply has whether the reader has missed events (1 or 0), its
+    /// new position, and the events.
+    static func events(after position: EventPosition, count: Int, includesAdminEvents: Bool)
+        -> Action
+    {
+        .read { machine in
+            func events(after id: EventID?) -> [SessionEvent]? {
+                machine.events(after: id, limit: count, includesAdminEvents: includesAdminEvents)
+            }
+            let sinceCursor =
+                switch position {
+                case .start: events(after: nil)
+                case .after(let id): events(after: id)
+                case .end: events(after: machine.lastEvent)
+                }
+            // If the cursor is outside the retained events, restart at the oldest event.
+            let found = sinceCursor ?? events(after: nil) ?? []
+            let last = found.last?.id ?? machine.lastEvent
+            return .array([
+                .integer(sinceCursor == nil ? 1 : 0), .text(last.text), .array(found.map(\.listed)),
+            ])
+        }
+    }
+}
+
+extension EventCursor {
+    /// Concatenates the events of all groups, with one cursor for the next read, and the number of
+    /// groups in which the reader has missed events. `nil` if a page is malformed.
+    static func joined(_ pages: [RESPValue], of cluster: UInt64) -> RESPValue? {
+        var lastIDs: [EventID] = []
+        var events: [RESPValue] = []
+        var lostGroups: Int64 = 0
+        for page in pages {
+            guard case .array(let items) = page, items.count == 3,
+                case .integer(let lostFlag) = items[0], case .bulk(let text) = items[1],
+                case .array(let groupEvents) = items[2],
+                let id = EventID(String(decoding: text, as: UTF8.self))
+            else { return nil }
+            lastIDs.append(id)
+            lostGroups += lostFlag == 0 ? 0 : 1
+            events += groupEvents
+        }
+        return .map([
+            .init("cursor", .text(EventCursor.after(lastIDs, cluster: cluster).text)),
+            .init("lost", .integer(lostGroups)), .init("events", .array(events)),
+        ])
+    }
+}
+
+extension SessionEvent {
+    /// Administrative events have a count instead of a handle.
+    fileprivate var listed: RESPValue {
+        let pairs: [RESPPair] = [
+            .init("id", .text(id.text)), .init("kind", .text(kind.wireName)),
+            .init("at", .time(time)),
+            kind.isSessionEvent ? .init("handle", .handle(handle)) : .init("count", .number(count)),
+            .init("subject", .bulk(subject)), .init("reason", .bulk(reason)),
+            .init("by", .bulk(actor)), .init("ip", .bulk(ip)),
+        ]
+        return .map(successor.map { pairs + [.init("successor", .handle($0))] } ?? pairs)
+    }
+}
+
+extension SessionEvent.Kind {
+    /// The kind's name in replies.
+    package var wireName: String {
+        switch self {
+        case .created: "created"
+        case .renewed: "renewed"
+        case .rotated: "rotated"
+        case .expired: "expired"
+        case .revoked: "revoked"
+        case .mismatch: "mismatch"
+        case .limitReached: "limit-reached"
+        case .usedAfterEnd: "used-after-end"
+        case .userAdded: "user-added"
+        case .userRemoved: "user-removed"
+        case .userEnabled: "user-enabled"
+        case .userDisabled: "user-disabled"
+        case .passwordChanged: "password-changed"
+        case .roleChanged: "role-changed"
+        case .policySet: "policy-set"
+        case .policyEnded: "policy-ended"
+        case .levelRaised: "level-raised"
+        case .memberAdded: "member-added"
+        case .memberPromoted: "member-promoted"
+        case .memberRemoved: "member-removed"
+        case .keyChanged: "key-changed"
+        case .loginRefused: "login-refused"
+        case .commandRefused: "command-refused"
+        case .idsGuessed: "ids-guessed"
+        }
+    }
+}

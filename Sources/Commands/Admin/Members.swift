@@ -1,0 +1,92 @@
+// `HOLDFAST MEMBERS`, which lists and changes group membership.
+
+import Bytes
+import HoldfastWire
+
+/// A membership command. The parser does not check that the group or the node exists.
+package enum MembersCommand: Hashable, Sendable {
+    case list
+    /// `contact` is the address of the new node.
+    case add(group: UInt16, id: UInt64, contact: [UInt8], NewMemberRole)
+    case promote(group: UInt16, id: UInt64)
+    case remove(group: UInt16, id: UInt64)
+}
+
+/// The role of a new member.
+package enum NewMemberRole: Hashable, Sendable {
+    /// The node becomes a voter once it has caught up, replacing another node if one is named.
+    case voter(replacing: UInt64?)
+    /// The node remains a learner until it is promoted.
+    case learner
+}
+
+extension CommandTable {
+    static let members: [CommandRow] = [
+        .init(
+            "HOLDFAST MEMBERS subcommand [argument...]",
+            "Lists and changes the members of the shard groups.",
+            .admin
+        ),
+        .init(
+            "HOLDFAST MEMBERS LIST",
+            "Lists the members of each group.",
+            .monitor,
+            local: .members(.list)
+        ),
+        .init(
+            "HOLDFAST MEMBERS ADD group id contact [LEARNER|REPLACES id]",
+            "Adds a node to a group.",
+            .admin,
+            RequestReader.addMember
+        ),
+        .init(
+            "HOLDFAST MEMBERS PROMOTE group id",
+            "Makes a learner a voter.",
+            .admin,
+            RequestReader.promoteMember
+        ),
+        .init(
+            "HOLDFAST MEMBERS REMOVE group id",
+            "Removes a node from a group.",
+            .admin,
+            RequestReader.removeMember
+        ),
+    ]
+}
+
+extension RequestReader {
+    func promoteMember(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(.members(.promote(group: try group(frame, 3), id: try nodeID(frame, 4))))
+    }
+
+    func removeMember(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(.members(.remove(group: try group(frame, 3), id: try nodeID(frame, 4))))
+    }
+
+    func addMember(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        var role = NewMemberRole.voter(replacing: nil)
+        if frame.count == 7, frame.equals(6, "LEARNER") {
+            role = .learner
+        } else if frame.count == 8, frame.equals(6, "REPLACES") {
+            role = .voter(replacing: try nodeID(frame, 7))
+        } else if frame.count > 6 {
+            throw .syntax
+        }
+        let group = try group(frame, 3)
+        let id = try nodeID(frame, 4)
+        return .local(.members(.add(group: group, id: id, contact: frame.bytes(5), role)))
+    }
+
+    /// Reads the number of a shard group.
+    func group(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UInt16 {
+        guard let group = UInt16(exactly: try integer(frame, index)) else { throw .notInteger }
+        return group
+    }
+
+    /// Reads a node id. Ids start at 1.
+    private func nodeID(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UInt64 {
+        let id = try integer(frame, index)
+        guard (1...Int64(ClusterLimits.nodeIDMax)).contains(id) else { throw .notInteger }
+        return UInt64(id)
+    }
+}

@@ -1,0 +1,315 @@
+// `HOLDFAST POLICY`, which manages rules for sessions in the whole cluster.
+//
+// END ends all sessions of the policy; REQ identifies retries. SET replaces the whole policy, so
+// omitted options return to their defaults.
+//
+// The options of SET (see `SessionPolicy` and `Binding`); durations are in seconds:
+//
+//     IDLE, TTL   the maximum idle and absolute timeouts, also the defaults for new sessions
+//     MAX         the limit of live sessions per subject (user), and the action at the limit
+//     ROTATE      the age at which a session's id should be replaced
+//     GRACE       the longest time for which a replaced id stays valid; values above 600 act as 600
+//     REUSE       the action if a replaced id is presented after its grace period
+//     REMEMBER    the minimum time for which a revoked session is reported as revoked; values below
+//                 600 act as 600
+//     IP, AGENT   how closely a client's address and user agent must match the session's
+//     PROOF       how often the client must prove that it has the session's device key
+//     MISMATCH    the action if a client fails the IP, AGENT or PROOF check
+//     REVISION    orders changes of the policy: the highest wins; the default is the node's clock
+//                 in milliseconds
+//
+// Each group stores a copy of every policy, so the receiving node sends the command to all groups.
+// It appends `SLOT n` to each copy of the command, which limits that copy to the slot's group.
+// A client may not send SET or END with `SLOT`, because that could bypass the audit trail.
+
+import HoldfastWire
+import Keyspace
+package import StateMachine
+
+/// A `HOLDFAST POLICY` subcommand.
+package enum PolicyCommand: Sendable {
+    /// Sets a policy. If the revision is 0, the receiving node assigns one.
+    case set(SessionPolicy)
+    case end(EndPolicy)
+    case list
+
+    /// The request for one group.
+    var action: Action {
+        switch self {
+        case .set(let policy): .write(.setPolicy(policy), reply: Self.reply)
+        case .end(let end): .write(.endPolicy(end), reply: Self.reply)
+        case .list: .read { .array($0.policyList.map(\.listed)) }
+        }
+    }
+
+    static func reply(to outcome: Outcome) -> RESPValue {
+        guard case .conflict(let revision) = outcome else { return outcome.reply }
+        return .error("CONFLICT the policy already has revision \(revision); use a higher one")
+    }
+
+    /// Merges the groups' lists: each policy at its highest revision, with the number of groups
+    /// that have this revision and the number of all groups. `nil` if a list is malformed.
+    static func joined(_ lists: [RESPValue]) -> RESPValue? {
+        var newest: [ArraySlice<UInt8>: (revision: Int64, policy: [RESPPair], groups: Int)] = [:]
+        for list in lists {
+            guard case .array(let policies) = list else { return nil }
+            for policy in policies {
+                guard case .map(let pairs) = policy,
+                    case .bulk(let name)? = pairs.first(where: { $0.hasKey("name") })?.value,
+                    case .integer(let revision)? = pairs.first(where: { $0.hasKey("revision") })?
+                        .value
+                else { return nil }
+                guard let previous = newest[name], previous.revision >= revision else {
+                    newest[name] = (revision, pairs, 1)
+                    continue
+                }
+                // Concurrent updates can share a revision, so count only identical policies.
+                if previous.policy == pairs { newest[name]?.groups += 1 }
+            }
+        }
+        return .array(
+            newest.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { _, found in
+                let counts: [RESPPair] = [
+                    .init("groups", .number(found.groups)), .init("of", .number(lists.count)),
+                ]
+                return .map(
+                    found.policy.filter { !$0.hasKey("groups") && !$0.hasKey("of") } + counts
+                )
+            }
+        )
+    }
+}
+
+extension CommandTable {
+    static let policies: [CommandRow] = [
+        .init("HOLDFAST POLICY subcommand [argument...]", "Manages session policies.", .admin),
+        .init(
+            """
+            HOLDFAST POLICY SET name [IDLE seconds] [TTL seconds] [MAX count <EVICT|REJECT>] \
+            [ROTATE seconds] [GRACE seconds] [REUSE <REPORT|END>] [REMEMBER seconds] \
+            [IP <OFF|EXACT|bits4/bits6>] [AGENT <OFF|FAMILY|EXACT>] [PROOF seconds] \
+            [MISMATCH <REFUSE|STEP-UP|WARN>] [REVISION number] [SLOT slot]
+            """,
+            "Creates or replaces a policy.",
+            .admin,
+            RequestReader.setPolicy
+        ),
+        .init(
+            "HOLDFAST POLICY END name [REASON text] [BY actor] [REQ number] [SLOT slot]",
+            "Ends all sessions of a policy.",
+            .admin,
+            RequestReader.endPolicy
+        ),
+        .init(
+            "HOLDFAST POLICY LIST [SLOT slot]",
+            "Lists the policies.",
+            .monitor,
+            RequestReader.listPolicies
+        ),
+    ]
+}
+
+extension RequestReader {
+    func setPolicy(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, optionsEnd) = try trailingSlot(frame)
+        guard optionsEnd >= 4 else { throw .arity("holdfast|policy|set") }
+        let policy = try readPolicy(frame, named: try policyName(frame, 3), optionsEnd: optionsEnd)
+        guard slot == nil || policy.revision > 0 else {
+            // Only a command for all groups is assigned a revision; this one would keep revision 0.
+            throw ErrorReply("ERR SLOT needs REVISION; leave SLOT out to set it in all groups")
+        }
+        return Self.operation(.set(policy), slot)
+    }
+
+    func endPolicy(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, optionsEnd) = try trailingSlot(frame)
+        guard optionsEnd >= 4 else { throw .arity("holdfast|policy|end") }
+        var command = EndPolicy(name: try policyName(frame, 3))
+        for index in stride(from: 4, to: optionsEnd, by: 2) {
+            guard index + 1 < optionsEnd else { throw .syntax }
+            if frame.equals(index, "REQ") {
+                command.request = try requestID(frame, index + 1)
+            } else if try !readNoteOption(&command.note, frame, index) {
+                throw .syntax
+            }
+        }
+        return Self.operation(.end(command), slot)
+    }
+
+    func listPolicies(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, optionsEnd) = try trailingSlot(frame)
+        guard optionsEnd == 3 else { throw .arity("holdfast|policy|list") }
+        return Self.operation(.list, slot)
+    }
+
+    private static func operation(_ command: PolicyCommand, _ slot: UInt16?) -> Operation {
+        guard let slot else { return .multiGroup(.policy(command)) }
+        return .keyed(slot: slot, action: command.action)
+    }
+
+    func policyName(
+        _ frame: RequestFrame,
+        _ index: Int
+    ) throws(ErrorReply) -> ArraySlice<UInt8> {
+        let name = frame.bytes(index)
+        let isVisibleASCII = name.allSatisfy { (0x21...0x7e).contains($0) }
+        guard 1...Limits.policyNameBytes ~= name.count, isVisibleASCII else {
+            throw ErrorReply(
+                "ERR a policy's name has 1 to \(Limits.policyNameBytes) visible ASCII characters"
+            )
+        }
+        return name[...]
+    }
+
+    /// Reads the options of `POLICY SET`, which end before the index `optionsEnd`.
+    private func readPolicy(
+        _ frame: RequestFrame,
+        named name: ArraySlice<UInt8>,
+        optionsEnd: Int
+    ) throws(ErrorReply) -> SessionPolicy {
+        var policy = SessionPolicy(name: name, revision: 0)
+        var index = 4
+        while index < optionsEnd {
+            guard index + 1 < optionsEnd else { throw .syntax }
+            if frame.equals(index, "REVISION") {
+                let revision = try integer(frame, index + 1)
+                guard revision > 0 else { throw ErrorReply("ERR REVISION must be above 0") }
+                policy.revision = UInt64(revision)
+            } else if frame.equals(index, "MAX") {
+                policy.cap = try cap(frame, index + 1)
+                index += 1  // MAX has two values.
+            } else if try !readDurationOption(frame, index, &policy) {
+                try readRuleOption(frame, index, &policy)
+            }
+            index += 2
+        }
+        return policy
+    }
+
+    /// Reads a duration option. Returns `false` for any other option.
+    private func readDurationOption(
+        _ frame: RequestFrame,
+        _ index: Int,
+        _ policy: inout SessionPolicy
+    ) throws(ErrorReply) -> Bool {
+        if frame.equals(index, "IDLE") {
+            policy.idle = try seconds(frame, index + 1, minimum: 1)
+        } else if frame.equals(index, "TTL") {
+            policy.lifetime = try seconds(frame, index + 1, minimum: 1)
+        } else if frame.equals(index, "ROTATE") {
+            policy.rotateAfter = try seconds(frame, index + 1, minimum: 1)
+        } else if frame.equals(index, "GRACE") {
+            policy.grace = try seconds(frame, index + 1, minimum: 0)
+        } else if frame.equals(index, "REMEMBER") {
+            policy.tombstoneRetention = try seconds(frame, index + 1, minimum: 0)
+        } else if frame.equals(index, "PROOF") {
+            policy.binding.proofEvery = try seconds(frame, index + 1, minimum: 1)
+        } else {
+            return false
+        }
+        return true
+    }
+
+    /// Reads `IP`, `AGENT`, `MISMATCH` or `REUSE`. Throws a syntax error for any other option.
+    private func readRuleOption(
+        _ frame: RequestFrame,
+        _ index: Int,
+        _ policy: inout SessionPolicy
+    ) throws(ErrorReply) {
+        let value = index + 1
+        if frame.equals(index, "IP") {
+            (policy.binding.ipv4Bits, policy.binding.ipv6Bits) = try addressBits(frame, value)
+        } else if frame.equals(index, "AGENT") {
+            policy.binding.agent = try choice(
+                frame,
+                value,
+                [("OFF", .off), ("FAMILY", .family), ("EXACT", .exact)]
+            )
+        } else if frame.equals(index, "MISMATCH") {
+            policy.binding.action = try choice(
+                frame,
+                value,
+                [("REFUSE", .refuse), ("STEP-UP", .stepUp), ("WARN", .warn)]
+            )
+        } else if frame.equals(index, "REUSE") {
+            policy.reuse = try choice(frame, value, [("REPORT", .report), ("END", .end)])
+        } else {
+            throw .syntax
+        }
+    }
+
+    private func choice<Choice>(
+        _ frame: RequestFrame,
+        _ index: Int,
+        _ choices: [(keyword: StaticString, choice: Choice)]
+    ) throws(ErrorReply) -> Choice {
+        for (keyword, choice) in choices where frame.equals(index, keyword) { return choice }
+        let keywords = choices.map { "\($0.keyword)" }.joined(separator: ", ")
+        throw ErrorReply("ERR \(Self.excerpt(frame, index - 1, 16)) must be one of \(keywords)")
+    }
+
+    /// Reads `OFF`, `EXACT`, or the number of leading bits that must match, such as `24/56` for
+    /// IPv4 and IPv6.
+    private func addressBits(
+        _ frame: RequestFrame,
+        _ index: Int
+    ) throws(ErrorReply) -> (UInt8, UInt8) {
+        if frame.equals(index, "OFF") { return (0, 0) }
+        if frame.equals(index, "EXACT") { return (32, 128) }
+        let parts = frame.string(index).split(separator: "/", omittingEmptySubsequences: false)
+        guard parts.count == 2, let ipv4Bits = UInt8(parts[0]), let ipv6Bits = UInt8(parts[1]),
+            1...32 ~= ipv4Bits, 1...128 ~= ipv6Bits
+        else {
+            throw ErrorReply("ERR IP must be OFF, EXACT or bits as 24/56 (IPv4/IPv6)")
+        }
+        return (ipv4Bits, ipv6Bits)
+    }
+}
+
+extension SessionPolicy {
+    /// A missing limit is null. Times are in seconds.
+    fileprivate var listed: RESPValue {
+        func seconds(_ duration: Milliseconds?) -> RESPValue {
+            duration.map { .number($0.count / 1_000) } ?? .null
+        }
+        let max: RESPValue =
+            switch cap {
+            case .unlimited: .null
+            case .rejectAbove(let limit): .text("\(limit) reject")
+            case .evictAbove(let limit): .text("\(limit) evict")
+            }
+        return .map([
+            .init("name", .bulk(name)), .init("revision", .number(revision)),
+            .init("idle", seconds(idle)), .init("ttl", seconds(lifetime)), .init("max", max),
+            .init("rotate", seconds(rotateAfter)), .init("grace", seconds(grace)),
+            .init("reuse", .text(reuse == .end ? "end" : "report")),
+            .init("remember", seconds(tombstoneRetention)),
+            .init("ip-bits", .text("\(binding.ipv4Bits)/\(binding.ipv6Bits)")),
+            .init("agent", .text(binding.agent.wireName)),
+            .init("proof", seconds(binding.proofEvery)),
+            .init("mismatch", .text(binding.action.wireName)),
+            // `PolicyCommand.joined` fills in the cluster's counts.
+            .init("groups", .integer(1)), .init("of", .integer(1)),
+        ])
+    }
+}
+
+extension Binding.AgentRule {
+    fileprivate var wireName: String {
+        switch self {
+        case .off: "off"
+        case .family: "family"
+        case .exact: "exact"
+        }
+    }
+}
+
+extension Binding.Action {
+    var wireName: String {
+        switch self {
+        case .refuse: "refuse"
+        case .stepUp: "step-up"
+        case .warn: "warn"
+        }
+    }
+}

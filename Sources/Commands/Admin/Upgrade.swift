@@ -1,0 +1,48 @@
+// `HOLDFAST UPGRADE`, which raises the cluster level after all nodes run a new release.
+//
+// Between nodes FINALIZE ends with `SLOT n` and applies only to that slot's group.
+//
+// The level selects the formats and features that the cluster uses; see `ClusterLevel`.
+
+import Bytes
+import HoldfastWire
+import StateMachine
+
+extension CommandTable {
+    static let upgrade: [CommandRow] = [
+        .init(
+            "HOLDFAST UPGRADE subcommand [argument...]",
+            "Reports and raises the cluster level.",
+            .admin
+        ),
+        .init(
+            "HOLDFAST UPGRADE STATUS",
+            "Returns the levels of this node's groups, and the highest that it supports.",
+            .monitor,
+            local: .upgradeStatus
+        ),
+        .init(
+            "HOLDFAST UPGRADE FINALIZE [LEVEL level] [SLOT slot]",
+            "Raises the level of all groups, by default to the latest.",
+            .admin,
+            RequestReader.finalizeUpgrade
+        ),
+    ]
+}
+
+extension RequestReader {
+    func finalizeUpgrade(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, end) = try trailingSlot(frame)
+        var level = ClusterLevel.latest
+        if end == 5, frame.equals(3, "LEVEL") {
+            guard let number = UInt8(exactly: try integer(frame, 4)), number > 0 else {
+                throw .notInteger
+            }
+            level = ClusterLevel(rawValue: number)
+        } else if end != 3 {
+            throw .syntax
+        }
+        guard let slot else { return .multiGroup(.raiseLevel(level)) }
+        return .keyed(slot: slot, action: .write(.raiseLevel(level)) { $0.reply })
+    }
+}

@@ -1,0 +1,222 @@
+// `HOLDFAST USERS`, which manages the users of the cluster. These commands contain no
+// password, only its hash: the verifier, which `holdfast users` computes (see `PasswordVerifier`).
+//
+// The first group stores the users. A node forwards `LIST` to it with `SLOT 0`, and a change as
+// `HOLDFAST LOG`. `ADD` takes no `SLOT`, which would skip the check that the node has keys.
+
+import Bytes
+import HoldfastWire
+package import StateMachine
+
+/// A `HOLDFAST USERS` subcommand.
+package enum UsersRequest: Sendable {
+    case list
+    case command(UserCommand)
+
+    /// The request for the group that stores the users.
+    var action: Action {
+        switch self {
+        case .list: .read { .array($0.userList.map(\.listed)) }
+        case .command(let command): .write(.user(command)) { $0.reply }
+        }
+    }
+}
+
+extension CommandTable {
+    static let users: [CommandRow] = [
+        .init(
+            "HOLDFAST USERS subcommand [argument...]",
+            "Manages the users of the cluster.",
+            .admin
+        ),
+        .init(
+            "HOLDFAST USERS LIST [SLOT slot]",
+            "Lists the users.",
+            .monitor,
+            RequestReader.listUsers
+        ),
+        .init(
+            "HOLDFAST USERS ADD name role verifier",
+            "Adds a user.",
+            .admin,
+            RequestReader.addUser
+        ),
+        .init(
+            "HOLDFAST USERS CHANGE name [ROLE role] [STATE <ON|OFF>] [VERIFIER verifier] "
+                + "[SLOT slot]",
+            "Changes a user's role, state or password.",
+            .admin,
+            RequestReader.changeUser
+        ),
+        .init(
+            "HOLDFAST USERS REMOVE name [SLOT slot]",
+            "Removes a user.",
+            .admin,
+            RequestReader.removeUser
+        ),
+        .init(
+            "HOLDFAST USERS PASSWORD name <ADD verifier|DISCARD <OLD|NEW>>",
+            "Adds a second password, or discards one of two.",
+            .admin,
+            RequestReader.changePassword
+        ),
+        .init(
+            "HOLDFAST USERS SALT name",
+            "Returns the salt of a user's password.",
+            .admin,
+            RequestReader.readSalt
+        ),
+    ]
+}
+
+extension RequestReader {
+    func listUsers(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, end) = try trailingSlot(frame)
+        guard end == 3 else { throw .arity("holdfast|users|list") }
+        return try Self.operation(.list, slot)
+    }
+
+    func addUser(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let user = User(
+            name: try userName(frame, 3),
+            role: try role(frame, 4),
+            verifier: try verifier(frame, 5)
+        )
+        return .multiGroup(.users(.command(.add(user))))
+    }
+
+    func changeUser(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, end) = try trailingSlot(frame)
+        guard end >= 4 else { throw .arity("holdfast|users|change") }
+        var change = ChangeUser(name: try userName(frame, 3))
+        for index in stride(from: 4, to: end, by: 2) {
+            guard index + 1 < end else { throw .syntax }
+            if frame.equals(index, "ROLE") {
+                change.role = try role(frame, index + 1)
+            } else if frame.equals(index, "STATE") {
+                let isOn = frame.equals(index + 1, "ON")
+                guard isOn || frame.equals(index + 1, "OFF") else { throw .syntax }
+                change.isEnabled = isOn
+            } else if frame.equals(index, "VERIFIER") {
+                change.verifier = try verifier(frame, index + 1)
+            } else {
+                throw .syntax
+            }
+        }
+        return try Self.operation(.command(.change(change)), slot)
+    }
+
+    func removeUser(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, end) = try trailingSlot(frame)
+        guard end == 4 else { throw .arity("holdfast|users|remove") }
+        return try Self.operation(.command(.remove(try userName(frame, 3))), slot)
+    }
+
+    func changePassword(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let name = try userName(frame, 3)
+        let step: PasswordStep
+        if frame.equals(4, "ADD") {
+            step = .add(try verifier(frame, 5))
+        } else if frame.equals(4, "DISCARD"), frame.equals(5, "OLD") || frame.equals(5, "NEW") {
+            step = frame.equals(5, "OLD") ? .discardOld : .discardNew
+        } else {
+            throw .syntax
+        }
+        return .multiGroup(.users(.command(.password(of: name, step))))
+    }
+
+    func readSalt(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(.salt(user: Array(try userName(frame, 3))))
+    }
+
+    private static func operation(
+        _ request: UsersRequest,
+        _ slot: UInt16?
+    ) throws(ErrorReply) -> Operation {
+        guard let slot else { return .multiGroup(.users(request)) }
+        guard slot == 0 else { throw .syntax }
+        return .keyed(slot: slot, action: request.action)
+    }
+
+    private func userName(
+        _ frame: RequestFrame,
+        _ index: Int
+    ) throws(ErrorReply) -> ArraySlice<UInt8> {
+        let name = frame.bytes(index)
+        guard 1...Limits.userNameBytes ~= name.count,
+            name.allSatisfy({ (0x21...0x7e).contains($0) }), !UserRole.isReserved(name)
+        else {
+            throw ErrorReply(
+                "ERR a user's name has 1 to \(Limits.userNameBytes) visible ASCII characters, and "
+                    + "does not begin with 'holdfast-'"
+            )
+        }
+        return name[...]
+    }
+
+    private func role(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UserRole {
+        let word = frame.string(index).lowercased()
+        guard let role = UserRole(name: word) else {
+            throw ErrorReply("ERR the role must be one of \(UserRole.allNames)")
+        }
+        return role
+    }
+
+    /// Reads a password verifier. Refuses a malformed one, because no password would match it.
+    private func verifier(
+        _ frame: RequestFrame,
+        _ index: Int
+    ) throws(ErrorReply) -> ArraySlice<UInt8> {
+        let verifier = frame.bytes(index)
+        guard verifier.count <= Limits.verifierBytes, Self.isVerifier(verifier) else {
+            throw ErrorReply("ERR invalid password verifier; create it with 'holdfast users'")
+        }
+        return verifier[...]
+    }
+
+    /// Returns whether the text is `sha256$DIGEST` or `scrypt$SALT$DIGEST`, in lower-case
+    /// hexadecimal and with a digest of 32 bytes.
+    private static func isVerifier(_ text: [UInt8]) -> Bool {
+        let parts = text.split(separator: UInt8(ascii: "$"), omittingEmptySubsequences: false)
+        switch (String(decoding: parts[0], as: UTF8.self), parts.count) {
+        case ("sha256", 2): return Hex.bytes(parts[1])?.count == 32
+        case ("scrypt", 3): return Hex.bytes(parts[1]) != nil && Hex.bytes(parts[2])?.count == 32
+        default: return false
+        }
+    }
+}
+
+extension UserRole {
+    /// Returns whether a name is reserved for nodes and the CLI, which log in with the cluster's
+    /// keys.
+    fileprivate static func isReserved(_ name: [UInt8]) -> Bool {
+        name.starts(with: "holdfast-".utf8)
+    }
+
+    package init?(name: String) {
+        guard let role = Self.allCases.first(where: { $0.name == name }) else { return nil }
+        self = role
+    }
+
+    package static var allNames: String { allCases.map(\.name).joined(separator: ", ") }
+
+    /// Returns whether users with this role may send a command.
+    package func allows(_ access: Access) -> Bool {
+        switch (self, access) {
+        case (_, .node): false
+        case (_, .anyone), (_, .user), (.operation, _): true
+        case (.check, .checker), (.app, .checker), (.app, .app), (.monitor, .monitor): true
+        case (.check, _), (.app, _), (.monitor, _): false
+        }
+    }
+}
+
+extension User {
+    fileprivate var listed: RESPValue {
+        .map([
+            .init("name", .bulk(name)), .init("role", .text(role.name)),
+            .init("state", .text(isEnabled ? "on" : "off")),
+            .init("passwords", .number(verifiers.count)),
+        ])
+    }
+}

@@ -1,0 +1,308 @@
+// The connection and server commands, such as PING, HELLO, INFO and COMMAND.
+
+import HoldfastWire
+import Keyspace
+
+extension CommandTable {
+    static let connection: [CommandRow] = [
+        .init(
+            "PING [message]",
+            "Returns PONG, or the given message.",
+            .user,
+            RequestReader.ping,
+            flags: "fast"
+        ),
+        .init(
+            "ECHO message",
+            "Returns the given message.",
+            .user,
+            RequestReader.echo,
+            flags: "fast"
+        ),
+        .init(
+            "HELLO [version [AUTH user password] [SETNAME name]]",
+            "Describes the server, and optionally selects the protocol and logs in.",
+            .anyone,
+            RequestReader.hello,
+            flags: "fast"
+        ),
+        .init(
+            "SELECT database",
+            "Selects a database; only database 0 exists.",
+            .user,
+            RequestReader.select,
+            flags: "fast"
+        ),
+        .init(
+            "AUTH [user] password",
+            "Logs the connection in as a user.",
+            .anyone,
+            RequestReader.auth,
+            flags: "fast"
+        ),
+        .init("CLIENT subcommand [argument...]", "Describes and names client connections.", .user),
+        .init("CLIENT ID", "Returns the connection's id.", .user, local: .client(.id)),
+        .init("CLIENT GETNAME", "Returns the connection's name.", .user, local: .client(.name)),
+        .init("CLIENT SETNAME name", "Names the connection.", .user, RequestReader.clientSetName),
+        .init("CLIENT SETINFO attribute value", "Has no effect.", .user, local: .reply(.ok)),
+        .init("CLIENT NO-EVICT <ON|OFF>", "Has no effect.", .user, local: .reply(.ok)),
+        .init("CLIENT NO-TOUCH <ON|OFF>", "Has no effect.", .user, local: .reply(.ok)),
+        .init("CLIENT INFO", "Describes the connection.", .user, local: .client(.info)),
+        .init(
+            "CLIENT LIST [filter...]",
+            "Describes the connections of the same event loop; ignores filters.",
+            .user,
+            local: .client(.list)
+        ),
+        .init(
+            "ACL subcommand [argument...]",
+            "Lists the users, or returns the user of the connection.",
+            .user
+        ),
+        .init("ACL WHOAMI", "Returns the connection's user.", .user, local: .client(.user)),
+        .init("ACL USERS", "Lists the names of the users.", .monitor, local: .users(.names)),
+        .init("ACL LIST", "Lists the users with their roles.", .monitor, local: .users(.rules)),
+        .init("QUIT [argument...]", "Closes the connection.", .anyone, local: .quit, flags: "fast"),
+        .init(
+            "RESET",
+            "Logs the connection out, clears its name and returns it to RESP2.",
+            .anyone,
+            local: .reset,
+            flags: "fast"
+        ),
+    ]
+
+    static let server: [CommandRow] = [
+        .init(
+            "INFO [section...]",
+            "Returns the state and the statistics of this node.",
+            .user,
+            RequestReader.info,
+            flags: "loading stale"
+        ),
+        .init(
+            "COMMAND [subcommand [argument...]]",
+            "Describes the supported commands.",
+            .user,
+            local: .command(.all),
+            flags: "loading stale"
+        ),
+        .init("COMMAND COUNT", "Returns the number of commands.", .user, local: .command(.count)),
+        .init(
+            "COMMAND DOCS [name...]",
+            "Returns summaries and arguments.",
+            .user,
+            RequestReader.commandDocs
+        ),
+        .init(
+            "COMMAND INFO [name...]",
+            "Returns arities, flags and keys.",
+            .user,
+            RequestReader.commandInfo
+        ),
+        .init("COMMAND LIST", "Lists the names of the commands.", .user, local: .command(.list)),
+        .init(
+            "CONFIG subcommand [argument...]",
+            "Returns settings under their Redis names.",
+            .user,
+            flags: "admin loading"
+        ),
+        .init(
+            "CONFIG GET pattern...",
+            "Returns the settings that match.",
+            .user,
+            RequestReader.configGet
+        ),
+        .init(
+            "SLOWLOG subcommand [argument...]",
+            "Reads or clears this node's log of slow requests.",
+            .user,
+            flags: "loading stale"
+        ),
+        .init(
+            "SLOWLOG GET [count]",
+            "Returns slow requests, without their arguments.",
+            .user,
+            RequestReader.slowLog
+        ),
+        .init("SLOWLOG LEN", "Returns the number of entries.", .user, local: .slowLog(.count)),
+        .init("SLOWLOG RESET", "Removes all entries.", .admin, local: .slowLog(.reset)),
+        .init(
+            "LATENCY subcommand [argument...]",
+            "Returns the latency statistics of this node.",
+            .user,
+            flags: "loading stale"
+        ),
+        .init("LATENCY LATEST", "Returns an empty list.", .user, local: .reply(.array([]))),
+        .init(
+            "LATENCY HISTOGRAM [name...]",
+            "Returns the latencies of commands.",
+            .user,
+            RequestReader.latencyHistogram
+        ),
+        .init(
+            "ROLE",
+            "Returns 'master' on every node, whichever shard groups it leads.",
+            .user,
+            local: .reply(.array([.text("master"), .integer(0), .array([])])),
+            flags: "fast"
+        ),
+        .init(
+            "TIME",
+            "Returns this node's Unix time in seconds and microseconds.",
+            .user,
+            local: .time,
+            flags: "fast"
+        ),
+    ]
+
+    static let cluster: [CommandRow] = [
+        .init(
+            "CLUSTER subcommand [argument...]",
+            "Describes the cluster's nodes and slots in the formats of Redis Cluster.",
+            .user,
+            flags: "stale"
+        ),
+        .init("CLUSTER SLOTS", "Lists the slots of each leader.", .user, local: .cluster(.slots)),
+        .init("CLUSTER SHARDS", "Lists each leader as a shard.", .user, local: .cluster(.shards)),
+        .init("CLUSTER NODES", "Lists the leaders and this node.", .user, local: .cluster(.nodes)),
+        .init(
+            "CLUSTER INFO",
+            "Reports whether all slots have leaders.",
+            .user,
+            local: .cluster(.info)
+        ),
+        .init("CLUSTER MYID", "Returns this node's id.", .user, local: .cluster(.myID)),
+        .init(
+            "CLUSTER KEYSLOT text",
+            "Returns the hash slot of a key.",
+            .user,
+            RequestReader.keySlot
+        ),
+        .init(
+            "READONLY",
+            "Has no effect, because reads always return current data.",
+            .user,
+            local: .reply(.ok),
+            flags: "fast"
+        ),
+        .init(
+            "READWRITE",
+            "Has no effect, because reads always return current data.",
+            .user,
+            local: .reply(.ok),
+            flags: "fast"
+        ),
+    ]
+}
+
+extension RequestReader {
+    func ping(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard frame.count <= 2 else { throw .arity("ping") }
+        return frame.count == 2 ? echo(frame) : .local(.reply(.status("PONG")))
+    }
+
+    func echo(_ frame: RequestFrame) -> Operation { .local(.reply(.bulk(frame.bytes(1)[...]))) }
+
+    func select(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(.select(try integer(frame, 1)))
+    }
+
+    func auth(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard frame.count <= 3 else { throw .syntax }
+        let user = frame.count == 3 ? frame.bytes(1) : nil
+        let password = frame.bytes(frame.count - 1)
+        return .local(.authenticate(Credentials(user: user, password: password)))
+    }
+
+    func hello(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        var hello = HelloRequest()
+        guard frame.count > 1 else { return .local(.hello(hello)) }
+        guard let version = frame.integer(1) else {
+            throw ErrorReply("ERR Protocol version is not an integer or out of range")
+        }
+        hello.version = RESPVersion(rawValue: Int(version))
+        hello.isVersionUnknown = hello.version == nil
+        var index = 2
+        while index < frame.count {
+            if frame.equals(index, "AUTH"), index + 2 < frame.count {
+                hello.credentials = Credentials(
+                    user: frame.bytes(index + 1),
+                    password: frame.bytes(index + 2)
+                )
+                index += 3
+            } else if frame.equals(index, "SETNAME"), index + 1 < frame.count {
+                hello.name = try clientName(frame, index + 1)
+                index += 2
+            } else {
+                let option = Self.excerpt(frame, index, ErrorReply.excerptBytesMax)
+                throw ErrorReply("ERR Syntax error in HELLO option '\(option)'")
+            }
+        }
+        return .local(.hello(hello))
+    }
+
+    func clientSetName(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(.client(.setName(try clientName(frame, 2))))
+    }
+
+    /// Reads a connection name: visible ASCII characters, up to `clientNameBytesMax`.
+    private func clientName(
+        _ frame: RequestFrame,
+        _ index: Int
+    ) throws(ErrorReply) -> [UInt8] {
+        let name = frame.bytes(index)
+        guard name.allSatisfy({ (0x21...0x7e).contains($0) }) else {
+            throw ErrorReply(
+                "ERR Client names cannot contain spaces, newlines or special characters."
+            )
+        }
+        guard name.count <= RequestBounds.clientNameBytesMax else {
+            throw ErrorReply(
+                "ERR client name is longer than \(RequestBounds.clientNameBytesMax) bytes"
+            )
+        }
+        return name
+    }
+
+    func info(_ frame: RequestFrame) -> Operation {
+        .local(.info(strings(frame, from: 1).map { $0.lowercased() }))
+    }
+
+    func configGet(_ frame: RequestFrame) -> Operation {
+        let patterns = (2..<frame.count).map { GlobPattern(frame.bytes($0), ignoringCase: true) }
+        return .local(.configGet(patterns))
+    }
+
+    /// The default count is 10, as in Redis, and -1 means all.
+    func slowLog(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard frame.count <= 3 else { throw .arity("slowlog|get") }
+        guard frame.count == 3 else { return .local(.slowLog(.list(10))) }
+        let count = try integer(frame, 2)
+        guard count >= -1 else {
+            throw ErrorReply("ERR count should be greater than or equal to -1")
+        }
+        return .local(.slowLog(.list(count == -1 ? .max : Int(clamping: count))))
+    }
+
+    func latencyHistogram(_ frame: RequestFrame) -> Operation {
+        .local(.latencies(strings(frame, from: 2).map { $0.lowercased() }))
+    }
+
+    func keySlot(_ frame: RequestFrame) -> Operation {
+        .local(.cluster(.keySlot(frame.bytes(2))))
+    }
+
+    func commandDocs(_ frame: RequestFrame) -> Operation {
+        .local(.command(.docs(strings(frame, from: 2))))
+    }
+
+    func commandInfo(_ frame: RequestFrame) -> Operation {
+        let names = strings(frame, from: 2)
+        return .local(.command(names.isEmpty ? .all : .info(names)))
+    }
+
+    private func strings(_ frame: RequestFrame, from start: Int) -> [String] {
+        (start..<frame.count).map { frame.string($0) }
+    }
+}

@@ -1,0 +1,268 @@
+// Splits a request for several groups into parts, each for one group, and joins their replies. The
+// parts are independent, so the request as a whole is not atomic.
+//
+//     command             parts
+//     MGET, DEL, EXISTS   one per hash slot
+//     DBSIZE              one per served group
+//     SCAN                one, for the cursor's group or the next one that is served
+//     policies, level     one per group: each stores its own copy
+//     events              one per group: each has its own event log
+//     users               one, for group 0
+//
+// Each part has the request that means it to another node, in case that node leads the group.
+
+package import Bytes
+package import HoldfastWire
+package import Keyspace
+import StateMachine
+
+/// A request that may involve several groups.
+package enum MultiGroupOperation: Sendable {
+    case keys(Call)
+    case count(Call)
+    case scan(ScanCursor, Call)
+    case policy(PolicyCommand)
+    /// Returns at most `count` events of each group.
+    case events(EventCursor, count: Int, includesAdminEvents: Bool)
+    case raiseLevel(ClusterLevel)
+    case users(UsersRequest)
+
+    package var isWrite: Bool {
+        switch self {
+        case .keys(let call): call.command.isWrite
+        case .policy(.set), .policy(.end), .raiseLevel, .users(.command): true
+        case .count, .scan, .policy, .events, .users: false
+        }
+    }
+}
+
+/// The parts of a request, and their replies so far.
+package struct Join: Sendable {
+    /// What a join must know about the cluster.
+    package struct Groups: Sendable {
+        var count: Int
+        /// The groups that DBSIZE and SCAN cover.
+        var served: [Int]
+        /// Whether the keys of a request may be in several slots.
+        var allowsManySlots: Bool
+        /// The cluster's number in the cursors of events.
+        var cluster: UInt64
+
+        package init(count: Int, served: [Int], allowsManySlots: Bool, cluster: UInt64) {
+            (self.count, self.served, self.allowsManySlots, self.cluster) = (
+                count, served, allowsManySlots, cluster
+            )
+        }
+    }
+
+    package private(set) var operation: MultiGroupOperation
+    package var parts: [KeyedOperation] = []
+    private let groups: Groups
+    /// For each part, the positions of its keys among all keys.
+    private var positions: [[Int]] = []
+    /// By part. Above `KeyspaceLimits.replyBytes`, only whether a part has replied is kept.
+    private var replies: [Int: RESPValue] = [:]
+    private var replyBytes = 0
+
+    /// A new policy gets `now` as its revision, so that the later of two changes wins, as far as
+    /// the clocks of the nodes agree.
+    package init(
+        _ operation: MultiGroupOperation,
+        _ frame: RequestFrame,
+        in groups: Groups,
+        now: MachineTime
+    ) throws(ErrorReply) {
+        (self.operation, self.groups) = (operation, groups)
+        var arguments = (0..<frame.count).map { frame.bytes($0) }
+        switch operation {
+        case .keys(let call): try split(call)
+        case .count(let call): for group in groups.served { add(group, Action(call), arguments) }
+        case .scan(let cursor, let call): try scan(cursor, call)
+        case .users(let request): add(0, request.action, arguments, namingSlot: true)
+        case .policy(var command):
+            if case .set(var policy) = command, policy.revision == 0 {
+                policy.revision = now.millisecondsSince1970
+                command = .set(policy)
+                arguments += Self.bytes("REVISION \(policy.revision)")
+            }
+            for group in 0..<groups.count {
+                add(group, command.action, arguments, namingSlot: true)
+            }
+        case .raiseLevel(let level):
+            let arguments = Self.bytes("HOLDFAST UPGRADE FINALIZE LEVEL \(level)")
+            for group in 0..<groups.count {
+                add(group, .write(.raiseLevel(level)) { $0.reply }, arguments, namingSlot: true)
+            }
+        case .events(let cursor, let count, let includesAdminEvents):
+            for group in 0..<groups.count {
+                let position = cursor.position(
+                    of: group,
+                    groupCount: groups.count,
+                    cluster: groups.cluster
+                )
+                // Only group 0 has administrative events. A leader of the first release has none
+                // and refuses the request; then the client asks for session events only.
+                let isAdmin = includesAdminEvents && group == 0
+                let name = isAdmin ? "HOLDFAST EVENTS" : "SESSION EVENTS *"
+                let action = Action.events(
+                    after: position,
+                    count: count,
+                    includesAdminEvents: isAdmin
+                )
+                add(
+                    group,
+                    action,
+                    Self.bytes("\(name) AFTER \(position.text) COUNT \(count)"),
+                    namingSlot: true
+                )
+            }
+        }
+    }
+
+    private static func bytes(_ words: String) -> [[UInt8]] {
+        words.utf8.split(separator: UInt8(ascii: " ")).map(Array.init)
+    }
+
+    private mutating func add(
+        _ group: Int,
+        _ action: Action,
+        _ arguments: [[UInt8]],
+        namingSlot: Bool = false
+    ) {
+        let slot = HashSlot.range(ofGroup: group, groupCount: groups.count).lowerBound
+        add(slot: slot, action, arguments + (namingSlot ? Self.bytes("SLOT \(slot)") : []))
+    }
+
+    private mutating func add(slot: UInt16, _ action: Action, _ arguments: [[UInt8]]) {
+        parts.append(
+            KeyedOperation(slot: slot, action: action, frame: RequestFrame(arguments: arguments))
+        )
+    }
+
+    /// Adds a part that is `call` with other arguments.
+    private mutating func add(slot: UInt16, _ call: Call, _ arguments: [[UInt8]]) {
+        let frame = RequestFrame(arguments: arguments)
+        let action = Action(Call(call.command, frame, valueBytesMax: call.valueBytesMax))
+        parts.append(KeyedOperation(slot: slot, action: action, frame: frame))
+    }
+
+    private mutating func split(_ call: Call) throws(ErrorReply) {
+        var partOfSlot: [UInt16: Int] = [:]
+        var slots: [UInt16] = []
+        let keys = Array(call.keyPositions)
+        for (number, position) in keys.enumerated() {
+            let slot = HashSlot.of(call[position])
+            if partOfSlot[slot] == nil {
+                partOfSlot[slot] = slots.count
+                slots.append(slot)
+                positions.append([])
+            }
+            positions[partOfSlot[slot, default: 0]].append(number)
+        }
+        guard slots.count > 1 else { return add(slot: slots[0], call, call.map(Array.init)) }
+        guard groups.allowsManySlots, call.command.flags.contains(.splits) else {
+            throw ErrorReply("CROSSSLOT Keys in request don't hash to the same slot")
+        }
+        let step = call.command.syntax.keys.step
+        guard (call.count - 1).isMultiple(of: step) else { throw .arity(call.command.name) }
+        for (slot, numbers) in zip(slots, positions) {
+            let own = numbers.flatMap { call[keys[$0]..<keys[$0] + step] }
+            add(slot: slot, call, ([call[0]] + own).map(Array.init))
+        }
+    }
+
+    private mutating func scan(_ given: ScanCursor, _ call: Call) throws(ErrorReply) {
+        guard given.group < groups.count else { throw ScanCursor.invalid }
+        var cursor = given
+        if !cursor.isSingleGroup, !groups.served.contains(cursor.group) {
+            guard let next = start(after: cursor.group) else { return }
+            cursor = next
+        }
+        operation = .scan(cursor, call)
+        // If the part is forwarded, the other node must not continue with its next group.
+        cursor.isSingleGroup = true
+        var arguments = call.map(Array.init)
+        arguments[1] = Array(cursor.text.utf8)
+        add(
+            slot: HashSlot.range(ofGroup: cursor.group, groupCount: groups.count).lowerBound,
+            call,
+            arguments
+        )
+    }
+
+    private func start(after group: Int) -> ScanCursor? {
+        groups.served.first { $0 > group }.map { ScanCursor(group: $0, position: 0) }
+    }
+
+    // MARK: Replies
+
+    /// Stores the reply to a part, unless it has one.
+    package mutating func record(_ reply: RESPValue, ofPart index: Int) {
+        guard parts.indices.contains(index), replies[index] == nil else { return }
+        if case .array(let values) = reply {
+            for case .bulk(let value) in values { replyBytes += value.count }
+        }
+        replies[index] = replyBytes > KeyspaceLimits.replyBytes ? .null : reply
+    }
+
+    /// The reply to the whole request; `nil` until all parts have replied.
+    package var reply: RESPValue? {
+        guard replies.count == parts.count else { return nil }
+        guard replyBytes <= KeyspaceLimits.replyBytes else { return RESPValue(.replyLimit) }
+        let values = parts.indices.compactMap { replies[$0] }
+        if let error = values.lazy.compactMap(\.asError).first {
+            // One group's "nothing was done" is wrong if another group has executed its part.
+            guard operation.isWrite, values.contains(where: { $0.asError != error }) else {
+                return RESPValue(error)
+            }
+            return RESPValue(
+                .unknown(
+                    "not all groups have answered",
+                    detail: "one group replied: \(error.cause)"
+                )
+            )
+        }
+        return joined(values)
+            ?? .error("ERR a node with another version sent an unexpected reply; upgrade all nodes")
+    }
+
+    private func joined(_ values: [RESPValue]) -> RESPValue? {
+        switch operation {
+        case .policy(.list): return PolicyCommand.joined(values)
+        case .policy, .raiseLevel, .users: return values.first
+        case .events: return EventCursor.joined(values, of: groups.cluster)
+        case .scan(let cursor, _): return page(values.first, from: cursor)
+        case .keys, .count:
+            // Counts add up, and arrays have one element for each key.
+            if case .array? = values.first, values.count > 1 { return inOrderOfKeys(values) }
+            var sum: Int64 = 0
+            for value in values {
+                guard case .integer(let count) = value else { return value }
+                sum &+= count
+            }
+            return .integer(sum)
+        }
+    }
+
+    private func inOrderOfKeys(_ values: [RESPValue]) -> RESPValue? {
+        var all = [RESPValue](repeating: .null, count: positions.reduce(0) { $0 + $1.count })
+        for (value, positions) in zip(values, positions) {
+            guard case .array(let found) = value, found.count == positions.count else { return nil }
+            for (element, position) in zip(found, positions) { all[position] = element }
+        }
+        return .array(all)
+    }
+
+    /// Returns one group's page, with a cursor that continues across groups.
+    private func page(_ reply: RESPValue?, from cursor: ScanCursor) -> RESPValue? {
+        guard let reply else { return .array([.text("0"), .array([])]) }
+        // Another node returns a whole cursor, a local group only a position, which parses as one.
+        guard case .array(let page) = reply, page.count == 2, case .bulk(let text) = page[0],
+            let position = ScanCursor(String(decoding: text, as: UTF8.self))?.position
+        else { return nil }
+        var next: ScanCursor? = cursor
+        next?.position = position
+        if position == 0 { next = cursor.isSingleGroup ? nil : start(after: cursor.group) }
+        return .array([.text(next?.text ?? "0"), page[1]])
+    }
+}

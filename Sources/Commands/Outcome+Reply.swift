@@ -1,0 +1,101 @@
+// The replies to outcomes that mean the same for every command. A command's own file has the rest.
+
+package import HoldfastWire
+import Keyspace
+import StateMachine
+
+extension Outcome {
+    /// The usual reply. A session that has ended, or does not exist, is null.
+    var reply: RESPValue {
+        switch self {
+        case .reply(let reply): reply
+        case .ok: .ok
+        case .notStored, .ended, .sessionNotFound: .null
+        case .integer(let count), .revoked(let count), .touched(let count): .number(count)
+        case .value(let value): .bulkOrNull(value)
+        case .version(let number), .locked(let number, until: _): .number(number)
+        case .lockHeld: .integer(0)
+        case .challenged(let challenge): .text(challenge.text)
+        case .created(let session, evicted: _), .renewed(let session): session.reply(id: nil)
+        case .rotated(let result): result.info.reply(id: nil)
+        case .conflict(let version):
+            .error("CONFLICT the session has version \(version); read it and try again")
+        case .handleTaken: .error("CONFLICT another session has this id; create a new one")
+        case .limitReached: .error("LIMIT the subject has reached its session limit")
+        case .refused(let refusal): refusal.reply
+        }
+    }
+
+    /// The reply of RENEW and ROTATE, which name the status of a session that is not valid.
+    var replyOrStatus: RESPValue {
+        switch self {
+        case .ended(let end): .sessionStatus(end.status)
+        case .sessionNotFound: .unknownSession
+        default: reply
+        }
+    }
+}
+
+extension Refusal {
+    fileprivate var reply: RESPValue {
+        switch self {
+        case .tooLarge:
+            .error("ERR the key, value or session would be too large or have too many fields")
+        case .rotationLimitReached:
+            .error("ERR the session was rotated too often; log in again")
+        case .requestReused:
+            .error("ERR this REQ number was used for another kind of request; use a new number")
+        case .zeroLifetime: .error("ERR TTL must be above 0")
+        case .unknownPolicy: .error("ERR no such policy; see HOLDFAST POLICY LIST")
+        case .tooManyUsers:
+            .error("LIMIT there are already \(Limits.users) users; remove one first")
+        case .tooManyPasswords:
+            .error(
+                "LIMIT the user has two passwords already; first run 'holdfast users password' "
+                    + "with --discard-old or --discard-new"
+            )
+        case .tooManyPolicies:
+            .error("LIMIT there are already \(Limits.policies) policies; reuse an existing name")
+        case .policyChangeInProgress:
+            .error("TRYAGAIN the previous policy change is still being applied; retry")
+        case .bindingValueMissing(let missing):
+            .error("ERR the session's policy requires a valid value for: " + missing.names)
+        case .bindingMismatch:
+            .error("ERR the policy does not let the session move to this client; log in again")
+        case .noDeviceKey:
+            .error("ERR the session has no device key; create the session with the KEY option")
+        case .recordLimitReached:
+            RESPValue(.recordLimit)
+        }
+    }
+}
+
+extension SessionEnd {
+    /// An id that was replaced by rotation is reported as `revoked`.
+    var status: String { self == .expired ? "expired" : "revoked" }
+}
+
+extension SessionInfo {
+    /// A map that describes the session. It includes the id if one is given.
+    func reply(id: SessionID?) -> RESPValue {
+        let pairs: [RESPPair] = [
+            .init("handle", .handle(handle)), .init("subject", .bulk(subject)),
+            .init("version", .number(version)), .init("created-at", .time(createdAt)),
+            .init("idle-expires-at", .time(idleExpiresAt)), .init("expires-at", .time(expiresAt)),
+        ]
+        return .map(id.map { [.init("id", .text($0.text))] + pairs } ?? pairs)
+    }
+}
+
+extension RESPValue {
+    package static let unknownSession = sessionStatus("unknown")
+
+    static func sessionStatus(_ status: String) -> RESPValue {
+        .map([.init("status", .text(status))])
+    }
+
+    /// A time in Unix milliseconds, or null.
+    static func time(_ time: MachineTime?) -> RESPValue {
+        time.map { .number($0.millisecondsSince1970) } ?? .null
+    }
+}

@@ -1,0 +1,83 @@
+// SESSION REVOKE and REVOKEALL. Both reply with the number of sessions that they ended.
+
+import Bytes
+import HoldfastWire
+import Keyspace
+import StateMachine
+
+extension CommandTable {
+    static let revoke: [CommandRow] = [
+        .init(
+            "SESSION REVOKE <id|handle> [REASON text] [BY actor]",
+            "Ends a session.",
+            .app,
+            RequestReader.revoke,
+            absent: .integer(0)
+        ),
+        .init(
+            "SESSION REVOKEALL subject [EXCEPT <id|handle>] [REASON text] [BY actor]",
+            "Ends all sessions of a subject.",
+            .app,
+            RequestReader.revokeAll
+        ),
+    ]
+}
+
+extension RequestReader {
+    func revoke(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let handle: SessionHandle
+        var digest: SecretDigest?
+        if let parsedHandle = frame.withBytes(2, { SessionHandle($0) }) {
+            handle = parsedHandle
+        } else {
+            let id = try presentedID(frame)
+            handle = id.handle
+            // Anyone can send an id with a valid handle: a wrong secret must not end the session.
+            digest = secrets.digest(ofSecret: id.secret)
+        }
+        var revoke = RevokeSession(handle: handle, digest: digest)
+        for index in stride(from: 3, to: frame.count, by: 2) {
+            guard index + 1 < frame.count else { throw .syntax }
+            guard try readNoteOption(&revoke.note, frame, index) else { throw .syntax }
+        }
+        return .keyed(slot: handle.slot, action: .write(.revoke(revoke)) { $0.reply })
+    }
+
+    func revokeAll(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        var revoke = RevokeSubject(subject: try subject(frame)[...])
+        for index in stride(from: 3, to: frame.count, by: 2) {
+            guard index + 1 < frame.count else { throw .syntax }
+            if frame.equals(index, "EXCEPT") {
+                revoke.except = try handleOrID(frame, index + 1)
+            } else if try !readNoteOption(&revoke.note, frame, index) {
+                throw .syntax
+            }
+        }
+        return .keyed(slot: slot(frame, 2), action: .write(.revokeAll(revoke)) { $0.reply })
+    }
+
+    /// Reads a handle, or an id, of which only the handle is used.
+    private func handleOrID(
+        _ frame: RequestFrame,
+        _ index: Int
+    ) throws(ErrorReply) -> SessionHandle {
+        if let handle = frame.withBytes(index, { SessionHandle($0) }) { return handle }
+        return try id(frame, index).handle
+    }
+
+    /// Reads `REASON r` or `BY actor` at `index`; returns `false` if it is another option.
+    func readNoteOption(
+        _ note: inout RevocationNote,
+        _ frame: RequestFrame,
+        _ index: Int
+    ) throws(ErrorReply) -> Bool {
+        if frame.equals(index, "REASON") {
+            note.reason = try label(frame, index + 1)
+        } else if frame.equals(index, "BY") {
+            note.actor = try label(frame, index + 1)
+        } else {
+            return false
+        }
+        return true
+    }
+}

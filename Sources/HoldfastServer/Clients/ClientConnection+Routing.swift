@@ -1,0 +1,207 @@
+// Sends requests to their groups, and follows the routes of those that another node leads:
+//
+//     cluster port       replies MOVED; forwards only commands without a key, such as policies
+//     standalone port    forwards the request to the leader's cluster port
+//
+// A forwarded request that was certainly not executed is postponed and submitted again at the next
+// tick (period of the Raft timer), until the parking timeout: the time that a request may wait for
+// a leader. If the connection to the leader breaks, a read is retried in the same way. A write
+// fails, because the leader may have executed it.
+//
+// A request that runs out of time is OVERLOADED if it waited behind other requests, and UNAVAILABLE
+// if it waited for a leader: the first word decides where an operator looks for the cause.
+
+import Bytes
+import ClusterConfig
+import Commands
+import HoldfastWire
+import NIOCore
+import RaftCore
+import Routing
+
+/// The result of a forwarded request.
+enum ForwardResult {
+    case reply(RESPValue)
+    /// The request was certainly not executed.
+    case notDone
+    /// The request was not executed, because too many requests are queued for the leader.
+    case busy
+    /// The connection broke after the request was sent.
+    case lost
+}
+
+extension ClientConnection {
+    /// Returns the target of the reply to a request, or to one part of it.
+    func target(of sequence: UInt64, part: Int? = nil) -> ReplyTarget {
+        ReplyTarget(reactor: reactor.index, connection: id, sequence: sequence, part: part)
+    }
+
+    /// Sends a running request, or one part of it, to its group.
+    func submit(_ target: ReplyTarget) {
+        guard let request = pipeline.running(target.sequence), let part = part(target, of: request)
+        else { return }
+        reactor.submit(
+            GroupRequest(
+                group: reactor.directory.group(ofSlot: part.slot),
+                slot: part.slot,
+                action: part.action,
+                target: target,
+                elsewhere: elsewhere(target),
+                ticksWaited: reactor.ticks - request.tick
+            )
+        )
+    }
+
+    /// Returns the request for one group that `target` refers to; `nil` if there is none.
+    private func part(_ target: ReplyTarget, of request: Received) -> KeyedOperation? {
+        if case .keyed(let operation) = request.operation {
+            // Only operators and nodes send changes that are recorded as events.
+            return request.access.requiresClusterPort
+                ? withRequester(operation, request.frame) : operation
+        }
+        return target.part.flatMap { join?.parts[$0] }
+    }
+
+    private func elsewhere(_ target: ReplyTarget) -> Route.Elsewhere {
+        switch target.part == nil ? nil : join?.operation {
+        // The result of DBSIZE depends on the node that counts.
+        case .count: .refuse
+        // There is no key for a MOVED reply.
+        case .policy, .events, .raiseLevel, .users: .forward
+        case .keys, .scan, nil: port == .standalone ? .forward : .redirect
+        }
+    }
+
+    /// Follows a route that leaves this node.
+    func follow(_ route: Route, for target: ReplyTarget) {
+        guard let request = pipeline.running(target.sequence) else { return }
+        let part = part(target, of: request)
+        switch route {
+        case .forward(let leader):
+            guard let part,
+                let forwarder = reactor.forwarder(
+                    for: .init(peer: leader, isForWrites: part.isWrite)
+                )
+            else { return retry(target) }
+            forwarder.send((part.frame ?? request.frame).bytes, for: target)
+        case .redirect(let leader):
+            guard let part, let address = reactor.address(of: leader) else { return retry(target) }
+            let host = reactor.node.members.advertised(address, to: channel?.localAddress).host
+            fail(target, .moved(slot: part.slot, host: host, port: Int(address.clusterPort)))
+        case .hold, .here, .reactor: retry(target)
+        case .refuse(nil): fail(target, .removed)
+        case .refuse(let leader?):
+            fail(
+                target,
+                part == nil
+                    ? ErrorReply("UNAVAILABLE node \(leader.rawValue) leads the group")
+                    : Self.countMoved
+            )
+        }
+    }
+
+    private static let countMoved = ErrorReply(
+        "UNAVAILABLE leadership moved while the keys were counted; try again"
+    )
+
+    private func fail(_ target: ReplyTarget, _ error: ErrorReply) {
+        complete(target, with: RESPValue(error))
+    }
+
+    /// Handles the result of a forwarded request.
+    func forwarded(_ target: ReplyTarget, _ result: ForwardResult) {
+        guard let request = pipeline.running(target.sequence) else { return }
+        switch result {
+        case .reply(let value):
+            guard let error = value.asError, elsewhere(target) != .refuse else {
+                return complete(target, with: value)
+            }
+            if error.isNotLeader {
+                // MOVED names a leader. If the first attempt is already too late to follow it, the
+                // request has spent its time in queues.
+                retry(
+                    target,
+                    isBusy: !request.wasPostponed && isOverdue(target) && error.code == "MOVED"
+                )
+            } else if error.isUnknownCommand {
+                // The leader runs an earlier release.
+                fail(target, .oldLevel(needing: .latest))
+            } else {
+                complete(target, with: value)
+            }
+        case _ where elsewhere(target) == .refuse: fail(target, Self.countMoved)
+        case .lost where part(target, of: request)?.isWrite == true:
+            fail(target, .unknown("the connection to the leader was lost"))
+        case .notDone, .lost: retry(target)
+        case .busy: retry(target, isBusy: true)
+        }
+    }
+
+    /// Postpones the request to the next tick, when this node may know the new leader. Fails the
+    /// request instead if it is older than the parking timeout; `isBusy` selects the error.
+    func retry(_ target: ReplyTarget, isBusy: Bool = false) {
+        guard let request = pipeline.running(target.sequence) else { return }
+        guard elsewhere(target) != .refuse else { return fail(target, Self.countMoved) }
+        guard isOverdue(target) else {
+            request.wasPostponed = true
+            return pipeline.postpone(.init(target: target, isBusy: isBusy))
+        }
+        let problem =
+            isBusy
+            ? "OVERLOADED too many requests wait for the leader"
+            : "UNAVAILABLE no leader could be reached"
+        fail(target, .notDone(problem))
+    }
+
+    /// Whether a running request is older than the parking timeout.
+    private func isOverdue(_ target: ReplyTarget) -> Bool {
+        guard let request = pipeline.running(target.sequence) else { return false }
+        return reactor.ticks - request.tick > reactor.node.configuration.timing.parkingTicks
+    }
+
+    /// Submits postponed requests again, keeping the order of writes to each slot. Called each
+    /// tick.
+    func tick() {
+        // A request that waits for the list of users must be checked again, too.
+        if reactor.loginRule == .unknown { serveLater() }
+        // Restore request order: they may have been postponed out of order.
+        let postponed = pipeline.takePostponed().sorted { $0.target.sequence < $1.target.sequence }
+        guard !postponed.isEmpty else { return }
+        let sequences = Set(postponed.map(\.target.sequence))
+        // If a later write to the same slot is still running, wait another tick: it may be
+        // postponed, too, and then all can be submitted in their original order.
+        let mustWait = postponed.contains {
+            hasLaterWrite($0.target, excluding: sequences, isRunning: true)
+        }
+        for request in postponed {
+            let target = request.target
+            if mustWait {
+                retry(target, isBusy: request.isBusy)
+            } else if hasLaterWrite(target, excluding: sequences, isRunning: false) {
+                // A later write has been answered. Executing this one now could undo it.
+                let word = request.isBusy ? "OVERLOADED" : "UNAVAILABLE"
+                fail(target, .notDone("\(word) a later write was executed first"))
+            } else {
+                submit(target)
+            }
+        }
+        continueServing()
+    }
+
+    /// Whether a later write to the same slot is running or, if `isRunning` is false, has finished.
+    /// Ignores the sequence numbers in `excluded`.
+    private func hasLaterWrite(
+        _ target: ReplyTarget,
+        excluding excluded: Set<UInt64>,
+        isRunning: Bool
+    ) -> Bool {
+        guard let request = pipeline.running(target.sequence), let part = part(target, of: request),
+            part.isWrite
+        else { return false }
+        return pipeline.hasStartedWrite(after: target.sequence) { sequence, request in
+            guard case .keyed(let later) = request.operation else { return false }
+            return later.slot == part.slot && !excluded.contains(sequence)
+                && (pipeline.running(sequence) != nil) == isRunning
+        }
+    }
+}

@@ -1,0 +1,101 @@
+// An error reply: a code in capitals, a space and a message. Whether a write may be sent again
+// depends on the text, which released clients read too. So this file alone writes and reads the
+// phrases that state the effect.
+
+/// An error reply, and what it says about the request.
+package struct ErrorReply: Error, Hashable, Sendable {
+    /// The whole reply, including its code.
+    package let text: String
+
+    package init(_ text: String) { self.text = text }
+
+    /// The first word, such as `ERR`.
+    package var code: String { Self.string(text.utf8.prefix { $0 != UInt8(ascii: " ") }) }
+    /// The text after the code.
+    package var message: String { Self.string(text.utf8.dropFirst(code.utf8.count + 1)) }
+    /// The text without the effect and the advice, which follow a semicolon.
+    package var cause: String { Self.string(text.utf8.prefix { $0 != UInt8(ascii: ";") }) }
+
+    private static func string(_ bytes: Substring.UTF8View) -> String {
+        String(decoding: bytes, as: UTF8.self)
+    }
+
+    private func starts(with prefix: String) -> Bool { text.utf8.starts(with: prefix.utf8) }
+
+    // MARK: Effect
+
+    package enum Effect: Sendable {
+        /// The request changed nothing, and never will.
+        case notDone
+        /// A write may have been executed, or may still be.
+        case unknown
+    }
+
+    /// Creates the reply to a request that changed nothing. `problem` begins with the code, and
+    /// `advice` with punctuation.
+    package static func notDone(_ problem: String, advice: String = "") -> ErrorReply {
+        ErrorReply("\(problem); nothing was done\(advice)")
+    }
+
+    /// Creates the reply to a write that may take effect.
+    package static func unknown(_ cause: String, detail: String = "") -> ErrorReply {
+        ErrorReply(
+            "UNAVAILABLE \(cause); the outcome is unknown\(detail.isEmpty ? "" : " (\(detail))")"
+        )
+    }
+
+    package var effect: Effect {
+        // Other errors may quote the request, and with it any phrase.
+        code == "UNAVAILABLE" && text.contains("outcome is unknown") ? .unknown : .notDone
+    }
+
+    // MARK: Where to ask
+
+    package static func moved(slot: UInt16, host: String, port: Int) -> ErrorReply {
+        ErrorReply("MOVED \(slot) \(host):\(port)")
+    }
+
+    package static func noLeader(_ detail: String) -> ErrorReply {
+        notDone("UNAVAILABLE no leader \(detail)")
+    }
+
+    /// The slot and the leader's `host:port` of a well-formed MOVED.
+    package var redirect: (slot: UInt16, address: String)? {
+        let words = text.utf8.split(separator: UInt8(ascii: " ")).map(Self.string)
+        guard words.count >= 3, words[0] == "MOVED", let slot = UInt16(words[1]),
+            slot < HashSlot.count
+        else { return nil }
+        return (slot, words[2])
+    }
+
+    /// Whether the node did nothing because it does not lead the group.
+    package var isNotLeader: Bool { code == "MOVED" || starts(with: "UNAVAILABLE no leader") }
+
+    // MARK: Requests that a retry cannot help
+
+    /// Whether the login was refused, or the command for this user.
+    package var isDenial: Bool { ["WRONGPASS", "NOAUTH", "NOPERM"].contains(code) }
+    package var isUnknownCommand: Bool { starts(with: "ERR unknown command") }
+    package var isUnknownSubcommand: Bool { starts(with: "ERR unknown subcommand") }
+
+    /// Maximum number of bytes of a request that an error reply quotes, as in Redis.
+    package static let excerptBytesMax = 128
+
+    package static let tooManyClients = ErrorReply("ERR max number of clients reached")
+    package var isTooManyClients: Bool { starts(with: "ERR max number of clients") }
+    package static let syntax = ErrorReply("ERR syntax error")
+    package static let notInteger = ErrorReply("ERR value is not an integer or out of range")
+
+    package static func arity(_ command: String) -> ErrorReply {
+        ErrorReply("ERR wrong number of arguments for '\(command)' command")
+    }
+}
+
+extension RESPValue {
+    package init(_ error: ErrorReply) { self = .error(error.text) }
+
+    /// The reply as an error; `nil` if it is none.
+    package var asError: ErrorReply? {
+        if case .error(let text) = self { ErrorReply(text) } else { nil }
+    }
+}

@@ -1,0 +1,47 @@
+// An array in pages of 4 KiB, for tables that are written while a snapshot reads them.
+//
+// A copy shares all pages. The first write to the copy or the original duplicates the list of pages
+// (one pointer for each) and the one page that it changes. So a snapshot costs the writer a few
+// microseconds at a time, whereas a flat array would be copied as a whole. Growth never copies a
+// full page.
+
+package struct PagedArray<Element: Sendable>: Sendable {
+    private var pages: [[Element]] = []
+    package private(set) var count = 0
+
+    package init() {}
+
+    /// Elements in a page. With the array's header of 32 bytes they fill exactly one page of
+    /// memory. Any other size shares memory pages with short-lived log entries, and keeps the
+    /// allocator from returning those pages when the log is compacted.
+    @inline(__always)
+    private static var pageSize: Int { (4_096 - 32) / MemoryLayout<Element>.stride }
+
+    package subscript(index: Int) -> Element {
+        @inline(__always)
+        get { pages[index / Self.pageSize][index % Self.pageSize] }
+        @inline(__always)
+        _modify { yield &pages[index / Self.pageSize][index % Self.pageSize] }
+    }
+
+    package mutating func append(_ element: Element) {
+        let page = count / Self.pageSize
+        if page == pages.count {
+            pages.append([])
+            // The first page grows as it fills: an empty group must stay small.
+            if page > 0 { pages[page].reserveCapacity(Self.pageSize) }
+        }
+        pages[page].append(element)
+        count += 1
+    }
+
+    /// Removes the last element. The array must not be empty.
+    package mutating func removeLast() -> Element {
+        precondition(count > 0)
+        count -= 1
+        let page = count / Self.pageSize
+        let element = pages[page].removeLast()
+        if pages[page].isEmpty { pages.removeLast() }
+        return element
+    }
+}

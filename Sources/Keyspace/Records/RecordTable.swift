@@ -1,0 +1,189 @@
+// Stores all records of a group: plain values, sessions and tombstones. A record has a number
+// (`RecordID`), a byte string (its payload), and optionally a deadline in the timer wheel.
+//
+// Payloads, deadlines, free numbers, the running digest and the byte count change together here.
+// The first byte of a payload is its `RecordKind`; the layouts interpret the rest. The number that
+// was freed last is reused first. This order is part of the replicated state, because snapshots
+// list records by number.
+//
+// The running digest reflects the bytes as they were written. `scrub` detects later memory
+// corruption by recomputing the digest, one block of records at a time.
+
+/// The kind of a record: the first byte of its payload.
+package enum RecordKind: UInt8, Sendable {
+    /// A plain value of the Redis-compatible commands.
+    case value = 1
+    /// A session that has not ended; its deadline may have passed.
+    case session = 2
+    /// A marker for an ended session.
+    case tombstone = 3
+}
+
+package struct RecordTable: Sendable {
+    /// Indexed by record number. A payload is empty if and only if its slot is free.
+    package private(set) var payloads = PagedArray<[UInt8]>()
+    /// Free numbers; the last one is reused next.
+    package private(set) var free = PagedArray<RecordID>()
+    package private(set) var wheel = TimerWheel()
+    /// The sum of `DigestFunction.contribution` for each block of `KeyspaceLimits.recordsPerSum`
+    /// records.
+    package private(set) var digestSums: [UInt64] = []
+    /// The index of the sum that `scrub` checks next.
+    private var nextScrubBlock = 0
+    /// The total length of all payloads.
+    package private(set) var payloadBytes = 0
+
+    package init() {}
+
+    /// The number of record slots, used or free.
+    package var slots: Int { payloads.count }
+    /// The sum of all records' contributions.
+    package var digestSum: UInt64 { digestSums.reduce(0, &+) }
+    /// The number of records.
+    package var count: Int { payloads.count - free.count }
+    package var isFull: Bool { free.count == 0 && payloads.count >= KeyspaceLimits.recordSlots }
+
+    @inline(__always)
+    package func payload(_ id: RecordID) -> [UInt8] { payloads[Int(id)] }
+
+    package func isFree(_ id: RecordID) -> Bool { payloads[Int(id)].isEmpty }
+
+    @inline(__always)
+    package func deadline(_ id: RecordID) -> MachineTime? { wheel.deadline(of: id) }
+
+    @inline(__always)
+    package func kind(_ id: RecordID) -> RecordKind {
+        guard let byte = payloads[Int(id)].first, let kind = RecordKind(rawValue: byte) else {
+            preconditionFailure("a record number in use has no record")
+        }
+        return kind
+    }
+
+    /// Stores a new record; the table must not be full.
+    package mutating func insert(_ payload: [UInt8], deadline: MachineTime?) -> RecordID {
+        precondition(!isFull)
+        precondition(!payload.isEmpty)
+        let id: RecordID
+        if free.count > 0 {
+            id = free.removeLast()
+            payloads[Int(id)] = payload
+        } else {
+            id = RecordID(payloads.count)
+            appendSlot(payload)
+            wheel.addSlot()
+        }
+        if let deadline { wheel.schedule(id, at: deadline) }
+        digestSums[block(of: id)] &+= DigestFunction.contribution(payload, deadline: deadline)
+        payloadBytes += payload.count
+        return id
+    }
+
+    /// Replaces a record's bytes and deadline.
+    package mutating func replace(_ id: RecordID, with payload: [UInt8], deadline: MachineTime?) {
+        precondition(!payload.isEmpty)
+        let old = contribution(of: id)
+        payloadBytes += payload.count - payloads[Int(id)].count
+        payloads[Int(id)] = payload
+        setTimer(id, deadline)
+        let new = DigestFunction.contribution(payload, deadline: deadline)
+        digestSums[block(of: id)] &+= new &- old
+    }
+
+    package mutating func setDeadline(_ id: RecordID, _ deadline: MachineTime?) {
+        let old = contribution(of: id)
+        setTimer(id, deadline)
+        digestSums[block(of: id)] &+= contribution(of: id) &- old
+    }
+
+    /// Overwrites eight bytes of a record and sets its deadline, for a touch.
+    package mutating func setWord(
+        _ word: UInt64,
+        at offset: Int,
+        of id: RecordID,
+        deadline: MachineTime
+    ) {
+        let old = contribution(of: id)
+        payloads[Int(id)].setWord(word, at: offset)
+        setTimer(id, deadline)
+        digestSums[block(of: id)] &+= contribution(of: id) &- old
+    }
+
+    /// Frees a record's number.
+    package mutating func remove(_ id: RecordID) {
+        digestSums[block(of: id)] &-= contribution(of: id)
+        payloadBytes -= payloads[Int(id)].count
+        payloads[Int(id)] = []
+        wheel.cancel(id)
+        free.append(id)
+    }
+
+    /// Returns a record that is due; see `TimerWheel.due`.
+    package mutating func due(at now: MachineTime, budget: inout Int) -> RecordID? {
+        wheel.due(at: now, budget: &budget)
+    }
+
+    @inline(__always)
+    private mutating func setTimer(_ id: RecordID, _ deadline: MachineTime?) {
+        if let deadline {
+            wheel.schedule(id, at: deadline)
+        } else {
+            wheel.cancel(id)
+        }
+    }
+
+    @inline(__always)
+    private func contribution(of id: RecordID) -> UInt64 {
+        DigestFunction.contribution(payloads[Int(id)], deadline: wheel.deadline(of: id))
+    }
+
+    /// The index of the digest sum that includes a record.
+    @inline(__always)
+    private func block(of id: RecordID) -> Int { Int(id) / KeyspaceLimits.recordsPerSum }
+
+    private mutating func appendSlot(_ payload: [UInt8]) {
+        if payloads.count.isMultiple(of: KeyspaceLimits.recordsPerSum) { digestSums.append(0) }
+        payloads.append(payload)
+    }
+}
+
+extension RecordTable {
+    /// Verifies the next block of records against its digest sum. Returns `false` if memory is
+    /// corrupted.
+    package mutating func scrub() -> Bool {
+        guard !digestSums.isEmpty else { return true }
+        let index = nextScrubBlock % digestSums.count
+        nextScrubBlock = index + 1
+        let first = index * KeyspaceLimits.recordsPerSum
+        var sum: UInt64 = 0
+        for number in first..<min(first + KeyspaceLimits.recordsPerSum, payloads.count)
+        where !payloads[number].isEmpty {
+            sum &+= contribution(of: RecordID(number))
+        }
+        return sum == digestSums[index]
+    }
+
+    /// Flips a bit of a record without updating its digest, to simulate memory corruption in tests.
+    package mutating func flipBit(_ bit: Int, of id: RecordID) {
+        payloads[Int(id)][bit / 8] ^= 1 << UInt8(bit % 8)
+    }
+
+    /// Restores the next slot from a snapshot; `record` is `nil` for a free slot.
+    package mutating func restore(_ record: (payload: [UInt8], deadline: MachineTime?)?) {
+        appendSlot(record?.payload ?? [])
+        wheel.restoreSlot(deadline: record?.deadline)
+        guard let record else { return }
+        let contribution = DigestFunction.contribution(record.payload, deadline: record.deadline)
+        digestSums[block(of: RecordID(payloads.count - 1))] &+= contribution
+        payloadBytes += record.payload.count
+    }
+
+    /// Adds the next entry of a snapshot's stack of free numbers.
+    package mutating func restoreFree(_ id: RecordID) { free.append(id) }
+
+    /// Gives a decoder access to the wheel, to restore its lists.
+    package mutating func withWheel<Failure: Error>(
+        _ body: (inout TimerWheel) throws(Failure) -> Void
+    ) throws(Failure) {
+        try body(&wheel)
+    }
+}

@@ -1,0 +1,159 @@
+// Keeps the latest `SessionEvent`s of one shard group, oldest first, in chunks of a few kilobytes.
+// Above the size limit the oldest chunk is dropped. If a reader asks for dropped events,
+// `events(after:)` returns `nil`, so that the caller can report the gap.
+//
+// Chunks stay encoded, because a full log (`Limits.eventLogBytes`) holds about 40,000 events and
+// few are read more than once. A snapshot shares the chunks with the log (copy-on-write). An append
+// then copies the array of chunks, but the bytes of only the last one.
+
+import Bytes
+import Keyspace
+
+/// A size-limited, replicated log of `SessionEvent`s.
+struct EventLog: Sendable {
+    struct Chunk: Equatable, Sendable {
+        var firstID: EventID
+        var lastID: EventID
+        /// The encoded events. Each stores its Raft log index as the difference from the previous
+        /// event's; the first stores the full index, so each chunk can be decoded alone.
+        var bytes: [UInt8]
+        /// The sum of the hashes of these events.
+        var digest: UInt64 = 0
+    }
+
+    private(set) var chunks: [Chunk] = []
+    private(set) var byteCount = 0
+    /// The sum of the chunks' digests; part of the `StateDigest` that replicas compare.
+    private(set) var digest: UInt64 = 0
+    /// The id of the most recent event; `zero` if there has been none.
+    private(set) var lastID = EventID.zero
+    /// The id of the newest dropped event; `zero` if none was dropped.
+    private(set) var lastDroppedID = EventID.zero
+    /// The id of the next event. `zero` means "before the first event", so no event gets it.
+    private var nextID = EventID(index: 0, ordinal: 1)
+
+    /// Starts numbering events for the Raft entry at `index`. If `index` is not above that of the
+    /// last event, numbering continues after that event, so ids always increase.
+    mutating func startNumbering(forEntryAt index: UInt64) {
+        nextID = index > lastID.index ? EventID(index: index, ordinal: 0) : lastID.next
+    }
+
+    /// Assigns the next id to `event` and stores it, dropping old chunks if the log is full.
+    mutating func append(_ event: SessionEvent) {
+        var event = event
+        event.id = nextID
+        var writer = ByteWriter(capacity: 96)
+        if let chunk = chunks.last, chunk.bytes.count < Limits.eventChunkBytes {
+            event.encode(into: &writer, after: chunk.lastID.index)
+        } else {
+            event.encode(into: &writer, after: 0)
+            chunks.append(Chunk(firstID: nextID, lastID: nextID, bytes: []))
+        }
+        // Reuse the hash function of keys and sessions. An event does not expire: no `deadline`.
+        let contribution = DigestFunction.contribution(writer.bytes, deadline: nil)
+        let newest = chunks.count - 1
+        chunks[newest].bytes.append(contentsOf: writer.bytes)
+        chunks[newest].lastID = nextID
+        chunks[newest].digest &+= contribution
+        digest &+= contribution
+        byteCount += writer.count
+        lastID = nextID
+        nextID = lastID.next
+        while byteCount > Limits.eventLogBytes { dropOldestChunk() }
+    }
+
+    private mutating func dropOldestChunk() {
+        let chunk = chunks.removeFirst()
+        byteCount -= chunk.bytes.count
+        digest &-= chunk.digest
+        lastDroppedID = chunk.lastID
+    }
+
+    /// Returns up to `limit` events after `id`, or from the oldest retained event if `id` is `nil`.
+    /// Omits events that are not about a session, such as changes of users, unless
+    /// `includesAdminEvents` is set. Returns `nil` if some events after `id` were dropped, or if
+    /// `id` is greater than the id of the last event.
+    func events(after id: EventID?, limit: Int, includesAdminEvents: Bool) -> [SessionEvent]? {
+        let id = id ?? lastDroppedID
+        guard lastDroppedID <= id, id <= lastID else { return nil }
+        var events: [SessionEvent] = []
+        let start = chunks.firstIndex { $0.lastID > id } ?? chunks.endIndex
+        for chunk in chunks[start...] {
+            for event in chunk.events where event.id > id {
+                guard includesAdminEvents || event.kind.isSessionEvent else { continue }
+                guard events.count < limit else { return events }
+                events.append(event)
+            }
+        }
+        return events
+    }
+}
+
+extension EventLog.Chunk {
+    /// All events. Decoding cannot fail: the bytes were written here, or checked when a snapshot
+    /// was read.
+    fileprivate var events: [SessionEvent] { (try? decoded()) ?? [] }
+
+    fileprivate func decoded() throws(DecodeError) -> [SessionEvent] {
+        var reader = ByteReader(bytes)
+        var events: [SessionEvent] = []
+        while !reader.isAtEnd {
+            events.append(try SessionEvent(from: &reader, after: events.last?.id.index ?? 0))
+        }
+        return events
+    }
+
+    /// Rebuilds a chunk from a snapshot. Throws unless the bytes are one or more valid events with
+    /// increasing ids.
+    fileprivate init(checking bytes: ArraySlice<UInt8>) throws(DecodeError) {
+        var reader = ByteReader(bytes)
+        var first: EventID?
+        var last = EventID.zero
+        var digest: UInt64 = 0
+        while !reader.isAtEnd {
+            let start = bytes.endIndex - reader.remaining
+            let event = try SessionEvent(from: &reader, after: last.index)
+            guard first == nil || last < event.id else { throw .invalid("events out of order") }
+            first = first ?? event.id
+            let eventBytes = Array(bytes[start..<bytes.endIndex - reader.remaining])
+            digest &+= DigestFunction.contribution(eventBytes, deadline: nil)
+            last = event.id
+        }
+        guard let first else { throw .invalid("a chunk without events") }
+        self.init(firstID: first, lastID: last, bytes: Array(bytes), digest: digest)
+    }
+}
+
+// MARK: Snapshots
+
+extension EventLog {
+    /// Starts restoring a log from a snapshot. Call `restore` for each chunk, oldest first, then
+    /// check `isFullyRestored`.
+    init(lastID: EventID, lastDroppedID: EventID) throws(DecodeError) {
+        // Real ids are far below these bounds. Larger ones could overflow when incremented.
+        guard lastID.index <= UInt64.max / 2, lastID.ordinal <= UInt32.max / 2,
+            lastDroppedID <= lastID
+        else {
+            throw .invalid("event id out of range")
+        }
+        self.lastID = lastID
+        self.lastDroppedID = lastDroppedID
+        nextID = lastID.next
+    }
+
+    /// Adds the next chunk of a snapshot.
+    mutating func restore(_ bytes: ArraySlice<UInt8>) throws(DecodeError) {
+        let chunk = try Chunk(checking: bytes)
+        let previousID = chunks.last?.lastID ?? lastDroppedID
+        guard previousID < chunk.firstID, chunk.lastID <= lastID else {
+            throw .invalid("events out of order")
+        }
+        chunks.append(chunk)
+        byteCount += chunk.bytes.count
+        digest &+= chunk.digest
+        guard byteCount <= Limits.eventLogBytes else { throw .tooLarge(byteCount) }
+    }
+
+    /// Whether all chunks have been restored.
+    var isFullyRestored: Bool { (chunks.last?.lastID ?? lastDroppedID) == lastID }
+}

@@ -1,0 +1,193 @@
+// Session events, for audit trails and for applications that react to them. Events are part of the
+// replicated state and created while an entry is applied. So all replicas have the same events, and
+// a reader can continue at another leader.
+//
+// The first group also has the events of cluster administration (`Administration.swift`). Readers
+// get them only on request: clients written for the first release expect a session in each event.
+
+package import Bytes
+package import Keyspace
+
+/// The id of an event in its group: the log index of the entry that caused it, and its position
+/// among that entry's events. Ids increase over time.
+package struct EventID: Hashable, Comparable, Sendable {
+    package var index: UInt64
+    /// The zero-based position among the entry's events.
+    package var ordinal: UInt32
+
+    package init(index: UInt64, ordinal: UInt32) {
+        self.index = index
+        self.ordinal = ordinal
+    }
+
+    /// The id before the first event.
+    package static let zero = EventID(index: 0, ordinal: 0)
+
+    /// The next id of the same entry.
+    var next: EventID { EventID(index: index, ordinal: ordinal + 1) }
+
+    package static func < (left: EventID, right: EventID) -> Bool {
+        left.index == right.index ? left.ordinal < right.ordinal : left.index < right.index
+    }
+}
+
+/// An event of a session or of the cluster.
+package struct SessionEvent: Equatable, Sendable {
+    package enum Kind: UInt8, Sendable, CaseIterable {
+        case created = 1
+        /// A deadline moved by `Limits.reportInterval` or more. Smaller changes cause no event:
+        /// clients that renew at every request would displace all other events.
+        case renewed = 2
+        /// `successor` is the new handle.
+        case rotated = 3
+        /// `reason` is `idle` or `absolute`.
+        case expired = 4
+        case revoked = 5
+        /// `reason` names the properties that do not match the session's binding.
+        case mismatch = 6
+        /// A login was rejected: the subject has reached its session limit.
+        case limitReached = 7
+        /// `reason` is how the session ended.
+        case usedAfterEnd = 8
+
+        // Administrative changes. The subject is the name of the changed item.
+        /// `reason` is the role, as for `roleChanged`.
+        case userAdded = 32
+        case userRemoved = 33
+        case userEnabled = 34
+        case userDisabled = 35
+        /// `reason` names the `PasswordStep`; it is empty if the password was replaced at once.
+        case passwordChanged = 36
+        case roleChanged = 37
+        /// `reason` has the settings as written in the request.
+        case policySet = 38
+        /// All sessions of the policy were ended, for `reason`.
+        case policyEnded = 39
+        case levelRaised = 40
+        case memberAdded = 41
+        case memberPromoted = 42
+        case memberRemoved = 43
+        /// A node encrypts with a new key.
+        case keyChanged = 44
+
+        // Requests that a node refused, `count` times in about a minute. The subject is the node.
+        /// Wrong names or passwords.
+        case loginRefused = 64
+        /// Commands that `actor` has no right to use, or that need a login.
+        case commandRefused = 65
+        /// More unknown session ids were presented than stale cookies can explain.
+        case idsGuessed = 66
+
+        package var isSessionEvent: Bool { rawValue < Self.userAdded.rawValue }
+    }
+
+    package var id = EventID.zero
+    package var kind: Kind
+    package var time: MachineTime
+    /// Zero if the event is not about a session.
+    package var handle: SessionHandle
+    /// Empty if no longer known.
+    package var subject: ArraySlice<UInt8> = []
+    package var reason: ArraySlice<UInt8> = []
+    /// The user who ended the session or requested the change.
+    package var actor: ArraySlice<UInt8> = []
+    /// The address of the request; empty if none was given.
+    package var ip: ArraySlice<UInt8> = []
+    package var successor: SessionHandle?
+    /// The number of occurrences, for aggregated events.
+    package var count: UInt64 = 0
+
+    /// Creates an event of the cluster. The state machine sets its time.
+    package init(
+        _ kind: Kind,
+        of subject: ArraySlice<UInt8>,
+        reason: ArraySlice<UInt8> = [],
+        by requester: Requester
+    ) {
+        self.init(kind, SessionHandle(high: 0, low: 0), at: .zero)
+        self.subject = subject.prefix(Limits.subjectBytes)
+        self.reason = reason.prefix(Limits.reasonBytes)
+        actor = requester.user
+        ip = requester.address
+    }
+
+    init(_ kind: Kind, _ handle: SessionHandle, at time: MachineTime) {
+        self.kind = kind
+        self.handle = handle
+        self.time = time
+    }
+}
+
+extension SessionView {
+    /// Whether a deadline has moved far enough from `old` for the renewal to create an event.
+    func hasMovedDeadline(from old: SessionView) -> Bool {
+        let ends = [(deadline, old.deadline), (expiresAt, old.expiresAt)]
+        return ends.contains { new, old in
+            max(new, old).duration(since: min(new, old)) >= Limits.reportInterval
+        }
+    }
+}
+
+// MARK: Encoding
+
+// An event. Numbers without a width are varints, and the four strings are length-prefixed.
+//
+//     index - previous event's index | ordinal | kind u8 | time
+//     handle (16 bytes) for a session event, otherwise count
+//     subject | reason | actor | ip
+//     only for a session event: has successor u8 | if so, its handle
+
+extension ByteWriter {
+    mutating func write(_ id: EventID) {
+        writeVarint(id.index)
+        writeVarint(UInt64(id.ordinal))
+    }
+}
+
+extension ByteReader {
+    mutating func readEventID() throws(DecodeError) -> EventID {
+        let index = try readVarint()
+        guard let ordinal = UInt32(exactly: try readVarint()) else {
+            throw .invalid("event id out of range")
+        }
+        return EventID(index: index, ordinal: ordinal)
+    }
+}
+
+extension SessionEvent {
+    /// Encodes the event. `index` is the log index of the previous event in the chunk; only the
+    /// difference is written.
+    func encode(into writer: inout ByteWriter, after index: UInt64) {
+        writer.writeVarint(id.index - index)
+        writer.writeVarint(UInt64(id.ordinal))
+        writer.write(kind.rawValue)
+        writer.writeVarint(time.millisecondsSince1970)
+        if kind.isSessionEvent { writer.write(handle) } else { writer.writeVarint(count) }
+        writer.writeLengthPrefixed(subject)
+        writer.writeLengthPrefixed(reason)
+        writer.writeLengthPrefixed(actor)
+        writer.writeLengthPrefixed(ip)
+        if kind.isSessionEvent { writer.writeOptional(successor) { $0.write($1) } }
+    }
+
+    init(from reader: inout ByteReader, after index: UInt64) throws(DecodeError) {
+        let (sum, isOverflow) = index.addingReportingOverflow(try reader.readVarint())
+        let ordinal = UInt32(exactly: try reader.readVarint())
+        guard !isOverflow, let ordinal else { throw .invalid("event id out of range") }
+        id = EventID(index: sum, ordinal: ordinal)
+        kind = try reader.readEnum(Kind.self)
+        time = try reader.readTime()
+        handle = SessionHandle(high: 0, low: 0)
+        if kind.isSessionEvent {
+            handle = try reader.readHandle()
+        } else {
+            count = try reader.readVarint()
+        }
+        subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
+        reason = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
+        actor = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
+        ip = try reader.readLengthPrefixed(limit: Limits.labelBytes)
+        guard kind.isSessionEvent else { return }
+        successor = try reader.readFlag() ? try reader.readHandle() : nil
+    }
+}

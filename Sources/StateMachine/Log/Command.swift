@@ -1,0 +1,198 @@
+// The commands stored in the Raft log. They are the only way to change a shard group's state.
+//
+// Byte strings are slices of the entry they were decoded from; nothing is copied until a record is
+// stored. A command is a tag and its fields. A case that wraps a struct is documented at that
+// struct, which also has the format of its fields.
+
+package import Bytes
+package import Keyspace
+
+/// A replicated write. Each command is copied several times, so large or rare cases are indirect.
+package enum Command: Equatable, Sendable {
+    indirect case create(CreateSession)
+    /// Records a use of each session. One command batches many validations.
+    case touch([SessionHandle])
+    indirect case renew(RenewSession)
+    indirect case revoke(RevokeSession)
+    indirect case revokeAll(RevokeSubject)
+    indirect case setFields(SetFields)
+    indirect case unsetFields(UnsetFields)
+    indirect case takeField(TakeField)
+    indirect case rotate(RotateSession)
+    indirect case lock(LockSession)
+    indirect case unlock(UnlockSession)
+    /// Records that ids were misused.
+    case misuse([Misuse])
+    indirect case challenge(ChallengeSession)
+    indirect case prove(ProveSession)
+    indirect case setPolicy(SessionPolicy)
+    /// Ends the sessions that were created under a policy.
+    indirect case endPolicy(EndPolicy)
+    /// Changes the users that may connect. Requires cluster level (feature version) 2.
+    indirect case user(UserCommand)
+
+    /// Any Redis command that writes. Requires level 3.
+    case call(Call)
+    /// A Redis command at levels 1 and 2.
+    indirect case oldCall(OldCall)
+
+    /// Does nothing itself; its entry advances the state machine's clock.
+    case time
+    /// The hashes of the replicas' states at an earlier entry, which `Replica` compares to detect
+    /// corruption. Changes nothing except the count of commands.
+    indirect case attest(Attestation)
+    /// Raises the group to this level, from the next command on. A node that does not support the
+    /// level must stop before applying it (`Replica`).
+    case raiseLevel(ClusterLevel)
+    /// Applies the command, and records who requested it in an audit event. Requires level 2.
+    indirect case audited(Command, by: Requester)
+    /// Records audit events that a node has reported. Requires level 2.
+    case report([SessionEvent])
+}
+
+extension Command {
+    /// Whether the command is refused if memory or disk space is short, like Redis's `denyoom`.
+    package var addsState: Bool {
+        switch self {
+        case .call(let call): call.command.flags.contains(.grows)
+        case .create, .oldCall(.set), .setFields, .rotate: true
+        case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
+            .challenge, .prove, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
+            .raiseLevel,
+            .audited, .report:
+            false
+        }
+    }
+
+    /// The lowest level at which the command can be logged.
+    package var level: ClusterLevel {
+        switch self {
+        case .raiseLevel(let level): level
+        case .audited(let command, by: _): command.level
+        case .call, .user(.password): .third
+        case .user, .report: .second
+        case .create, .touch, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
+            .rotate, .lock, .unlock, .misuse, .challenge, .prove, .setPolicy, .endPolicy, .oldCall,
+            .time, .attest:
+            .first
+        }
+    }
+}
+
+/// The first byte of each command. Part of the log format: never renumbered. Session commands use
+/// 1...31, `OldCall` 32...37, housekeeping 64 and above.
+enum CommandTag: UInt8 {
+    case create = 1
+    case touch = 2
+    case renew = 3
+    case revoke = 4
+    case revokeAll = 5
+    case setFields = 6
+    case unsetFields = 7
+    case takeField = 8
+    case rotate = 9
+    case lock = 10
+    case unlock = 11
+    case misuse = 12
+    case challenge = 13
+    case prove = 14
+    case setPolicy = 15
+    case endPolicy = 16
+    case user = 17
+    case call = 38
+    case time = 64
+    case attest = 65
+    case raiseLevel = 66
+    case audited = 67
+    case report = 68
+}
+
+extension Command {
+    /// Appends this command's bytes.
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .create(let fields): writer.write(.create, fields.encode)
+        case .renew(let fields): writer.write(.renew, fields.encode)
+        case .revoke(let fields): writer.write(.revoke, fields.encode)
+        case .revokeAll(let fields): writer.write(.revokeAll, fields.encode)
+        case .setFields(let fields): writer.write(.setFields, fields.encode)
+        case .unsetFields(let fields): writer.write(.unsetFields, fields.encode)
+        case .takeField(let fields): writer.write(.takeField, fields.encode)
+        case .rotate(let fields): writer.write(.rotate, fields.encode)
+        case .lock(let fields): writer.write(.lock, fields.encode)
+        case .unlock(let fields): writer.write(.unlock, fields.encode)
+        case .challenge(let fields): writer.write(.challenge, fields.encode)
+        case .prove(let fields): writer.write(.prove, fields.encode)
+        case .setPolicy(let fields): writer.write(.setPolicy, fields.encode)
+        case .endPolicy(let fields): writer.write(.endPolicy, fields.encode)
+        case .user(let fields): writer.write(.user, fields.encode)
+        case .attest(let fields): writer.write(.attest, fields.encode)
+        case .call(let call): writer.write(.call, call.encode)
+        case .oldCall(let call): call.encode(into: &writer)
+        case .touch(let handles): writer.write(.touch, handles) { $0.write($1) }
+        case .misuse(let misuses): writer.write(.misuse, misuses) { $1.encode(into: &$0) }
+        case .report(let events): writer.write(.report, events) { $1.encode(into: &$0, after: 0) }
+        case .time: writer.write(.time) { _ in }
+        case .raiseLevel(let level): writer.write(.raiseLevel) { $0.write(level.rawValue) }
+        case .audited(let command, let requester):
+            writer.write(.audited, requester.encode)
+            command.encode(into: &writer)
+        }
+    }
+
+    /// Reads one command. An unknown tag is an error.
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        let byte = try reader.readUInt8()
+        switch CommandTag(rawValue: byte) {
+        case .create: self = .create(try .init(from: &reader))
+        case .renew: self = .renew(try .init(from: &reader))
+        case .revoke: self = .revoke(try .init(from: &reader))
+        case .revokeAll: self = .revokeAll(try .init(from: &reader))
+        case .setFields: self = .setFields(try .init(from: &reader))
+        case .unsetFields: self = .unsetFields(try .init(from: &reader))
+        case .takeField: self = .takeField(try .init(from: &reader))
+        case .rotate: self = .rotate(try .init(from: &reader))
+        case .lock: self = .lock(try .init(from: &reader))
+        case .unlock: self = .unlock(try .init(from: &reader))
+        case .challenge: self = .challenge(try .init(from: &reader))
+        case .prove: self = .prove(try .init(from: &reader))
+        case .setPolicy: self = .setPolicy(try .init(from: &reader))
+        case .endPolicy: self = .endPolicy(try .init(from: &reader))
+        case .user: self = .user(try .init(from: &reader))
+        case .attest: self = .attest(try .init(from: &reader))
+        case .call: self = .call(try .init(from: &reader))
+        case .touch:
+            self = .touch(
+                try reader.readList(limit: Limits.handlesPerTouch, bytesMin: 16) {
+                    reader throws(DecodeError) in try reader.readHandle()
+                }
+            )
+        case .misuse:
+            self = .misuse(
+                try reader.readList(limit: Limits.misusesPerCommand, bytesMin: 18, Misuse.init)
+            )
+        case .report: self = .report(try reader.readReport())
+        case .time: self = .time
+        case .raiseLevel: self = .raiseLevel(ClusterLevel(rawValue: try reader.readUInt8()))
+        case .audited: self = try reader.readAuditedCommand()
+        case nil: self = .oldCall(try OldCall(tag: byte, from: &reader))
+        }
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func write(_ tag: CommandTag, _ fields: (inout ByteWriter) -> Void) {
+        write(tag.rawValue)
+        fields(&self)
+    }
+
+    fileprivate mutating func write<Element>(
+        _ tag: CommandTag,
+        _ list: [Element],
+        _ each: (inout ByteWriter, Element) -> Void
+    ) {
+        write(tag.rawValue)
+        writeCount(list.count)
+        for element in list { each(&self, element) }
+    }
+}

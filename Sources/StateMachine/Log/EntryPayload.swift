@@ -1,0 +1,75 @@
+// The payload of a Raft entry: the format version, the leader's time stamp, and the commands
+// batched in one iteration of the leader's event loop.
+//
+//     version u8 = 2 | time varint (ms) | count varint | command ... command
+//
+// The leader encodes the payload once; the same bytes are then stored in the Raft log and sent to
+// the followers. The decoder reads one command at a time, so that a replica can stop at a cluster
+// level that it does not support, before it meets a command of that level.
+
+package import Bytes
+package import Keyspace
+
+/// Encodes entries, and decodes them one command at a time.
+package struct EntryPayload: Sendable {
+    /// The leader's clock when it proposed the entry. It can be earlier than the time of a previous
+    /// entry, for example if a new leader's clock is behind the old leader's. The state machine
+    /// then keeps its later time.
+    package let time: MachineTime
+    /// How many commands the entry has, 0...`Limits.commandsPerEntry`.
+    package let count: Int
+    private var commandReader: ByteReader
+    private var decodedCount = 0
+
+    static let formatVersion: UInt8 = 2
+
+    /// Decodes the entry's header. The commands stay encoded until `next()`.
+    package init(decoding bytes: ArraySlice<UInt8>) throws(DecodeError) {
+        var reader = ByteReader(bytes)
+        let version = try reader.readUInt8()
+        guard version == EntryPayload.formatVersion else { throw .unknownTag(version) }
+        time = try reader.readTime()
+        count = try reader.readCount(limit: Limits.commandsPerEntry)
+        // Each command takes at least one byte, its tag.
+        guard count <= reader.remaining else { throw .truncated }
+        commandReader = reader
+    }
+
+    /// Returns the next command, or `nil` after the last one. Throws if bytes follow the last one.
+    package mutating func next() throws(DecodeError) -> Command? {
+        guard decodedCount < count else {
+            try commandReader.expectEnd()
+            return nil
+        }
+        decodedCount += 1
+        return try Command(from: &commandReader)
+    }
+
+    /// Encodes an entry of at most `Limits.commandsPerEntry` commands; more are a programming
+    /// error.
+    package static func encode(time: MachineTime, _ commands: some Collection<Command>) -> [UInt8] {
+        precondition(commands.count <= Limits.commandsPerEntry)
+        var writer = ByteWriter(capacity: 16 + commands.count * 64)
+        writer.write(formatVersion)
+        writer.writeVarint(time.millisecondsSince1970)
+        writer.writeCount(commands.count)
+        for command in commands { command.encode(into: &writer) }
+        return writer.bytes
+    }
+
+    /// Encodes an entry from the concatenated bytes of `count` encoded commands.
+    package static func encode(
+        time: MachineTime,
+        count: Int,
+        encodedCommands: ArraySlice<UInt8>
+    ) -> [UInt8] {
+        precondition(count >= 0)
+        precondition(count <= Limits.commandsPerEntry)
+        var writer = ByteWriter(capacity: 16 + encodedCommands.count)
+        writer.write(formatVersion)
+        writer.writeVarint(time.millisecondsSince1970)
+        writer.writeCount(count)
+        writer.write(encodedCommands)
+        return writer.bytes
+    }
+}

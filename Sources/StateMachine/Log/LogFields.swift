@@ -1,0 +1,128 @@
+// The fields that several commands and records share in the log and in snapshots. Counts, times and
+// durations are varints, byte strings are length-prefixed, and handles, digests and request ids
+// have a fixed width. Readers check every length against `Limits` before they allocate.
+
+import Bytes
+import Keyspace
+
+extension ByteWriter {
+    mutating func write(_ handle: SessionHandle) {
+        write(handle.high)
+        write(handle.low)
+    }
+
+    mutating func write(_ digest: SecretDigest) {
+        write(digest.word0)
+        write(digest.word1)
+        write(digest.word2)
+        write(digest.word3)
+    }
+
+    mutating func write(_ request: RequestID?) { write(request?.rawValue ?? 0) }
+
+    mutating func write(_ fields: [SessionField]) {
+        writeCount(fields.count)
+        for field in fields {
+            writeLengthPrefixed(field.name)
+            writeLengthPrefixed(field.value)
+        }
+    }
+
+    mutating func write(_ cap: SubjectCap) {
+        switch cap {
+        case .unlimited: write(UInt8(0))
+        case .rejectAbove(let limit):
+            write(UInt8(1))
+            writeVarint(UInt64(limit))
+        case .evictAbove(let limit):
+            write(UInt8(2))
+            writeVarint(UInt64(limit))
+        }
+    }
+
+    mutating func write(_ note: RevocationNote) {
+        writeLengthPrefixed(note.reason)
+        writeLengthPrefixed(note.actor)
+    }
+
+    mutating func write(_ duration: Milliseconds?) {
+        writeOptional(duration) { $0.writeVarint($1.count) }
+    }
+
+    /// Writes a presence flag, followed by the value if there is one.
+    @inline(__always)
+    mutating func writeOptional<Value>(
+        _ value: Value?,
+        _ write: (inout ByteWriter, Value) -> Void
+    ) {
+        self.write(value != nil)
+        if let value { write(&self, value) }
+    }
+}
+
+extension ByteReader {
+    /// Reads a count, and that many elements of at least `bytesMin` bytes each.
+    mutating func readList<Element>(
+        limit: Int,
+        bytesMin: Int,
+        _ read: (inout ByteReader) throws(DecodeError) -> Element
+    ) throws(DecodeError) -> [Element] {
+        let count = try readCount(limit: limit)
+        guard count * bytesMin <= remaining else { throw .truncated }
+        var elements: [Element] = []
+        elements.reserveCapacity(count)
+        for _ in 0..<count { elements.append(try read(&self)) }
+        return elements
+    }
+
+    mutating func readHandle() throws(DecodeError) -> SessionHandle {
+        let high = try readUInt64()
+        return SessionHandle(high: high, low: try readUInt64())
+    }
+
+    mutating func readDigest() throws(DecodeError) -> SecretDigest {
+        let word0 = try readUInt64()
+        let word1 = try readUInt64()
+        let word2 = try readUInt64()
+        return SecretDigest(word0, word1, word2, try readUInt64())
+    }
+
+    mutating func readFields() throws(DecodeError) -> [SessionField] {
+        try readList(limit: Limits.fields, bytesMin: 2) { reader throws(DecodeError) in
+            let name = try reader.readLengthPrefixed(limit: Limits.fieldNameBytes)
+            return SessionField(
+                name: name,
+                value: try reader.readLengthPrefixed(limit: Limits.sessionBytes)
+            )
+        }
+    }
+
+    mutating func readRequest() throws(DecodeError) -> RequestID? {
+        RequestID(rawValue: try readUInt64())
+    }
+
+    mutating func readNote() throws(DecodeError) -> RevocationNote {
+        let reason = try readLengthPrefixed(limit: Limits.reasonBytes)
+        return RevocationNote(
+            reason: reason,
+            actor: try readLengthPrefixed(limit: Limits.reasonBytes)
+        )
+    }
+
+    mutating func readOptionalDuration() throws(DecodeError) -> Milliseconds? {
+        try readFlag() ? Milliseconds(try readVarint()) : nil
+    }
+
+    mutating func readCap() throws(DecodeError) -> SubjectCap {
+        let byte = try readUInt8()
+        guard byte != 0 else { return .unlimited }
+        guard let limit = UInt32(exactly: try readVarint()) else {
+            throw .invalid("session limit exceeds 32 bits")
+        }
+        switch byte {
+        case 1: return .rejectAbove(limit)
+        case 2: return .evictAbove(limit)
+        default: throw .unknownTag(byte)
+        }
+    }
+}

@@ -1,0 +1,107 @@
+// Defines the results of commands. Applying a command never throws: a failure, such as "no such
+// session", is an outcome too. The RESP layer turns each outcome into a reply or an error reply.
+
+package import Bytes
+package import HoldfastWire
+package import Keyspace
+
+/// The result of one command. The large cases are indirect, because answers are copied often.
+package enum Outcome: Equatable, Sendable {
+    /// The reply to a Redis command.
+    case reply(RESPValue)
+    /// Done, without a value.
+    case ok
+    /// Nothing was stored: the user to add exists, or the user to change or remove does not.
+    case notStored
+    /// How many fields UNSET removed. For UNLOCK and PROVE, 1 on success and otherwise 0.
+    case integer(Int)
+    /// The field's value (TAKE); `nil` if there was none.
+    case value(ArraySlice<UInt8>?)
+
+    /// The result of a login or its retry. `evicted` is the number of sessions ended to stay within
+    /// the subject's limit; 0 for a retry.
+    indirect case created(SessionInfo, evicted: Int)
+    indirect case renewed(SessionInfo)
+    /// The result of a rotation or its retry. In the grace period, a concurrent rotation of the
+    /// same id may get it too (see `outcomeForEndedID`).
+    indirect case rotated(Rotated)
+    /// How many handles named a live session.
+    case touched(Int)
+    /// How many live sessions were revoked.
+    case revoked(Int)
+    /// The session's new version after its fields were set. A retry gets the same version while the
+    /// session is live and remembers the request id.
+    case version(UInt64)
+    /// The session does not have the required version, or the stored policy supersedes the one to
+    /// set. Carries the session's current version or the stored policy's revision.
+    case conflict(UInt64)
+    /// The challenge that the holder's device has to sign.
+    case challenged(Challenge)
+
+    /// The caller holds the lock; the lease expires at `until`.
+    case locked(fence: UInt64, until: MachineTime)
+    /// Another caller holds the lock or is first in the queue; its claim expires at `until`.
+    case lockHeld(until: MachineTime)
+
+    /// The handle belongs to another session: secret or subject differ.
+    case handleTaken
+    /// The subject has reached its session limit.
+    case limitReached
+    /// The session has ended, permanently.
+    case ended(SessionEnd)
+    /// There is no such session, or the secret is wrong.
+    case sessionNotFound
+    /// The command cannot be applied.
+    case refused(Refusal)
+}
+
+/// Why a command cannot be applied. The RESP layer checks what it can before it proposes.
+package enum Refusal: Equatable, Sendable {
+    /// A string, the total size of all strings, or the number of fields exceeds its limit.
+    case tooLarge
+    /// A session's lifetime or a lock's lease was zero.
+    case zeroLifetime
+    /// All record ids are in use.
+    case recordLimitReached
+    /// The request id was already used for another kind of request.
+    case requestReused
+    /// `Limits.rotations` is reached.
+    case rotationLimitReached
+    /// The command names a policy that does not exist.
+    case unknownPolicy
+    /// `Limits.policies` is reached.
+    case tooManyPolicies
+    /// `Limits.users` is reached.
+    case tooManyUsers
+    /// The user has two passwords already.
+    case tooManyPasswords
+    /// The previous policy change is still being applied to all sessions; a retry will succeed.
+    case policyChangeInProgress
+    /// The request lacks a value to which the policy binds sessions.
+    case bindingValueMissing(Mismatch)
+    /// The policy does not allow the session's binding to change.
+    case bindingMismatch
+    /// The session was created without a device key.
+    case noDeviceKey
+}
+
+/// How a session ended.
+package enum SessionEnd: UInt8, Equatable, Sendable {
+    case expired = 1
+    case revoked = 2
+    /// The session continues under another id.
+    case rotated = 3
+}
+
+/// The data of a session that a client gets after creating or renewing it.
+package struct SessionInfo: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var subject: ArraySlice<UInt8>
+    /// Starts at 1 and increases with each change to the fields.
+    package var version: UInt64
+    package var createdAt: MachineTime
+    /// When the idle timeout ends the session if it is not used; `nil` without idle timeout.
+    package var idleExpiresAt: MachineTime?
+    /// When the absolute timeout ends the session.
+    package var expiresAt: MachineTime
+}

@@ -1,0 +1,189 @@
+// SESSION CREATE: a login. An ended session leaves a tombstone under its handle. Until that
+// expires, a retry of the create cannot revive the session.
+
+package import Bytes
+package import Keyspace
+
+/// A login. The client chooses the id, so a retry finds the session that the first attempt created.
+package struct CreateSession: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var digest: SecretDigest
+    package var subject: ArraySlice<UInt8>
+    /// The idle timeout; zero for none, `nil` for the policy's default.
+    package var idle: Milliseconds?
+    /// The absolute timeout from now, greater than zero; `nil` for the policy's default.
+    package var lifetime: Milliseconds?
+    package var fields: [SessionField] = []
+    package var ip: ArraySlice<UInt8> = []
+    package var agent: ArraySlice<UInt8> = []
+    package var device: ArraySlice<UInt8> = []
+    /// Authenticator assurance level, 0...255 (NIST uses 1...3).
+    package var assurance: UInt8 = 0
+    /// Authentication methods (RFC 8176), as the RESP layer writes them.
+    package var methods: ArraySlice<UInt8> = []
+    package var cap: SubjectCap = .unlimited
+    /// The policy's name; empty for `default`.
+    package var policy: ArraySlice<UInt8> = []
+    /// SHA-256 of the public key of the holder's device.
+    package var key: SecretDigest?
+
+    package init(
+        handle: SessionHandle,
+        digest: SecretDigest,
+        subject: ArraySlice<UInt8>,
+        idle: Milliseconds? = nil,
+        lifetime: Milliseconds? = nil
+    ) {
+        self.handle = handle
+        self.digest = digest
+        self.subject = subject
+        self.idle = idle
+        self.lifetime = lifetime
+    }
+}
+
+/// The maximum number of live sessions of a subject, and what a login does at that limit.
+package enum SubjectCap: Equatable, Sendable {
+    /// Only `Limits.sessionsPerSubject` applies.
+    case unlimited
+    /// The login is rejected.
+    case rejectAbove(UInt32)
+    /// The sessions with the oldest ids are revoked.
+    case evictAbove(UInt32)
+}
+
+extension CreateSession {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.write(digest)
+        writer.writeLengthPrefixed(subject)
+        writer.write(idle)
+        writer.write(lifetime)
+        writer.writeLengthPrefixed(ip)
+        writer.writeLengthPrefixed(agent)
+        writer.writeLengthPrefixed(device)
+        writer.write(assurance)
+        writer.writeLengthPrefixed(methods)
+        writer.write(cap)
+        writer.writeLengthPrefixed(policy)
+        writer.writeOptional(key) { $0.write($1) }
+        writer.write(fields)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        let handle = try reader.readHandle()
+        let digest = try reader.readDigest()
+        let subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
+        let idle = try reader.readOptionalDuration()
+        let lifetime = try reader.readOptionalDuration()
+        self.init(
+            handle: handle,
+            digest: digest,
+            subject: subject,
+            idle: idle,
+            lifetime: lifetime
+        )
+        ip = try reader.readLengthPrefixed(limit: Limits.labelBytes)
+        agent = try reader.readLengthPrefixed(limit: Limits.agentBytes)
+        device = try reader.readLengthPrefixed(limit: Limits.labelBytes)
+        assurance = try reader.readUInt8()
+        methods = try reader.readLengthPrefixed(limit: Limits.labelBytes)
+        cap = try reader.readCap()
+        policy = try reader.readLengthPrefixed(limit: Limits.policyNameBytes)
+        key = try reader.readFlag() ? try reader.readDigest() : nil
+        fields = try reader.readFields()
+    }
+}
+
+extension StateMachine {
+    /// Creates a session. A retry returns the session that the first attempt created, or `ended` if
+    /// that session has ended or was rotated.
+    mutating func apply(_ create: CreateSession) -> Outcome {
+        guard isStorable(create) else { return .refused(.tooLarge) }
+        guard create.lifetime != .zero else { return .refused(.zeroLifetime) }
+        let handleHash = hash(create.handle)
+        if let existing = unexpiredRecord(create.handle, hash: handleHash) {
+            return outcomeForExistingHandle(create, existing)
+        }
+        guard let policy = policies.policy(named: create.policy) else {
+            return .refused(.unknownPolicy)
+        }
+        let missing = policy.missing(in: create)
+        guard missing.isEmpty else { return .refused(.bindingValueMissing(missing)) }
+        guard !records.isFull else { return .refused(.recordLimitReached) }
+        let subjectHash = hash(create.subject)
+        guard let evicted = enforceCap(for: create, under: policy, subjectHash: subjectHash) else {
+            recordEvent(.limitReached, create)
+            return .limitReached
+        }
+        let payload = SessionLayout.payload(
+            of: create,
+            under: policy,
+            at: time,
+            sequence: nextSequence
+        )
+        let view = SessionView(payload: payload)
+        let record = records.insert(payload, deadline: view.deadline)
+        sessions.insert(record, hash: handleHash)
+        subjects.append(record, subject: create.subject, hash: subjectHash, in: records)
+        nextSequence += 1
+        counters.created &+= 1
+        recordEvent(.created, create)
+        return .created(view.info, evicted: evicted)
+    }
+
+    /// Returns the result of a create whose handle is in use: by the first attempt of the same
+    /// request, or by another session.
+    private func outcomeForExistingHandle(_ create: CreateSession, _ record: RecordID) -> Outcome {
+        let payload = records.payload(record)
+        guard SessionLayout.digest(of: payload) == create.digest else { return .handleTaken }
+        guard records.kind(record) == .session else {
+            return .ended(TombstoneView(payload: payload).end)
+        }
+        let view = SessionView(payload: payload)
+        guard view.subject == create.subject else { return .handleTaken }
+        return .created(view.info, evicted: 0)
+    }
+
+    private func isStorable(_ create: CreateSession) -> Bool {
+        create.subject.count <= Limits.subjectBytes
+            && create.fields.count <= Limits.fields
+            && SessionLayout.variableBytes(of: create) <= Limits.sessionBytes
+    }
+
+    private mutating func recordEvent(_ kind: SessionEvent.Kind, _ create: CreateSession) {
+        var event = SessionEvent(kind, create.handle, at: time)
+        event.subject = create.subject
+        event.ip = create.ip
+        events.append(event)
+    }
+
+    /// Applies the subject's session limit. Returns the number of evicted sessions, or `nil` if the
+    /// login is rejected.
+    private mutating func enforceCap(
+        for create: CreateSession,
+        under policy: SessionPolicy,
+        subjectHash: UInt32
+    ) -> Int? {
+        let limit: Int
+        let canEvict: Bool
+        switch create.cap.stricter(policy.cap) {
+        case .unlimited: (limit, canEvict) = (Limits.sessionsPerSubject, false)
+        case .rejectAbove(let cap): (limit, canEvict) = (Int(cap), false)
+        case .evictAbove(let cap): (limit, canEvict) = (Int(cap), true)
+        }
+        let effectiveLimit = min(limit, Limits.sessionsPerSubject)
+        guard effectiveLimit > 0 else { return nil }
+        let listed = subjects.sessions(of: create.subject, hash: subjectHash, in: records)
+        // The list may include expired sessions, so its length is an upper bound.
+        guard listed.count >= effectiveLimit else { return 0 }
+        let live = liveSessions(of: create.subject, hash: subjectHash)
+        let excess = live.count - effectiveLimit + 1
+        guard excess > 0 else { return 0 }
+        guard canEvict else { return nil }
+        let note = RevocationNote(reason: Array("session limit".utf8)[...])
+        for record in live.prefix(excess) { revoke(record, note, at: time) }
+        counters.evicted &+= UInt64(excess)
+        return excess
+    }
+}

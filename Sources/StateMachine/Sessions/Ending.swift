@@ -1,0 +1,99 @@
+// Ends sessions, whether by a logout, a rotation, the session limit of a subject or expiry.
+//
+// A session's end is final. Its record becomes a tombstone under the same handle, and no command
+// turns a tombstone back into a session: every command on the handle finds the tombstone first.
+// After a revocation or rotation, the tombstone stays at least until the session's absolute
+// timeout, after which the id would be invalid anyway.
+
+import Keyspace
+
+extension StateMachine {
+    /// How a session ended, with the data for its tombstone.
+    enum Ending {
+        case expired
+        case revoked(RevocationNote, at: MachineTime)
+        case rotated(SuccessorLink)
+    }
+
+    /// Turns a session's record into a tombstone, or removes it if the tombstone would have expired
+    /// too.
+    mutating func end(_ record: RecordID, _ ending: Ending) {
+        let payload = records.payload(record)
+        let view = SessionView(payload: payload)
+        let subject = view.subject
+        subjects.remove(record, subject: subject, hash: hash(subject), in: records)
+        tombstones += 1
+        let endedAt: MachineTime
+        let deadline: MachineTime
+        switch ending {
+        case .expired:
+            endedAt = view.deadline
+            deadline = endedAt.advanced(by: Limits.expiredGrace)
+        case .revoked(_, let at):
+            endedAt = at
+            deadline = tombstoneDeadline(of: view, endedAt: at)
+        case .rotated:
+            endedAt = time
+            deadline = tombstoneDeadline(of: view, endedAt: time)
+        }
+        report(ending, of: view, at: endedAt)
+        guard deadline > time else { return removeTombstone(record) }
+        let tombstone = SessionLayout.tombstone(of: payload, ending, at: endedAt)
+        records.replace(record, with: tombstone, deadline: deadline)
+    }
+
+    mutating func removeTombstone(_ record: RecordID) {
+        let handle = SessionLayout.handle(of: records.payload(record))
+        sessions.remove(record, hash: hash(handle))
+        records.remove(record)
+        tombstones -= 1
+    }
+
+    mutating func revoke(_ record: RecordID, _ note: RevocationNote, at endedAt: MachineTime) {
+        counters.revoked &+= 1
+        end(record, .revoked(note, at: endedAt))
+    }
+
+    /// Returns when the tombstone of a revoked or rotated session expires.
+    func tombstoneDeadline(of session: SessionView, endedAt: MachineTime) -> MachineTime {
+        let retention = max(Limits.tombstoneFloor, policy(of: session).tombstoneRetention)
+        return max(session.expiresAt, endedAt.advanced(by: retention))
+    }
+
+    private mutating func report(
+        _ ending: Ending,
+        of session: SessionView,
+        at endedAt: MachineTime
+    ) {
+        let kind: SessionEvent.Kind =
+            switch ending {
+            case .expired: .expired
+            case .revoked: .revoked
+            case .rotated: .rotated
+            }
+        var event = SessionEvent(kind, session.handle, at: endedAt)
+        event.subject = session.subject
+        switch ending {
+        case .expired:
+            let isAbsolute = session.deadline == session.expiresAt
+            event.reason = Array((isAbsolute ? "absolute" : "idle").utf8)[...]
+        case .revoked(let note, _):
+            event.reason = note.reason
+            event.actor = note.actor
+        case .rotated(let link): event.successor = link.handle
+        }
+        events.append(event)
+    }
+
+    /// Ends the subject's expired sessions and returns the rest, oldest id first.
+    mutating func liveSessions(
+        of subject: ArraySlice<UInt8>,
+        hash: UInt32
+    ) -> [RecordID] {
+        var live: [RecordID] = []
+        for record in subjects.sessions(of: subject, hash: hash, in: records) {
+            if let record = recordIfLive(record) { live.append(record) }
+        }
+        return live
+    }
+}

@@ -1,0 +1,258 @@
+// SESSION SET, UNSET and TAKE on a session's fields. They require a live session and its secret,
+// and never create one: a request after the session's end reports the end and changes nothing.
+//
+// The session remembers the answers to its latest requests (`RememberedRequest`), so a retry
+// returns the first answer and is not applied again.
+
+package import Bytes
+import Keyspace
+
+/// One attribute of a session.
+package struct SessionField: Equatable, Sendable {
+    package var name: ArraySlice<UInt8>
+    package var value: ArraySlice<UInt8>
+
+    package init(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>) {
+        self.name = name
+        self.value = value
+    }
+}
+
+/// Sets fields; all others keep their values.
+package struct SetFields: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var digest: SecretDigest
+    /// Applies the change only if the session has this version; `nil` to apply it unconditionally.
+    package var ifVersion: UInt64?
+    package var request: RequestID?
+    /// If a name occurs twice, the later value is used.
+    package var fields: [SessionField]
+
+    package init(handle: SessionHandle, digest: SecretDigest, fields: [SessionField]) {
+        self.handle = handle
+        self.digest = digest
+        self.fields = fields
+    }
+}
+
+extension SetFields {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.write(digest)
+        writer.write(request)
+        // Versions start at 1, so 0 can encode `nil`.
+        writer.writeVarint(ifVersion ?? 0)
+        writer.write(fields)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        let handle = try reader.readHandle()
+        let digest = try reader.readDigest()
+        let request = try reader.readRequest()
+        let version = try reader.readVarint()
+        self.init(handle: handle, digest: digest, fields: try reader.readFields())
+        self.request = request
+        ifVersion = version == 0 ? nil : version
+    }
+}
+
+/// Removes fields.
+package struct UnsetFields: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var digest: SecretDigest
+    package var request: RequestID?
+    package var names: [ArraySlice<UInt8>]
+
+    package init(handle: SessionHandle, digest: SecretDigest, names: [ArraySlice<UInt8>]) {
+        self.handle = handle
+        self.digest = digest
+        self.names = names
+    }
+}
+
+extension UnsetFields {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.write(digest)
+        writer.write(request)
+        writer.writeCount(names.count)
+        for name in names { writer.writeLengthPrefixed(name) }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        let handle = try reader.readHandle()
+        let digest = try reader.readDigest()
+        let request = try reader.readRequest()
+        let names = try reader.readList(limit: Limits.fields, bytesMin: 1) {
+            reader throws(DecodeError) in
+            try reader.readLengthPrefixed(limit: Limits.fieldNameBytes)
+        }
+        self.init(handle: handle, digest: digest, names: names)
+        self.request = request
+    }
+}
+
+/// Reads a field and removes it. If several callers take a field, only one gets the value.
+package struct TakeField: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var digest: SecretDigest
+    package var request: RequestID?
+    package var name: ArraySlice<UInt8>
+
+    package init(handle: SessionHandle, digest: SecretDigest, name: ArraySlice<UInt8>) {
+        self.handle = handle
+        self.digest = digest
+        self.name = name
+    }
+}
+
+extension TakeField {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.write(digest)
+        writer.write(request)
+        writer.writeLengthPrefixed(name)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        let handle = try reader.readHandle()
+        let digest = try reader.readDigest()
+        let request = try reader.readRequest()
+        let name = try reader.readLengthPrefixed(limit: Limits.fieldNameBytes)
+        self.init(handle: handle, digest: digest, name: name)
+        self.request = request
+    }
+}
+
+extension StateMachine {
+    mutating func apply(_ set: SetFields) -> Outcome {
+        withLiveSession(set.handle, set.digest) { $0.set($1, set) }
+    }
+
+    private mutating func set(_ record: RecordID, _ set: SetFields) -> Outcome {
+        let view = SessionView(payload: records.payload(record))
+        if let answer = view.answer(to: set.request) {
+            guard case .version(let version) = answer else { return .refused(.requestReused) }
+            return .version(version)
+        }
+        if let expected = set.ifVersion, expected != view.version { return .conflict(view.version) }
+        var fields = view.fields
+        for field in set.fields {
+            if let index = fields.firstIndex(where: { $0.name == field.name }) {
+                fields[index].value = field.value
+            } else {
+                fields.append(field)
+            }
+        }
+        let version = view.version + 1
+        var change = FieldChange(fields: fields, version: version)
+        change.remember(.version(version), to: set.request, after: view.requests)
+        return store(change, in: record, view) ?? .version(version)
+    }
+
+    mutating func apply(_ unset: UnsetFields) -> Outcome {
+        withLiveSession(unset.handle, unset.digest) { $0.unset($1, unset) }
+    }
+
+    private mutating func unset(_ record: RecordID, _ unset: UnsetFields) -> Outcome {
+        let view = SessionView(payload: records.payload(record))
+        if let answer = view.answer(to: unset.request) {
+            guard case .removed(let count) = answer else { return .refused(.requestReused) }
+            return .integer(count)
+        }
+        let before = view.fields
+        let fields = before.filter { !unset.names.contains($0.name) }
+        let removed = before.count - fields.count
+        var change = FieldChange(fields: fields, version: view.version + (removed > 0 ? 1 : 0))
+        change.remember(.removed(removed), to: unset.request, after: view.requests)
+        return store(change, in: record, view) ?? .integer(removed)
+    }
+
+    mutating func apply(_ take: TakeField) -> Outcome {
+        withLiveSession(take.handle, take.digest) { $0.take($1, take) }
+    }
+
+    private mutating func take(_ record: RecordID, _ take: TakeField) -> Outcome {
+        let view = SessionView(payload: records.payload(record))
+        if let answer = view.answer(to: take.request) {
+            guard case .taken(let value) = answer else { return .refused(.requestReused) }
+            return .value(value)
+        }
+        var fields = view.fields
+        let index = fields.firstIndex { $0.name == take.name }
+        let value = index.map { fields.remove(at: $0).value }
+        var change = FieldChange(fields: fields, version: view.version + (value == nil ? 0 : 1))
+        change.remember(.taken(value), to: take.request, after: view.requests)
+        return store(change, in: record, view) ?? .value(value)
+    }
+
+    /// Stores the change. Returns `nil` on success, or a refusal if the session would be too large.
+    private mutating func store(
+        _ change: FieldChange,
+        in record: RecordID,
+        _ view: SessionView
+    ) -> Outcome? {
+        var change = change
+        // If the fields need the space, drop the answers to earlier requests, oldest first.
+        let availableBytes = Limits.sessionBytes - view.stringBytes - change.fieldBytes
+        while change.rememberedBytes > availableBytes,
+            change.requests.count > change.newRequestCount
+        {
+            change.requests.removeFirst()
+        }
+        guard change.fields.count <= Limits.fields, change.rememberedBytes <= availableBytes else {
+            return .refused(.tooLarge)
+        }
+        let payload = SessionLayout.payload(of: view, with: change)
+        records.replace(record, with: payload, deadline: view.deadline)
+        return nil
+    }
+}
+
+/// The new fields of a session.
+struct FieldChange {
+    var fields: [SessionField]
+    var version: UInt64
+    /// Remembered requests, oldest first.
+    var requests: [RememberedRequest] = []
+    /// The number of trailing `requests` that belong to this change: 1 if it has a request id, else
+    /// 0.
+    private(set) var newRequestCount = 0
+
+    init(fields: [SessionField], version: UInt64) {
+        self.fields = fields
+        self.version = version
+    }
+
+    /// Copies the session's current fields, version and requests.
+    init(_ session: SessionView) {
+        fields = session.fields
+        version = session.version
+        requests = session.requests
+    }
+
+    /// Appends this change's answer to the remembered requests, dropping the oldest if necessary.
+    mutating func remember(
+        _ answer: RememberedRequest.Answer,
+        to request: RequestID?,
+        after previous: [RememberedRequest]
+    ) {
+        requests = previous
+        guard let request else { return }
+        requests.append(RememberedRequest(id: request, answer: answer))
+        requests = requests.suffix(Limits.requestsRemembered)
+        newRequestCount = 1
+    }
+
+    var fieldBytes: Int { fields.reduce(0) { $0 + $1.name.count + $1.value.count } }
+
+    var rememberedBytes: Int { requests.reduce(0) { $0 + $1.valueBytes } }
+}
+
+extension SessionView {
+    /// Returns the answer to `request` if it was applied before and is remembered.
+    func answer(to request: RequestID?) -> RememberedRequest.Answer? {
+        guard let request else { return nil }
+        return requests.first { $0.id == request }?.answer
+    }
+}

@@ -1,0 +1,31 @@
+// A client authenticates with the secret of its session id. This module sees only its SHA-256.
+
+/// SHA-256 of a session's secret: 32 bytes as four little-endian words.
+///
+/// Comparison takes constant time, so that response times reveal nothing about the stored bytes.
+package struct SecretDigest: Equatable, Sendable {
+    package let word0: UInt64
+    package let word1: UInt64
+    package let word2: UInt64
+    package let word3: UInt64
+
+    package init(_ word0: UInt64, _ word1: UInt64, _ word2: UInt64, _ word3: UInt64) {
+        self.word0 = word0
+        self.word1 = word1
+        self.word2 = word2
+        self.word3 = word3
+    }
+
+    package static func == (left: SecretDigest, right: SecretDigest) -> Bool {
+        var difference = left.word0 ^ right.word0
+        difference |= left.word1 ^ right.word1
+        difference |= left.word2 ^ right.word2
+        difference |= left.word3 ^ right.word3
+        return difference == 0
+    }
+}
+
+extension SecretDigest: CustomStringConvertible {
+    /// Redacted, so that the digest cannot appear in a log line by accident.
+    package var description: String { "SecretDigest(redacted)" }
+}

@@ -1,0 +1,300 @@
+// Encodes sessions and their tombstones. One allocation per session: numbers at fixed offsets, then
+// byte strings preceded by their lengths.
+//
+// A session (offset, content, size):
+//
+//      0  kind             1
+//      1  assurance level  1
+//      2  handle          16
+//     18  digest          32
+//     50  createdAt        8
+//     58  lastTouch        8
+//     66  idle             8      zero: no idle timeout
+//     74  expiresAt        8      the absolute deadline
+//     82  version          8
+//     90  sequence         8      increases with each id that the group issues; never reused
+//     98  issuedAt         8      when this id was issued: at login, or at the last rotation
+//    106  rotations        4      number of rotations
+//    110  loggedInAt       8      the last login
+//    118  subject | ip | agent | device | methods | policy | number of fields | name | value | ...
+//         | number of remembered requests | id | answer | ... | lock | binding | predecessor
+//
+// A tombstone has its kind, handle and digest at the same offsets:
+//
+//      1  how it ended     1      `SessionEnd`
+//     50  endedAt          8
+//     58  isReported       1      whether a use after the end has caused an event
+//     59  reason | actor, and after a rotation the `SuccessorLink`:
+//         own sequence 8 | successor's handle 16 | successor's sequence 8 | graceEndsAt 8
+//         | assurance level 1 | loggedInAt 8 | predecessor | successor's sealed secret
+//
+// The last parts of a session:
+//
+//     remembered requests  the answers to recent field changes, for retries (`RememberedRequest`)
+//     lock                 its fencing number, holder and queue (`SessionLock`)
+//     binding              the device key, and the time of the last mismatch (`BindingRecord`)
+//     predecessor          a presence byte; if it is 1, the handle before the last rotation
+
+import Bytes
+import Keyspace
+
+enum SessionLayout {
+    // Byte offsets in a session record.
+    static let assurance = 1
+    static let handle = 2
+    static let digest = 18
+    static let createdAt = 50
+    static let lastTouch = 58
+    static let idle = 66
+    static let expiresAt = 74
+    static let version = 82
+    static let sequence = 90
+    static let issuedAt = 98
+    static let rotations = 106
+    static let loggedInAt = 110
+    static let strings = 118
+
+    // Byte offsets in a tombstone.
+    static let end = 1
+    static let endedAt = 50
+    static let isReported = 58
+    static let note = 59
+
+    /// Encodes a new session under `policy`. `create.lifetime` must not be zero.
+    static func payload(
+        of create: CreateSession,
+        under policy: SessionPolicy,
+        at now: MachineTime,
+        sequence: UInt64
+    ) -> [UInt8] {
+        let lifetime = create.lifetime ?? policy.lifetime ?? Limits.defaultLifetime
+        let end = policy.end(for: lifetime, from: now, created: now)
+        var writer = ByteWriter(capacity: strings + variableBytes(of: create) + 16)
+        writer.write(RecordKind.session.rawValue)
+        writer.write(create.assurance)
+        writer.write(create.handle)
+        writer.write(create.digest)
+        writer.write(now.millisecondsSince1970)  // createdAt
+        writer.write(now.millisecondsSince1970)  // lastTouch
+        writer.write(policy.idle(for: create.idle).count)
+        writer.write(end.millisecondsSince1970)
+        writer.write(UInt64(1))  // version
+        writer.write(sequence)
+        writer.write(now.millisecondsSince1970)  // issuedAt
+        writer.write(UInt32(0))  // rotations
+        writer.write(now.millisecondsSince1970)  // loggedInAt
+        writer.writeLengthPrefixed(create.subject)
+        writer.writeLengthPrefixed(create.ip)
+        writer.writeLengthPrefixed(create.agent)
+        writer.writeLengthPrefixed(create.device)
+        writer.writeLengthPrefixed(create.methods)
+        writer.writeLengthPrefixed(create.policy)
+        writer.write(create.fields)
+        writer.writeCount(0)  // remembered requests
+        write(SessionLock(), to: &writer)
+        write(
+            BindingRecord(key: create.key.map { DeviceKey(hash: $0, provenAt: now) }),
+            to: &writer
+        )
+        write(nil as SessionHandle?, to: &writer)  // predecessor
+        return writer.bytes
+    }
+
+    /// Encodes `session` with its fields replaced.
+    static func payload(of session: SessionView, with change: FieldChange) -> [UInt8] {
+        let bytes = change.fieldBytes + change.rememberedBytes
+        let head = session.payload[..<session.fieldsStart]
+        var writer = ByteWriter(capacity: head.count + bytes + 8 * change.fields.count + 80)
+        writer.write(head[..<version])
+        writer.write(change.version)
+        writer.write(head[sequence...])
+        writer.write(change.fields)
+        writer.writeCount(change.requests.count)
+        for request in change.requests { write(request, to: &writer) }
+        writer.write(session.payload[session.lockStart...])
+        return writer.bytes
+    }
+
+    /// Encodes the session that replaces `session` after a rotation.
+    static func successor(
+        of session: SessionView,
+        by rotate: RotateSession,
+        _ now: MachineTime,
+        _ sequence: UInt64
+    ) -> [UInt8] {
+        let old = session.payload
+        var writer = ByteWriter(capacity: old.count)
+        writer.write(RecordKind.session.rawValue)
+        writer.write(rotate.assurance ?? session.assurance)
+        writer.write(rotate.successor)
+        writer.write(rotate.successorDigest)
+        writer.write(old[createdAt..<lastTouch])
+        writer.write(now.millisecondsSince1970)  // lastTouch
+        writer.write(old[idle..<Self.sequence])
+        writer.write(sequence)
+        writer.write(now.millisecondsSince1970)  // issuedAt
+        writer.write(session.rotations + 1)
+        writer.write((rotate.isLogin ? now : session.loggedInAt).millisecondsSince1970)
+        if let client = rotate.client {
+            writer.writeLengthPrefixed(session.subject)
+            writer.writeLengthPrefixed(client.ip)
+            writer.writeLengthPrefixed(client.agent)
+            writer.write(old[session.deviceLabelStart..<session.predecessorStart])
+        } else {
+            writer.write(old[strings..<session.predecessorStart])
+        }
+        write(session.handle, to: &writer)
+        return writer.bytes
+    }
+
+    /// Encodes the tombstone that replaces an ended session.
+    static func tombstone(
+        of session: [UInt8],
+        _ ending: StateMachine.Ending,
+        at endedAt: MachineTime
+    ) -> [UInt8] {
+        var note = RevocationNote()
+        var end = SessionEnd.expired
+        var link: SuccessorLink?
+        switch ending {
+        case .expired: break
+        case .revoked(let revocation, _): (end, note) = (.revoked, revocation)
+        case .rotated(let successorLink): (end, link) = (.rotated, successorLink)
+        }
+        var writer = ByteWriter(capacity: 130 + note.reason.count + note.actor.count)
+        writer.write(RecordKind.tombstone.rawValue)
+        writer.write(end.rawValue)
+        writer.write(session[handle..<createdAt])
+        writer.write(endedAt.millisecondsSince1970)
+        writer.write(false)  // isReported
+        writer.writeLengthPrefixed(note.reason)
+        writer.writeLengthPrefixed(note.actor)
+        if let link { write(link, to: &writer) }
+        return writer.bytes
+    }
+
+    /// Returns the tombstone's payload with the `isReported` flag set.
+    static func reported(_ tombstone: TombstoneView) -> [UInt8] {
+        var payload = tombstone.payload
+        payload[isReported] = 1
+        return payload
+    }
+
+    /// Encodes the last part of a rotated session's tombstone.
+    static func write(_ link: SuccessorLink, to writer: inout ByteWriter) {
+        writer.write(link.rotatedSequence)
+        writer.write(link.handle)
+        writer.write(link.sequence)
+        writer.write(link.graceEndsAt.millisecondsSince1970)
+        writer.write(link.login.assurance)
+        writer.write(link.login.at.millisecondsSince1970)
+        write(link.predecessor, to: &writer)
+        writer.writeLengthPrefixed(link.sealedSecret)
+    }
+
+    private static func write(_ predecessor: SessionHandle?, to writer: inout ByteWriter) {
+        writer.writeOptional(predecessor) { $0.write($1) }
+    }
+
+    static func readPredecessor(
+        _ reader: inout ByteReader
+    ) throws(DecodeError) -> SessionHandle? {
+        try reader.readFlag() ? try reader.readHandle() : nil
+    }
+
+    static func readLink(_ reader: inout ByteReader) throws(DecodeError) -> SuccessorLink {
+        let rotatedSequence = try reader.readUInt64()
+        let handle = try reader.readHandle()
+        let sequence = try reader.readUInt64()
+        let graceEndsAt = try MachineTime(checking: try reader.readUInt64())
+        guard rotatedSequence < sequence else {
+            throw .invalid("a successor older than its predecessor")
+        }
+        let assurance = try reader.readUInt8()
+        let loggedInAt = try MachineTime(checking: try reader.readUInt64())
+        let predecessor = try readPredecessor(&reader)
+        return SuccessorLink(
+            rotatedSequence: rotatedSequence,
+            handle: handle,
+            sequence: sequence,
+            graceEndsAt: graceEndsAt,
+            login: Login(assurance: assurance, at: loggedInAt),
+            predecessor: predecessor,
+            sealedSecret: try reader.readLengthPrefixed(limit: Limits.sealedSecretBytes)
+        )
+    }
+
+    /// Returns the total length of a login's strings, without their length prefixes.
+    static func variableBytes(of create: CreateSession) -> Int {
+        var sum = create.subject.count + create.ip.count + create.agent.count
+        sum += create.device.count + create.methods.count + create.policy.count
+        for field in create.fields { sum += field.name.count + field.value.count }
+        return sum
+    }
+
+    @inline(__always)
+    static func hasHandle(_ payload: [UInt8], _ expected: SessionHandle) -> Bool {
+        payload.word(at: handle) == expected.high && payload.word(at: handle + 8) == expected.low
+    }
+
+    @inline(__always)
+    static func handle(of payload: [UInt8]) -> SessionHandle {
+        SessionHandle(high: payload.word(at: handle), low: payload.word(at: handle + 8))
+    }
+
+    @inline(__always)
+    static func digest(of payload: [UInt8]) -> SecretDigest {
+        SecretDigest(
+            payload.word(at: digest),
+            payload.word(at: digest + 8),
+            payload.word(at: digest + 16),
+            payload.word(at: digest + 24)
+        )
+    }
+
+    /// Whether untrusted bytes are a valid session record.
+    static func isWellFormedSession(_ payload: [UInt8]) -> Bool {
+        guard payload.count > strings else { return false }
+        var reader = ByteReader(payload[strings...])
+        do throws(DecodeError) {
+            // Events contain the subject too, and their decoder has this limit.
+            _ = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
+            try skipStrings(5, &reader)  // ip, agent, device, methods, policy
+            let count = try reader.readCount(limit: Limits.fields)
+            try skipStrings(count * 2, &reader)
+            _ = try readRequests(&reader)
+            _ = try readLock(&reader)
+            _ = try readBinding(&reader)
+            _ = try readPredecessor(&reader)
+            try reader.expectEnd()
+            let view = SessionView(payload: payload)
+            // Reject counters that no valid record reaches, so that incrementing cannot overflow.
+            return 1...UInt64.max / 2 ~= view.version && view.rotations <= Limits.rotations
+        } catch {
+            return false
+        }
+    }
+
+    /// Whether untrusted bytes are a valid tombstone.
+    static func isWellFormedTombstone(_ payload: [UInt8]) -> Bool {
+        guard payload.count > note, let end = SessionEnd(rawValue: payload[end]),
+            payload[isReported] <= 1
+        else { return false }
+        var reader = ByteReader(payload[note...])
+        do throws(DecodeError) {
+            try skipStrings(2, &reader)  // reason, actor
+            if end == .rotated { _ = try readLink(&reader) }
+            try reader.expectEnd()
+            return true
+        } catch {
+            return false
+        }
+    }
+
+    private static func skipStrings(
+        _ count: Int,
+        _ reader: inout ByteReader
+    ) throws(DecodeError) {
+        for _ in 0..<count { _ = try reader.readLengthPrefixed(limit: reader.remaining) }
+    }
+}

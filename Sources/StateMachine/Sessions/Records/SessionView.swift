@@ -1,0 +1,221 @@
+// A read-only view of a session's record (see `SessionLayout`). Creating a view copies no bytes;
+// each property is decoded on access, so a validation that needs one field does not pay for the
+// others.
+
+package import Bytes
+package import Keyspace
+
+/// A session's record at the time of the read. Later commands do not change the view.
+package struct SessionView: Sendable {
+    /// The number of strings before the fields: subject, ip, agent, device, methods, policy.
+    private static let stringCount = 6
+
+    let payload: [UInt8]
+
+    package var handle: SessionHandle { SessionLayout.handle(of: payload) }
+    /// The authenticator assurance level (NIST 800-63B) of the last login.
+    package var assurance: UInt8 { payload[SessionLayout.assurance] }
+    /// The time of the last authentication, at creation or during a rotation.
+    package var loggedInAt: MachineTime { time(at: SessionLayout.loggedInAt) }
+    package var login: Login { Login(assurance: assurance, at: loggedInAt) }
+    package var createdAt: MachineTime { time(at: SessionLayout.createdAt) }
+    /// The last logged use; a later use may not have been logged (`TouchRule`).
+    package var lastTouch: MachineTime { time(at: SessionLayout.lastTouch) }
+    /// When the current id was issued.
+    package var issuedAt: MachineTime { time(at: SessionLayout.issuedAt) }
+    /// The number of rotations.
+    var rotations: UInt32 {
+        // Read the 32-bit count as the upper half of the little-endian word that ends with it.
+        let word = payload.word(at: SessionLayout.rotations - 4)
+        return UInt32(truncatingIfNeeded: word >> 32)
+    }
+    /// Starts at 1 and increases with each change to the fields.
+    package var version: UInt64 { payload.word(at: SessionLayout.version) }
+    /// The absolute deadline.
+    package var expiresAt: MachineTime { time(at: SessionLayout.expiresAt) }
+
+    /// The idle timeout; `nil` for none.
+    package var idle: Milliseconds? {
+        let count = payload.word(at: SessionLayout.idle)
+        return count == 0 ? nil : Milliseconds(count)
+    }
+
+    /// When the session ends without further use; `nil` without idle timeout.
+    package var idleExpiresAt: MachineTime? {
+        idle.map { TouchRule.deadline(lastTouch: lastTouch, idle: $0) }
+    }
+
+    /// When the session ends without further use: the earlier of the two deadlines.
+    package var deadline: MachineTime {
+        guard let idleExpiresAt else { return expiresAt }
+        return min(idleExpiresAt, expiresAt)
+    }
+
+    package var subject: ArraySlice<UInt8> { string(0) }
+    package var ip: ArraySlice<UInt8> { string(1) }
+    package var agent: ArraySlice<UInt8> { string(2) }
+    package var device: ArraySlice<UInt8> { string(3) }
+    package var methods: ArraySlice<UInt8> { string(4) }
+    package var policy: ArraySlice<UInt8> { string(5) }
+
+    /// All fields, in the order in which they were first set.
+    package var fields: [SessionField] {
+        var reader = reader(after: Self.stringCount)
+        var fields: [SessionField] = []
+        for _ in 0..<readFieldCount(&reader) {
+            let name = readString(&reader)
+            fields.append(SessionField(name: name, value: readString(&reader)))
+        }
+        return fields
+    }
+
+    /// The offset of the device label.
+    var deviceLabelStart: Int { payload.count - reader(after: 3).remaining }
+
+    /// The offset of the fields.
+    var fieldsStart: Int { payload.count - reader(after: Self.stringCount).remaining }
+
+    /// The total length of all strings before the fields, without length prefixes.
+    var stringBytes: Int {
+        var reader = reader(after: 0)
+        return (0..<Self.stringCount).reduce(0) { sum, _ in sum + readString(&reader).count }
+    }
+
+    /// The size that counts toward `Limits.sessionBytes`.
+    var bytes: Int {
+        let change = FieldChange(self)
+        return stringBytes + change.fieldBytes + change.rememberedBytes
+    }
+
+    /// The remembered requests, oldest first.
+    var requests: [RememberedRequest] {
+        var reader = readerAfterFields()
+        return (try? SessionLayout.readRequests(&reader)) ?? []
+    }
+
+    /// The offset of the lock.
+    var lockStart: Int {
+        var reader = readerAfterFields()
+        _ = try? SessionLayout.readRequests(&reader)
+        return payload.count - reader.remaining
+    }
+
+    var lock: SessionLock {
+        var reader = ByteReader(payload[lockStart...])
+        return (try? SessionLayout.readLock(&reader)) ?? SessionLock()
+    }
+
+    /// The offset of the binding record.
+    var bindingStart: Int {
+        var reader = ByteReader(payload[lockStart...])
+        _ = try? SessionLayout.readLock(&reader)
+        return payload.count - reader.remaining
+    }
+
+    /// The session's binding state.
+    var bindingRecord: BindingRecord {
+        var reader = ByteReader(payload[bindingStart...])
+        return (try? SessionLayout.readBinding(&reader)) ?? BindingRecord()
+    }
+
+    /// The offset of the predecessor, the last part.
+    var predecessorStart: Int {
+        var reader = ByteReader(payload[bindingStart...])
+        _ = try? SessionLayout.readBinding(&reader)
+        return payload.count - reader.remaining
+    }
+
+    /// The handle of the previous id.
+    var predecessor: SessionHandle? {
+        var reader = ByteReader(payload[predecessorStart...])
+        return (try? SessionLayout.readPredecessor(&reader)) ?? nil
+    }
+
+    /// Returns one field's value, or `nil`.
+    package func field(_ name: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
+        var reader = reader(after: Self.stringCount)
+        for _ in 0..<readFieldCount(&reader) {
+            let isMatch = readString(&reader) == name
+            let value = readString(&reader)
+            if isMatch { return value }
+        }
+        return nil
+    }
+
+    package var info: SessionInfo {
+        SessionInfo(
+            handle: handle,
+            subject: subject,
+            version: version,
+            createdAt: createdAt,
+            idleExpiresAt: idleExpiresAt,
+            expiresAt: expiresAt
+        )
+    }
+
+    var sequence: UInt64 { payload.word(at: SessionLayout.sequence) }
+
+    private func time(at offset: Int) -> MachineTime {
+        MachineTime(millisecondsSince1970: payload.word(at: offset))
+    }
+
+    private func string(_ index: Int) -> ArraySlice<UInt8> {
+        var reader = reader(after: index)
+        return readString(&reader)
+    }
+
+    /// Returns a reader positioned after the first `strings` strings.
+    private func reader(after strings: Int) -> ByteReader {
+        var reader = ByteReader(payload[SessionLayout.strings...])
+        for _ in 0..<strings { _ = readString(&reader) }
+        return reader
+    }
+
+    private func readerAfterFields() -> ByteReader {
+        var reader = reader(after: Self.stringCount)
+        for _ in 0..<readFieldCount(&reader) * 2 { _ = readString(&reader) }
+        return reader
+    }
+
+    // A stored record is always valid: `SessionLayout` created it, or checked it when a snapshot
+    // was read. If decoding fails nevertheless, the property reads as empty.
+
+    private func readString(_ reader: inout ByteReader) -> ArraySlice<UInt8> {
+        (try? reader.readLengthPrefixed(limit: payload.count)) ?? []
+    }
+
+    private func readFieldCount(_ reader: inout ByteReader) -> Int {
+        (try? reader.readCount(limit: Limits.fields)) ?? 0
+    }
+}
+
+/// A read-only view of the tombstone of an ended session.
+package struct TombstoneView: Sendable {
+    let payload: [UInt8]
+
+    /// The link to the successor; `nil` if the session was not rotated.
+    var link: SuccessorLink? {
+        guard end == .rotated else { return nil }
+        var reader = ByteReader(payload[SessionLayout.note...])
+        _ = try? reader.readLengthPrefixed(limit: payload.count)
+        _ = try? reader.readLengthPrefixed(limit: payload.count)
+        return try? SessionLayout.readLink(&reader)
+    }
+
+    package var handle: SessionHandle { SessionLayout.handle(of: payload) }
+    package var end: SessionEnd {
+        SessionEnd(rawValue: payload[SessionLayout.end]) ?? .revoked
+    }
+    package var endedAt: MachineTime {
+        MachineTime(millisecondsSince1970: payload.word(at: SessionLayout.endedAt))
+    }
+    /// Whether a `usedAfterEnd` event has been recorded for this id.
+    var isReported: Bool { payload[SessionLayout.isReported] == 1 }
+    /// Reason and actor of the revocation; both empty if the session expired or was rotated.
+    package var note: RevocationNote {
+        var reader = ByteReader(payload[SessionLayout.note...])
+        let reason = (try? reader.readLengthPrefixed(limit: payload.count)) ?? []
+        let actor = (try? reader.readLengthPrefixed(limit: payload.count)) ?? []
+        return RevocationNote(reason: reason, actor: actor)
+    }
+}

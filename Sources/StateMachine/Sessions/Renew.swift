@@ -1,0 +1,107 @@
+// SESSION RENEW, and touches. A touch records a use, which restarts the idle timeout. It contains
+// only handles: the leader has checked the secrets in `validate` before it logs the touch.
+
+package import Bytes
+package import Keyspace
+
+/// A use of a session that also sets new timeouts.
+package struct RenewSession: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var digest: SecretDigest
+    /// A new idle timeout; `nil` keeps the old one, zero removes it.
+    package var idle: Milliseconds?
+    /// A new absolute timeout from now; `nil` keeps the old one.
+    package var lifetime: Milliseconds?
+
+    package init(
+        handle: SessionHandle,
+        digest: SecretDigest,
+        idle: Milliseconds?,
+        lifetime: Milliseconds?
+    ) {
+        self.handle = handle
+        self.digest = digest
+        self.idle = idle
+        self.lifetime = lifetime
+    }
+}
+
+extension RenewSession {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.write(digest)
+        writer.write(idle)
+        writer.write(lifetime)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        let handle = try reader.readHandle()
+        let digest = try reader.readDigest()
+        let idle = try reader.readOptionalDuration()
+        let lifetime = try reader.readOptionalDuration()
+        self.init(handle: handle, digest: digest, idle: idle, lifetime: lifetime)
+    }
+}
+
+extension StateMachine {
+    /// Restarts a session's idle timeout, and sets new timeouts if the request has any. The policy
+    /// caps both timeouts.
+    mutating func apply(_ renew: RenewSession) -> Outcome {
+        withLiveSession(renew.handle, renew.digest) { machine, record in
+            machine.renew(record, renew)
+        }
+    }
+
+    private mutating func renew(_ record: RecordID, _ renew: RenewSession) -> Outcome {
+        guard renew.lifetime != .zero else { return .refused(.zeroLifetime) }
+        var payload = records.payload(record)
+        let old = SessionView(payload: payload)
+        let policy = policy(of: old)
+        payload.setWord(time.millisecondsSince1970, at: SessionLayout.lastTouch)
+        if let idle = renew.idle {
+            payload.setWord(policy.idle(for: idle).count, at: SessionLayout.idle)
+        }
+        if let lifetime = renew.lifetime {
+            let end = policy.end(for: lifetime, from: time, created: old.createdAt)
+            payload.setWord(end.millisecondsSince1970, at: SessionLayout.expiresAt)
+        }
+        let view = SessionView(payload: payload)
+        records.replace(record, with: payload, deadline: view.deadline)
+        if renew.lifetime != nil { extendPredecessors(of: view) }
+        if view.hasMovedDeadline(from: old) {
+            var event = SessionEvent(.renewed, view.handle, at: time)
+            event.subject = view.subject
+            events.append(event)
+        }
+        return .renewed(view.info)
+    }
+
+    /// Restarts the idle timeout of each live session in `handles`.
+    mutating func touch(_ handles: [SessionHandle]) -> Outcome {
+        var touched = 0
+        for handle in handles {
+            guard let record = usableSession(of: handle) else { continue }
+            touch(record)
+            touched += 1
+        }
+        counters.touched &+= UInt64(touched)
+        return .touched(touched)
+    }
+
+    /// Restarts the idle timeout of a session, up to its absolute deadline.
+    mutating func touch(_ record: RecordID) {
+        let view = SessionView(payload: records.payload(record))
+        let deadline: MachineTime
+        if let idle = view.idle {
+            deadline = min(TouchRule.deadline(lastTouch: time, idle: idle), view.expiresAt)
+        } else {
+            deadline = view.expiresAt
+        }
+        setLastTouch(record, deadline: deadline)
+    }
+
+    private mutating func setLastTouch(_ record: RecordID, deadline: MachineTime) {
+        let now = time.millisecondsSince1970
+        records.setWord(now, at: SessionLayout.lastTouch, of: record, deadline: deadline)
+    }
+}

@@ -1,0 +1,125 @@
+// SESSION REVOKE and REVOKEALL: logouts. `Ending.swift` turns the sessions into tombstones.
+
+package import Bytes
+import Keyspace
+
+/// Reason and actor of a revocation.
+package struct RevocationNote: Equatable, Sendable {
+    package var reason: ArraySlice<UInt8>
+    package var actor: ArraySlice<UInt8>
+
+    package init(reason: ArraySlice<UInt8> = [], actor: ArraySlice<UInt8> = []) {
+        self.reason = reason
+        self.actor = actor
+    }
+
+    /// A copy with its own storage, for notes that outlive the log entry.
+    var copied: RevocationNote {
+        RevocationNote(reason: Array(reason)[...], actor: Array(actor)[...])
+    }
+}
+
+/// A logout.
+package struct RevokeSession: Equatable, Sendable {
+    package var handle: SessionHandle
+    /// Digest of the presented secret; a wrong digest ends no session. `nil` if a trusted caller
+    /// revokes by handle alone.
+    package var digest: SecretDigest?
+    package var note: RevocationNote
+
+    package init(
+        handle: SessionHandle,
+        digest: SecretDigest? = nil,
+        note: RevocationNote = RevocationNote()
+    ) {
+        self.handle = handle
+        self.digest = digest
+        self.note = note
+    }
+}
+
+extension RevokeSession {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.writeOptional(digest) { $0.write($1) }
+        writer.write(note)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        handle = try reader.readHandle()
+        digest = try reader.readFlag() ? try reader.readDigest() : nil
+        note = try reader.readNote()
+    }
+}
+
+/// A logout of all sessions of a subject, except `except` if given.
+package struct RevokeSubject: Equatable, Sendable {
+    package var subject: ArraySlice<UInt8>
+    package var except: SessionHandle?
+    package var note: RevocationNote
+
+    package init(
+        subject: ArraySlice<UInt8>,
+        except: SessionHandle? = nil,
+        note: RevocationNote = RevocationNote()
+    ) {
+        self.subject = subject
+        self.except = except
+        self.note = note
+    }
+}
+
+extension RevokeSubject {
+    func encode(into writer: inout ByteWriter) {
+        writer.writeLengthPrefixed(subject)
+        writer.writeOptional(except) { $0.write($1) }
+        writer.write(note)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        let subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
+        let except = try reader.readFlag() ? try reader.readHandle() : nil
+        self.init(subject: subject, except: except, note: try reader.readNote())
+    }
+}
+
+extension StateMachine {
+    mutating func apply(_ revoke: RevokeSession) -> Outcome {
+        guard isStorable(revoke.note) else { return .refused(.tooLarge) }
+        if let digest = revoke.digest, unexpiredRecord(revoke.handle, digest) == nil {
+            return .revoked(0)
+        }
+        // A logout with a rotated id ends the current session.
+        guard let record = liveSession(of: revoke.handle) else { return .revoked(0) }
+        self.revoke(record, revoke.note, at: time)
+        return .revoked(1)
+    }
+
+    mutating func apply(_ revoke: RevokeSubject) -> Outcome {
+        guard isStorable(revoke.note) else { return .refused(.tooLarge) }
+        let exempt = revoke.except.flatMap { liveSession(of: $0) }
+        var revoked = 0
+        for record in liveSessions(of: revoke.subject, hash: hash(revoke.subject)) {
+            guard record != exempt else { continue }
+            self.revoke(record, revoke.note, at: time)
+            revoked += 1
+        }
+        return .revoked(revoked)
+    }
+
+    /// Ends all live sessions of a group that was restored from a backup. Returns their number.
+    package mutating func revokeAllSessions(_ note: RevocationNote) -> Int {
+        precondition(isStorable(note))
+        var revoked = 0
+        for slot in 0..<records.slots where isSession(RecordID(slot)) {
+            guard let record = recordIfLive(RecordID(slot)) else { continue }
+            revoke(record, note, at: time)
+            revoked += 1
+        }
+        return revoked
+    }
+
+    func isStorable(_ note: RevocationNote) -> Bool {
+        note.reason.count <= Limits.reasonBytes && note.actor.count <= Limits.reasonBytes
+    }
+}

@@ -1,0 +1,210 @@
+// SESSION VALIDATE. Expiry is always decided by machine time, the latest timestamp applied from the
+// log.
+//
+// `validate` also takes the leader's clock, `now`, which may be ahead of machine time while the
+// group is idle. `now` never affects the status, only what the caller must append to the log before
+// replying (`FollowUp`). If a deadline has passed by `now` alone, the leader logs the time and
+// validates again. If it reported the expiry without logging it, a later leader with a slower clock
+// could accept the id again.
+
+package import Bytes
+package import Keyspace
+
+/// A presented session id, and the purpose of its validation.
+package struct ValidateSession: Sendable {
+    package var handle: SessionHandle
+    package var digest: SecretDigest
+    package var purpose: ValidatePurpose
+    /// The client that presented the id.
+    package var client = ClientInfo()
+
+    package init(handle: SessionHandle, digest: SecretDigest, purpose: ValidatePurpose) {
+        (self.handle, self.digest, self.purpose) = (handle, digest, purpose)
+    }
+
+    /// The request to repeat once its follow-up entry is applied, so that the use is not logged
+    /// twice.
+    package var withoutCountingUse: ValidateSession {
+        var request = self
+        if purpose == .use { request.purpose = .peek }
+        return request
+    }
+
+    /// The follow-up if the session has ended.
+    fileprivate var afterEnd: FollowUp { misuse(.afterEnd) }
+
+    /// Returns the follow-up for a misuse, which is logged only if the purpose is `use`.
+    fileprivate func misuse(_ kind: Misuse.Kind) -> FollowUp {
+        guard purpose == .use else { return .answer }
+        return .logMisuse(Misuse(handle: handle, kind: kind, ip: client.ip))
+    }
+}
+
+extension StateMachine {
+    /// Returns the status of a session id.
+    ///
+    /// A wrong digest returns `unknown`: a caller without the secret must not learn that the handle
+    /// exists.
+    package func validate(_ request: ValidateSession, now: MachineTime) -> Validation {
+        guard let record = storedRecord(request.handle, hash: hash(request.handle)),
+            let payload = visiblePayload(record),
+            SessionLayout.digest(of: payload) == request.digest
+        else { return .unknown }
+        // The leader's clock may be behind machine time, which a previous leader may have set. The
+        // follow-up entry would be applied at the later of the two.
+        let now = max(now, time)
+        guard payload.first == RecordKind.tombstone.rawValue else {
+            return validate(SessionView(payload: payload), request, now)
+        }
+        let tombstone = TombstoneView(payload: payload)
+        if let validation = validate(successorOf: tombstone, request, now) { return validation }
+        return Validation(
+            status: tombstone.end == .expired ? .expired : .revoked(tombstone),
+            followUp: followUp(tombstone, request, now)
+        )
+    }
+
+    /// Returns what to log when the id of a live session is presented.
+    private func followUp(_ view: SessionView, _ request: ValidateSession, _ now: MachineTime)
+        -> FollowUp
+    {
+        guard view.deadline > now else { return .logTime }
+        guard request.purpose == .use, let idle = view.idle else { return .answer }
+        let isDue = TouchRule.isTouchDue(lastTouch: view.lastTouch, idle: idle, now: now)
+        return isDue ? .logTouch : .answer
+    }
+
+    /// Returns what to log when the id of an ended session is presented.
+    private func followUp(
+        _ tombstone: TombstoneView,
+        _ request: ValidateSession,
+        _ now: MachineTime
+    ) -> FollowUp {
+        // Only the first use after the end is logged.
+        guard !tombstone.isReported else { return .answer }
+        // A rotated id in its grace period is not misused, even if its successor has ended.
+        guard tombstone.isInGrace(at: time) else { return request.afterEnd }
+        return tombstone.isInGrace(at: now) ? .answer : .logTime
+    }
+
+    /// Checks a session's deadline. Then checks that the client has the address, user agent and
+    /// device key to which the policy binds the session.
+    private func validate(_ view: SessionView, _ request: ValidateSession, _ now: MachineTime)
+        -> Validation
+    {
+        guard view.deadline > time else {
+            // The timer wheel has not ended this session yet. Reply as if it had: the tombstone
+            // would last for `expiredGrace`.
+            let isForgotten = view.deadline.advanced(by: Limits.expiredGrace) <= time
+            return isForgotten ? .unknown : Validation(status: .expired, followUp: request.afterEnd)
+        }
+        let requiredFollowUp = followUp(view, request, now)
+        var validation = Validation(status: .valid(view), followUp: requiredFollowUp)
+        validation.mustBeLogged = requiredFollowUp != .answer
+        guard request.purpose != .read, let policy = policies.record(for: view)?.policy else {
+            return validation
+        }
+        validation.rotatesAt = policy.rotateAfter.map { view.issuedAt.advanced(by: $0) }
+        let binding = policy.binding
+        // The proof of the device key has expired by the leader's clock, but not by machine time.
+        if let end = binding.proofEnd(of: view), end > time, end <= now {
+            validation.followUp = .logTime
+            validation.mustBeLogged = true
+        }
+        let mismatch = binding.mismatch(of: view, request.client, at: time)
+        guard !mismatch.isEmpty else { return validation }
+        let report =
+            view.isReportDue(at: now)
+            ? request.misuse(.mismatch(mismatch)) : FollowUp.answer
+        // `logTime` takes precedence over the report: the validation is repeated afterwards.
+        if binding.action == .warn {
+            validation.toleratedMismatch = mismatch
+            // The report may replace a touch, because applying it also touches the session.
+            if report != .answer, validation.followUp != .logTime { validation.followUp = report }
+        } else {
+            validation.status = .mismatch(view, mismatch, binding.action)
+            validation.mustBeLogged = false
+            // A rejected id does not count as a use: it extends no timeout.
+            if validation.followUp != .logTime { validation.followUp = report }
+        }
+        return validation
+    }
+
+    /// Validates a rotated id against its successor. Returns `nil` if the grace period has expired
+    /// or there is no live successor.
+    private func validate(
+        successorOf tombstone: TombstoneView,
+        _ request: ValidateSession,
+        _ now: MachineTime
+    )
+        -> Validation?
+    {
+        guard let link = tombstone.link, link.graceEndsAt > time,
+            let end = successor(of: link), let session = liveView(end.record)
+        else { return nil }
+        var validation = validate(session, request, now)
+        // A grace period in the chain has expired by the leader's clock, but not by machine time.
+        if end.graceEndsAt <= now {
+            validation.followUp = .logTime
+            validation.mustBeLogged = true
+        }
+        validation.oldIDLogin = end.login
+        return validation
+    }
+}
+
+/// The purpose of a validation.
+package enum ValidatePurpose: Equatable, Sendable {
+    /// A request from the session's holder; restarts the idle timeout.
+    case use
+    /// A check that neither restarts the idle timeout nor records a misuse (NOTOUCH).
+    case peek
+    /// The application reads the session's data. The id is not presented by a client, so its
+    /// binding is not checked.
+    case read
+}
+
+/// The result of a validation, and what to log before returning it.
+package struct Validation: Sendable {
+    package var status: SessionStatus
+    package var followUp: FollowUp
+    /// Whether the reply depends on the follow-up entry: without it, an expired id could be
+    /// accepted, or the session could end early. If `false`, a leader that cannot append replies
+    /// anyway.
+    package var mustBeLogged = false
+    /// The login of the presented id if that id has been rotated; it caps the id's rights. The
+    /// holder should be given the successor id.
+    package var oldIDLogin: Login?
+    /// The properties that do not match the session's binding, if the policy only warns.
+    package var toleratedMismatch: Mismatch?
+    /// When the policy requires a new id.
+    package var rotatesAt: MachineTime?
+
+    static let unknown = Validation(status: .unknown, followUp: .answer)
+}
+
+/// The status of a presented session id.
+package enum SessionStatus: Sendable {
+    case valid(SessionView)
+    /// Ended by a timeout, up to `Limits.expiredGrace` ago.
+    case expired
+    /// The session was revoked, or the id was rotated and no longer leads to a live session.
+    case revoked(TombstoneView)
+    /// The session is alive, and the presented properties do not match its binding.
+    case mismatch(SessionView, Mismatch, Binding.Action)
+    /// There is no such session, or the secret is wrong.
+    case unknown
+}
+
+/// What the leader does before it replies to a validation.
+package enum FollowUp: Equatable, Sendable {
+    /// Reply now.
+    case answer
+    /// Log a touch of this session, then reply.
+    case logTouch
+    /// A deadline (of the session, a grace period or a key proof) has passed by the leader's clock
+    /// but not by machine time: log the time and validate again.
+    case logTime
+    /// Log the misuse of the id, then reply.
+    case logMisuse(Misuse)
+}

@@ -1,0 +1,155 @@
+// Encodes a snapshot section by section from a frozen copy of the state machine, so that the caller
+// can stream it to disk or to a peer at its own pace, even on another thread, while the group
+// continues to apply entries. `SnapshotFormat.swift` describes the format.
+
+import Bytes
+import Keyspace
+
+/// Encodes the sections of one snapshot.
+package struct SnapshotEncoder: Sendable {
+    private let machine: StateMachine
+    private var stage = SnapshotSection.header
+    /// The next record, entry of the free stack, or event chunk to encode, depending on `stage`.
+    private var position = 0
+    /// The wheel slot and the timer to encode next. A `nil` timer means the start of the slot.
+    private var slot = 0
+    private var timer: UInt32?
+    /// The digest sum of the records written so far.
+    private var digestSum: UInt64 = 0
+    private var isDone = false
+
+    /// Creates an encoder. Copying the state machine is cheap, because its pages are copy-on-write.
+    package init(_ machine: StateMachine) { self.machine = machine }
+
+    /// Whether the encoded records match the running digest; valid after the last section. If
+    /// `false`, memory is corrupted and no node could load the snapshot.
+    package var isIntact: Bool { digestSum == machine.records.digestSum }
+
+    /// Returns the next framed section, or `nil` after the last. The snapshot is their
+    /// concatenation.
+    package mutating func next() -> [UInt8]? {
+        guard !isDone else { return nil }
+        let tag = stage
+        var body = ByteWriter(capacity: Limits.snapshotSectionBytes + 1_024)
+        switch tag {
+        case .header: writeHeader(&body)
+        case .records: writeRecords(&body)
+        case .free: writeFree(&body)
+        case .timers: writeTimers(&body)
+        case .events: writeEvents(&body)
+        case .end:
+            body.write(machine.digest.rawValue)
+            isDone = true
+        }
+        return Self.framed(tag, body.bytes)
+    }
+
+    private mutating func writeHeader(_ body: inout ByteWriter) {
+        if machine.level == .first {
+            body.write(SnapshotFormat.firstVersion)
+        } else {
+            body.write(SnapshotFormat.version)
+            body.write(machine.level.rawValue)
+        }
+        body.write(machine.keyspace.seed.low)
+        body.write(machine.keyspace.seed.high)
+        body.writeVarint(machine.time.millisecondsSince1970)
+        body.writeVarint(machine.nextSequence)
+        for counter in machine.counters.words { body.writeVarint(counter) }
+        body.writeCount(machine.records.slots)
+        body.writeVarint(machine.records.wheel.current.millisecondsSince1970)
+        body.writeCount(machine.records.wheel.pendingLevel)
+        // Stored as the record number plus one; 0 if no sweep is running.
+        body.writeVarint(machine.sweep.map { UInt64($0) + 1 } ?? 0)
+        body.write(machine.events.lastID)
+        body.write(machine.events.lastDroppedID)
+        machine.policies.encode(into: &body)
+        if machine.level > .first { machine.users.encode(into: &body) }
+        stage = .records
+    }
+
+    private mutating func writeRecords(_ body: inout ByteWriter) {
+        while position < machine.records.slots, body.count < Limits.snapshotSectionBytes {
+            let id = RecordID(position)
+            let payload = machine.records.payload(id)
+            body.writeLengthPrefixed(payload[...])
+            if !payload.isEmpty {
+                // Stored as the deadline plus one; 0 if there is no deadline.
+                let deadline = machine.records.deadline(id)
+                body.writeVarint(deadline.map { $0.millisecondsSince1970 + 1 } ?? 0)
+                digestSum &+= DigestFunction.contribution(payload, deadline: deadline)
+            }
+            position += 1
+        }
+        guard position == machine.records.slots else { return }
+        stage = .free
+        position = 0
+    }
+
+    private mutating func writeFree(_ body: inout ByteWriter) {
+        while position < machine.records.free.count, body.count < Limits.snapshotSectionBytes {
+            body.writeVarint(UInt64(machine.records.free[position]))
+            position += 1
+        }
+        guard position == machine.records.free.count else { return }
+        stage = .timers
+    }
+
+    private mutating func writeTimers(_ body: inout ByteWriter) {
+        let wheel = machine.records.wheel
+        while slot < TimerWheel.slotCount, body.count < Limits.snapshotSectionBytes {
+            let run = nextRun(in: wheel)
+            guard !run.timers.isEmpty else { continue }
+            body.writeCount(run.slot)
+            body.writeCount(run.timers.count)
+            for timer in run.timers { body.writeVarint(UInt64(timer)) }
+        }
+        guard slot == TimerWheel.slotCount else { return }
+        stage = .events
+        position = 0
+    }
+
+    private mutating func writeEvents(_ body: inout ByteWriter) {
+        let chunks = machine.events.chunks
+        while position < chunks.count, body.count < Limits.snapshotSectionBytes {
+            body.writeLengthPrefixed(chunks[position].bytes[...])
+            position += 1
+        }
+        if position == chunks.count { stage = .end }
+    }
+
+    /// Returns up to 4,096 timers of the current slot's list; moves to the next slot at the end of
+    /// the list.
+    private mutating func nextRun(in wheel: TimerWheel) -> (slot: Int, timers: [UInt32]) {
+        let runSlot = slot
+        var timers: [UInt32] = []
+        var cursor = timer ?? wheel.first(inSlot: slot)
+        while let next = cursor, timers.count < 4_096 {
+            timers.append(next)
+            cursor = wheel.timer(after: next)
+        }
+        timer = cursor
+        if cursor == nil { slot += 1 }
+        return (runSlot, timers)
+    }
+
+    private static func framed(_ tag: SnapshotSection, _ body: [UInt8]) -> [UInt8] {
+        var frame = ByteWriter(capacity: SnapshotFormat.frameBytes + body.count)
+        frame.write(tag.rawValue)
+        frame.write(UInt32(body.count))
+        let seed = CRC32C.checksum(CollectionOfOne(tag.rawValue))
+        frame.write(CRC32C.checksum(body, seed: seed))
+        frame.write(body)
+        return frame.bytes
+    }
+}
+
+extension StateMachine {
+    /// Returns the whole snapshot in one array, for tests and small groups.
+    package func encodedSnapshot() -> [UInt8] {
+        var encoder = SnapshotEncoder(self)
+        var bytes: [UInt8] = []
+        while let section = encoder.next() { bytes.append(contentsOf: section) }
+        return bytes
+    }
+}

@@ -1,0 +1,89 @@
+// Prints docs/reference/commands.md from the command table. `scripts/reference` runs it.
+
+import Commands
+import HoldfastWire
+import Keyspace
+
+/// Breaks a text into lines of at most 100 columns; all but the first begin with `indent`.
+func wrapped(_ text: String, indent: String = "") -> String {
+    var lines = [""]
+    for word in text.split(separator: " ") {
+        let last = lines[lines.count - 1]
+        if last.count + 1 + word.count > 100 {
+            lines.append(indent + word)
+        } else {
+            lines[lines.count - 1] += last.isEmpty ? "\(word)" : " \(word)"
+        }
+    }
+    return lines.joined(separator: "\n")
+}
+
+/// Returns the sentences that follow a command's summary.
+func notes(on row: CommandRow) -> [String] {
+    guard let command = row.redis else {
+        return switch row.access {
+        case .anyone: ["Needs no login."]
+        case .user, .app: []
+        case .checker: ["The role `check` may send it too."]
+        case .monitor: ["Cluster port; role `monitor`."]
+        case .admin: ["Cluster port; role `operator`."]
+        case .node: ["Only nodes may send it."]
+        }
+    }
+    // Any arguments do: an old command is converted or refused.
+    let arguments = [command.name] + Array(repeating: "1", count: abs(row.syntax.arity) - 1)
+    let call = Call(arguments.map { Array($0.utf8)[...] })
+    let isNew =
+        if command.isWrite,
+            case .success(nil) = Result(catching: { try call.flatMap(OldCall.init) })
+        { true } else { false }
+    return [
+        isNew ? "Needs cluster level 3." : "",
+        command.differs.isEmpty ? "" : "**Unlike Redis:** \(command.differs)",
+    ]
+}
+
+print(
+    """
+    # Commands
+
+    <!-- Generated from the command table by scripts/reference. -->
+
+    These are all commands; any other is refused as unknown. `[ ]` is optional, `< >` groups, `|`
+    separates alternatives, and `...` repeats. `COMMAND DOCS` and `SESSION HELP` show the same.
+
+    If the cluster has [users](../operations/users.md), the commands on keys and sessions need the
+    role `app`, and the others any role, unless one is named. An `operator` may send all of them.
+    Nodes use `SLOT` to send each other the part of a command that is for one group.
+
+    ## Differences from Redis
+
+    Replies and error texts are those of Redis 7.0, except for these and the notes below:
+
+    - There are only strings, and only database 0. There is no `MULTI`: the commands after it are
+      refused until `EXEC` or `DISCARD`.
+    - A write is answered when it is on the disks of a majority. It can also end with "the outcome
+      is unknown"; see [errors](errors.md).
+    - The cluster port replies `MOVED` and `CROSSSLOT`, as Redis Cluster does. The standalone port
+      serves all keys, but a command with keys of several slots is atomic only within each slot.
+    - A key has at most \(RequestBounds.keyBytesMax) bytes, and a command at most \
+    \(KeyspaceLimits.keysPerCall) keys.
+      The [setting](configuration.md) `limits.value-bytes` limits values.
+    - Nothing is evicted. If memory or disk space is short, writes that may need more get `OOM`.
+    - Sessions are not keys: `SCAN`, `DBSIZE` and `DEL` do not see them. The
+      [guide](../guides/sessions.md) explains the options and replies of `SESSION`.
+    """
+)
+let titles = ["string": "Strings", "generic": "Keys", "session": "Sessions"]
+var group = ""
+for command in CommandTable.all {
+    if command.group != group {
+        group = command.group
+        print("\n## \(titles[group] ?? group.prefix(1).uppercased() + group.dropFirst())\n")
+    }
+    let standsAlone = command.row.syntax.allows(1) || command.subcommands.isEmpty
+    for row in ((standsAlone ? [command] : []) + command.leaves).map(\.row) {
+        let sentences = [row.summary] + notes(on: row)
+        print(wrapped("- `\(row.syntax.text)`: \(sentences.joined(separator: " "))", indent: "  "))
+    }
+}
