@@ -43,6 +43,13 @@ enum Strings {
             [.fast],
             write: getdel
         ),
+        .init(
+            "APPEND key value",
+            "Appends to the value of a key, and returns the new length.",
+            [.grows],
+            differs: "It takes time in proportion to the whole value.",
+            write: append
+        ),
     ]
 
     private static let expiry =
@@ -91,6 +98,14 @@ enum Strings {
 
     static func getdel(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {
         getex(&keyspace, call[1], .to(.at(.zero)))
+    }
+
+    static func append(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        let entry = keyspace.entry(call[1])
+        let old = keyspace.value(of: entry.record) ?? []
+        try call.check(valueBytes: old.count + call[2].count)
+        try keyspace.store(old + call[2], in: entry, .keep)
+        return .number(old.count + call[2].count)
     }
 }
 

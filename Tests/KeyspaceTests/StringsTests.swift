@@ -93,4 +93,14 @@ struct StringsTests {
         #expect(run("SET a \(longest); SET a \(longest)v; STRLEN a") == "OK; \(error); 1024")
         #expect(run("SETEX a 1 \(longest)v; SETNX b \(longest)v") == "\(error); \(error)")
     }
+
+    @Test("APPEND creates or extends a value up to the limit, and keeps the expiry")
+    mutating func append() {
+        #expect(run("APPEND a ; GET a; APPEND a xy; PEXPIRE a 9") == "0; ''; 2; 1")
+        #expect(run("APPEND a z; GET a; PTTL a") == "3; 'xyz'; 9")
+        run.pass(9)
+        #expect(run("APPEND a \(String(repeating: "v", count: 1_024)); PTTL a") == "1024; -1")
+        let error = "ERR value is longer than 1024 bytes (limits.value-bytes)"
+        #expect(run("APPEND a v; STRLEN a") == "\(error); 1024")
+    }
 }
