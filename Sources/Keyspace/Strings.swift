@@ -50,6 +50,12 @@ enum Strings {
             differs: "It takes time in proportion to the whole value.",
             write: append
         ),
+        .init(
+            "INCRBY key increment",
+            "Adds to the number in a key, and returns the result.",
+            [.grows, .fast],
+            write: incrby
+        ),
     ]
 
     private static let expiry =
@@ -106,6 +112,17 @@ enum Strings {
         try call.check(valueBytes: old.count + call[2].count)
         try keyspace.store(old + call[2], in: entry, .keep)
         return .number(old.count + call[2].count)
+    }
+
+    static func incrby(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        let increment = try call.integer(2)
+        let entry = keyspace.entry(call[1])
+        let text = keyspace.value(of: entry.record) ?? ArraySlice("0".utf8)
+        guard let old = DecimalText.parse(text) else { throw .notInteger }
+        let (sum, overflow) = old.addingReportingOverflow(increment)
+        guard !overflow else { throw ErrorReply("ERR increment or decrement would overflow") }
+        try keyspace.store(ArraySlice(String(sum).utf8), in: entry, .keep)
+        return .integer(sum)
     }
 }
 

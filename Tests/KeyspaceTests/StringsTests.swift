@@ -103,4 +103,16 @@ struct StringsTests {
         let error = "ERR value is longer than 1024 bytes (limits.value-bytes)"
         #expect(run("APPEND a v; STRLEN a") == "\(error); 1024")
     }
+
+    @Test("INCRBY counts from zero, keeps the expiry, and refuses other text and overflows")
+    mutating func increment() {
+        #expect(run("INCRBY a 5; PEXPIRE a 9; INCRBY a -7; GET a; PTTL a") == "5; 1; -2; '-2'; 9")
+        let overflow = "ERR increment or decrement would overflow"
+        #expect(run("INCRBY a \(Int64.min); GET a") == "\(overflow); '-2'")
+        let notInteger = "ERR value is not an integer or out of range"
+        for text in ["", "1.0", "01", "+1", "x", "9223372036854775808"] {
+            #expect(run("INCRBY b \(text); EXISTS b") == "\(notInteger); 0")
+            #expect(run("SET c \(text); INCRBY c 1; GET c") == "OK; \(notInteger); '\(text)'")
+        }
+    }
 }
