@@ -79,6 +79,12 @@ struct ServiceTests {
         #expect(open.set("a", to: value)?.hasPrefix("-ERR") == true)
         #expect(try gateway().contains("no session"))
 
+        // A new node needs no restart.
+        let ports = "cluster-port: 1, standalone-port: 2, peer-port: 3"
+        try cluster.reconfigure(
+            "nodes:\n",
+            "nodes:\n  - {name: n9, id: 9, host: 127.0.0.1, \(ports), join: true}\n"
+        )
         let changed = "limits: {value-bytes: 8KiB}\ngateway: {cookie: sid}\ntiming: {tick: 40ms}"
         try await reload(settings, changed, until: "pending_settings 1")
         try await cluster.wait { open.set("a", to: value) == "+OK" }

@@ -99,6 +99,12 @@ final class NodeReload: Sendable {
         key == "log-level" || key.hasPrefix("gateway.") || key.hasPrefix("limits.")
     }
 
+    /// Whether the key names a node that was added to the file or removed from it. `holdfast
+    /// members` makes such a change, and no restart is needed.
+    private func isMembershipChange(_ key: String, to new: ClusterConfiguration) -> Bool {
+        (new.nodes + context.configuration.nodes).contains { key == "nodes[\($0.name)]" }
+    }
+
     private func apply(_ limits: ServerLimits) {
         context.limits = limits
         for reactor in reactors { reactor.loop.execute { reactor.apply(limits) } }
@@ -108,7 +114,7 @@ final class NodeReload: Sendable {
     private func reportPending(in new: ClusterConfiguration) {
         let name = context.localNode.name
         let pending = new.differences(from: context.configuration, for: name)
-            .filter { !Self.isLive($0) }
+            .filter { !Self.isLive($0) && !isMembershipChange($0, to: new) }
         context.reloadStatus.withLockedValue { $0.pending = pending }
         let identity = ["cluster-id", "groups", "nodes[\(name)].id"]
         let (fixed, others) = (
