@@ -155,10 +155,10 @@ build_binaries() {
     (cd "$ROOT" && HOLDFAST_PROGRAMS=1 quietly "$BUILD_DIR/build.log" build_release) && mv "$BUILT.new" "$BUILT"
 }
 
-# released_programs: prints the directory with the holdfastd of the last release: HOLDFAST_RELEASED_BIN, or one in
-# .build-released, where it is built from git once. Fails if there is none.
+# released_programs: prints the directory with the holdfastd of the last release, or of the commit HOLDFAST_RELEASE:
+# HOLDFAST_RELEASED_BIN, or one in .build-released, where it is built from git once. Fails if there is none.
 released_programs() {
-    local commit=dde46be
+    local commit=${HOLDFAST_RELEASE:-e5f5478}
     local tree=${HOLDFAST_RELEASED_BIN:-$ROOT/.build-released/$commit}
     if [ ! -x "$tree/holdfastd" ]; then
         [ -z "${HOLDFAST_RELEASED_BIN:-}" ] || { say "HOLDFAST_RELEASED_BIN=$tree has no holdfastd"; return 1; }
