@@ -87,7 +87,7 @@ package final class CommandSpec: Sendable {
     /// The index of the command in `CommandTable.names`.
     package let number: Int
     package let subcommands: [CommandSpec]
-    let subcommandIndex: CommandIndex<CommandSpec>
+    let subcommandIndex: CommandIndex
 
     /// The last word of the name, in lower case.
     package var name: String { row.syntax.path[row.syntax.path.count - 1] }
@@ -95,7 +95,7 @@ package final class CommandSpec: Sendable {
 
     init(_ row: CommandRow, group: String, number: Int, subcommands: [CommandSpec] = []) {
         (self.row, self.group, self.number, self.subcommands) = (row, group, number, subcommands)
-        subcommandIndex = CommandIndex(subcommands, by: \.name)
+        subcommandIndex = CommandIndex(subcommands.map(\.name))
     }
 
     /// The command's `HELP`, which lists the subcommands with their arguments.

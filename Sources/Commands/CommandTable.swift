@@ -45,20 +45,21 @@ package enum CommandTable {
     }
 
     /// All top-level commands.
-    package static let all = specs(below: [])
+    package static let all = specs()
 
     /// The names of all commands and subcommands, such as `session|create`, indexed by
     /// `CommandSpec.number`.
     package static let names = rows.map { $0.row.syntax.path.joined(separator: "|") }
 
-    private static let index = CommandIndex(all, by: \.name)
+    private static let index = CommandIndex(all.map(\.name))
 
     /// Finds a command by its name, ignoring case.
     package static func spec(named name: some Sequence<UInt8>) -> CommandSpec? {
-        index[CommandName(name)]
+        Array(name).withUnsafeBytes(index.position).map { all[$0] }
     }
 
-    private static func specs(below path: [String]) -> [CommandSpec] {
+    /// Creates the commands whose names continue `path`.
+    static func specs(below path: [String] = []) -> [CommandSpec] {
         rows.indices.filter { rows[$0].row.syntax.path.dropLast() == path[...] }.map { number in
             let (group, row) = rows[number]
             return CommandSpec(

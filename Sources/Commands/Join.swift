@@ -73,13 +73,14 @@ package struct Join: Sendable {
         now: MachineTime
     ) throws(ErrorReply) {
         (self.operation, self.groups) = (operation, groups)
-        var arguments = (0..<frame.count).map { frame.bytes($0) }
+        var arguments: [[UInt8]] { (0..<frame.count).map { frame.bytes($0) } }
         switch operation {
         case .keys(let call): try split(call)
         case .count(let call): for group in groups.served { add(group, Action(call), arguments) }
         case .scan(let cursor, let call): try scan(cursor, call)
         case .users(let request): add(0, request.action, arguments, namingSlot: true)
         case .policy(var command):
+            var arguments = arguments
             if case .set(var policy) = command, policy.revision == 0 {
                 policy.revision = now.millisecondsSince1970
                 command = .set(policy)
@@ -159,12 +160,13 @@ package struct Join: Sendable {
             }
             positions[partOfSlot[slot, default: 0]].append(number)
         }
-        guard slots.count > 1 else { return add(slot: slots[0], call, call.map(Array.init)) }
+        guard slots.count > 1 else {
+            return parts.append(KeyedOperation(slot: slots[0], action: Action(call)))
+        }
         guard groups.allowsManySlots, call.command.flags.contains(.splits) else {
             throw ErrorReply("CROSSSLOT Keys in request don't hash to the same slot")
         }
-        let step = call.command.syntax.keys.step
-        guard (call.count - 1).isMultiple(of: step) else { throw .arity(call.command.name) }
+        let step = call.command.syntax.shape.keys.step
         for (slot, numbers) in zip(slots, positions) {
             let own = numbers.flatMap { call[keys[$0]..<keys[$0] + step] }
             add(slot: slot, call, ([call[0]] + own).map(Array.init))

@@ -3,6 +3,7 @@
 
 import HoldfastWire
 import Keyspace
+import NIOCore
 import StateMachine
 
 extension RequestReader {
@@ -21,23 +22,29 @@ extension RequestReader {
             if frame.byteCount(position) > RequestBounds.keyBytesMax { hasLongKey = true }
         }
         if hasLongKey { return try absent(call, keyCount: keyCount) }
-        guard
-            !command.isWrite
-                || (0..<frame.count).reduce(0, { $0 + frame.byteCount($1) })
-                    <= KeyspaceLimits.argumentBytes
-        else {
-            throw ErrorReply(
-                "ERR the arguments have more than \(KeyspaceLimits.argumentBytes) bytes together; "
-                    + "send them in several commands"
-            )
+        if command.isWrite, frame.bytes.readableBytes > bounds.valueBytesMax {
+            try checkSize(of: call)
         }
         if keyCount == 1 {
-            return .keyed(slot: slot(frame, command.syntax.keys.first), action: Action(call))
+            return .keyed(slot: frame.slot(command.syntax.shape.keys.first), action: Action(call))
         }
         if command.flags.contains(.sumsGroups) { return .multiGroup(.count(call)) }
         guard command.flags.contains(.scansGroups) else { return .multiGroup(.keys(call)) }
         guard let cursor = ScanCursor(frame.string(1)) else { throw ScanCursor.invalid }
         return .multiGroup(.scan(cursor, call))
+    }
+
+    private func checkSize(of call: Call) throws(ErrorReply) {
+        let keys = Set(call.keyPositions)
+        for index in call.indices where !keys.contains(index) {
+            try call.check(valueBytes: call[index].count)
+        }
+        guard call.reduce(0, { $0 + $1.count }) <= KeyspaceLimits.argumentBytes else {
+            throw ErrorReply(
+                "ERR the arguments have more than \(KeyspaceLimits.argumentBytes) bytes together; "
+                    + "send them in several commands"
+            )
+        }
     }
 
     /// Answers a command on a key that is too long to exist, as an empty group would. With several

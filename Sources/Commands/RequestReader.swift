@@ -14,6 +14,9 @@ import StateMachine
 package final class RequestReader: Sendable {
     let secrets: any SessionSecrets
     let bounds: RequestBounds
+    /// Each reader has its own copy of the table: threads would contend for the reference counts.
+    private let commands = CommandTable.specs()
+    private let index = CommandIndex(CommandTable.all.map(\.name))
 
     package init(secrets: any SessionSecrets, bounds: RequestBounds) {
         self.secrets = secrets
@@ -22,24 +25,26 @@ package final class RequestReader: Sendable {
 
     /// Finds the command or subcommand of a request, and checks the number of arguments.
     package func command(_ frame: RequestFrame) throws(ErrorReply) -> CommandSpec {
-        guard var spec = frame.withBytes(0, { CommandTable.spec(named: $0) }) else {
+        guard let position = self.index.position(in: frame, 0) else {
             throw Self.unknownCommand(frame)
         }
+        var spec = commands[position]
         var index = 1
         while !spec.subcommands.isEmpty, index < frame.count {
             if frame.count == index + 1, frame.equals(index, "HELP") { return spec.help }
-            guard let next = frame.withBytes(index, { spec.subcommandIndex[CommandName($0)] })
+            guard let next = spec.subcommandIndex.position(in: frame, index)
             else {
                 // If the number of arguments is wrong too, report that error instead.
-                guard spec.row.syntax.allows(frame.count) else { break }
+                guard spec.row.syntax.shape.allows(frame.count) else { break }
                 let word = Self.excerpt(frame, index, ErrorReply.excerptBytesMax)
                 let path = Self.path(frame, index).uppercased()
                 throw ErrorReply("ERR unknown subcommand '\(word)'. Try \(path) HELP.")
             }
-            spec = next
+            spec = spec.subcommands[next]
             index += 1
         }
-        guard spec.row.syntax.allows(frame.count), spec.row.parser != nil || spec.row.redis != nil
+        guard spec.row.syntax.shape.allows(frame.count),
+            spec.row.parser != nil || spec.row.redis != nil
         else {
             throw .arity(Self.path(frame, index, "|"))
         }
@@ -99,10 +104,6 @@ package final class RequestReader: Sendable {
         guard index < frame.count else { throw .syntax }
         guard let integer = frame.integer(index) else { throw .notInteger }
         return integer
-    }
-
-    func slot(_ frame: RequestFrame, _ index: Int) -> UInt16 {
-        frame.withBytes(index) { HashSlot.of($0) }
     }
 
     /// Returns the slot in a final `SLOT n`, if there is one, and the index at which the other

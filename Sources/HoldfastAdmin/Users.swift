@@ -115,7 +115,7 @@ package struct Users: Sendable {
                     timeout: .seconds(10)
                 )
             } catch {
-                throw .unavailable("\(node.name): \(error); the outcome is unknown")
+                throw .unavailable(ErrorReply.unknown("\(node.name): \(error)").message)
             }
             guard let error = reply.asError else { return reply }
             guard error.effect == .notDone else { throw .unavailable(error.text) }

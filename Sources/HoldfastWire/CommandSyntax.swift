@@ -30,11 +30,7 @@ package struct CommandSyntax: Sendable {
     /// The command's name, followed by those of its subcommands, in lower case.
     package let path: [String]
     package let arguments: [Argument]
-    /// The number of arguments, including the names. As in Redis, -N means at least N.
-    package let arity: Int
-    /// The positions of the keys, as in Redis: `last` is -1 if they repeat to the end. All are zero
-    /// if there is no key.
-    package let keys: (first: Int, last: Int, step: Int)
+    package let shape: CommandShape
 
     /// Reads a line of a command table.
     package init(_ text: String) {
@@ -49,17 +45,8 @@ package struct CommandSyntax: Sendable {
         arguments = Self.readSequence(&words)
         precondition(words.isEmpty, "unbalanced brackets")
         let (count, isFixed) = Self.width(of: arguments)
-        arity = isFixed ? path.count + count : -(path.count + count)
-        keys = Self.keys(in: arguments, from: path.count)
-    }
-
-    /// Returns whether a request may have `count` arguments.
-    package func allows(_ count: Int) -> Bool { arity >= 0 ? count == arity : count >= -arity }
-
-    /// Returns the positions of the keys in a request of `count` arguments.
-    package func keyPositions(of count: Int) -> StrideTo<Int> {
-        let end = keys.last < 0 ? count : keys.first == 0 ? 0 : keys.last + 1
-        return stride(from: keys.first, to: end, by: max(keys.step, 1))
+        let arity = isFixed ? path.count + count : -(path.count + count)
+        shape = CommandShape(arity: arity, keys: Self.keys(in: arguments, from: path.count))
     }
 
     private static func readSequence(_ words: inout ArraySlice<String>) -> [Argument] {
@@ -123,41 +110,24 @@ package struct CommandSyntax: Sendable {
     }
 }
 
-/// A command's name in upper case, packed into one integer, so that a lookup allocates nothing.
-package struct CommandName: Hashable, Comparable, Sendable {
-    private var packed: UInt128 = 0
+/// What each request needs of a syntax. It has no references, which all threads would contend for.
+package struct CommandShape: Sendable {
+    /// The number of arguments, including the names. As in Redis, -N means at least N.
+    package let arity: Int
+    /// The positions of the keys, as in Redis: `last` is -1 if they repeat to the end. All are zero
+    /// if there is no key.
+    package let keys: (first: Int, last: Int, step: Int)
 
-    /// Returns `nil` if no command can have this name.
-    package init?(_ bytes: some Sequence<UInt8>) {
-        for byte in bytes {
-            // Packing drops leading zero bytes, so "\0GET" would otherwise equal "GET".
-            guard packed >> 120 == 0, byte != 0 else { return nil }
-            packed = packed << 8 | UInt128(byte >= 0x61 && byte <= 0x7a ? byte & ~0x20 : byte)
-        }
+    /// Returns whether a request may have `count` arguments. A repeated key needs all that go with
+    /// it.
+    package func allows(_ count: Int) -> Bool {
+        guard arity < 0 else { return count == arity }
+        return count >= -arity && (keys.last >= 0 || (count - keys.first).isMultiple(of: keys.step))
     }
 
-    package static func < (left: CommandName, right: CommandName) -> Bool {
-        left.packed < right.packed
-    }
-}
-
-/// Finds commands by name, ignoring case. A binary search is faster than hashing the name.
-package struct CommandIndex<Command: Sendable>: Sendable {
-    private let entries: [(name: CommandName, command: Command)]
-
-    package init(_ commands: [Command], by name: (Command) -> String) {
-        entries = commands.compactMap { each in CommandName(name(each).utf8).map { ($0, each) } }
-            .sorted { $0.0 < $1.0 }
-    }
-
-    package subscript(name: CommandName?) -> Command? {
-        guard let name else { return nil }
-        var (low, high) = (0, entries.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].name == name { return entries[middle].command }
-            if entries[middle].name < name { low = middle + 1 } else { high = middle }
-        }
-        return nil
+    /// Returns the positions of the keys in a request of `count` arguments.
+    package func keyPositions(of count: Int) -> StrideTo<Int> {
+        let end = keys.last < 0 ? count : keys.first == 0 ? 0 : keys.last + 1
+        return stride(from: keys.first, to: end, by: max(keys.step, 1))
     }
 }

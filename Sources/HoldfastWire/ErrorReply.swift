@@ -1,6 +1,6 @@
 // An error reply: a code in capitals, a space and a message. Whether a write may be sent again
-// depends on the text, which released clients read too. So this file alone writes and reads the
-// phrases that state the effect.
+// depends on the text, which released clients read too. So the phrases that state the
+// effect are written and read here.
 
 /// An error reply, and what it says about the request.
 package struct ErrorReply: Error, Hashable, Sendable {

@@ -43,6 +43,9 @@ extension RESPValue {
         .integer(Int64(clamping: number))
     }
 
+    /// For frequent replies: generic code is not specialized across modules.
+    package static func number(_ number: UInt64) -> RESPValue { .integer(Int64(clamping: number)) }
+
     package static func bulkOrNull(_ bytes: ArraySlice<UInt8>?) -> RESPValue {
         if let bytes { .bulk(bytes) } else { .null }
     }

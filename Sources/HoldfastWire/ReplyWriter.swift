@@ -108,19 +108,11 @@ package struct ReplyWriter: Sendable {
 
     /// Writes a key of an open map, and a byte string as its value.
     package mutating func pair(_ key: StaticString, _ value: ArraySlice<UInt8>) {
-        pair(Self.utf8(key), string: value)
-    }
-
-    /// Writes a key of an open map, and a text as its value.
-    package mutating func pair(_ key: StaticString, _ value: String) {
-        pair(Self.utf8(key), string: value.utf8)
-    }
-
-    private mutating func pair(_ key: UnsafeBufferPointer<UInt8>, string: some Collection<UInt8>) {
-        let bytesMax = RESPWriter.bulkBytesMax(key.count) + RESPWriter.bulkBytesMax(string.count)
+        let key = Self.utf8(key)
+        let bytesMax = RESPWriter.bulkBytesMax(key.count) + RESPWriter.bulkBytesMax(value.count)
         buffer.writeRESP(bytesMax: bytesMax) { writer in
             writer.bulk(key)
-            writer.bulk(string)
+            writer.bulk(value)
         }
     }
 
@@ -154,15 +146,22 @@ package struct ReplyWriter: Sendable {
             for element in elements { self.value(element) }
         case .map(let pairs):
             map(pairs.count)
-            for pair in pairs {
-                switch (pair.name, pair.value) {
-                case (let name?, .bulk(let bytes)): self.pair(name, bytes)
-                case (let name?, .integer(let number)): self.pair(name, number)
-                default:
-                    if let name = pair.name { bulk(name) } else { self.value(pair.key) }
-                    self.value(pair.value)
-                }
-            }
+            for index in pairs.indices { entry(pairs[index]) }
+        }
+    }
+
+    @inline(__always)
+    private mutating func entry(_ entry: borrowing RESPPair) {
+        guard let name = entry.name else {
+            value(entry.key)
+            return value(entry.value)
+        }
+        switch entry.value {
+        case .bulk(let bytes): pair(name, bytes)
+        case .integer(let number): pair(name, number)
+        default:
+            bulk(name)
+            value(entry.value)
         }
     }
 

@@ -65,6 +65,14 @@ package struct RequestFrame: Sendable {
     /// Returns a copy of an argument.
     package func bytes(_ index: Int) -> [UInt8] { withBytes(index) { Array($0) } }
 
+    /// Copies an argument to the start of `target`.
+    package func copy(_ index: Int, to target: UnsafeMutableRawBufferPointer) {
+        withBytes(index) { target.copyMemory(from: $0) }
+    }
+
+    /// Returns the hash slot of an argument.
+    package func slot(_ index: Int) -> UInt16 { withBytes(index) { HashSlot.of($0) } }
+
     /// Returns an argument as text; invalid UTF-8 is repaired.
     package func string(_ index: Int) -> String {
         withBytes(index) { String(decoding: $0, as: UTF8.self) }

@@ -8,11 +8,12 @@
 package import Bytes
 package import HoldfastWire
 
-/// The arguments of a command; the first is its name. Their number fits the command's arity, and no
-/// key of a call in the log exceeds `KeyspaceLimits.keyBytes`.
+/// The arguments of a command; the first is its name. Their number fits the command's syntax, and
+/// their lengths fit a record. An argument is a slice whose indices do not start at 0.
 package struct Call: RandomAccessCollection, Equatable, Sendable {
-    package let command: RedisCommand
-    /// The `limits.value-bytes` of the node that received the request. It travels with the call,
+    /// Rows live as long as the process. All threads would contend for their reference counts.
+    package unowned(unsafe) let command: RedisCommand
+    /// The leader's `limits.value-bytes`. It travels with the call,
     /// because replicas with different settings must still reach the same result.
     package let valueBytesMax: Int
     package let endIndex: Int
@@ -21,15 +22,18 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     package var startIndex: Int { 0 }
 
     package subscript(index: Int) -> ArraySlice<UInt8> {
-        let start = index == 0 ? 4 * count : end(of: index - 1)
-        return storage[storage.startIndex + start..<storage.startIndex + end(of: index)]
+        precondition(index >= 0 && index < endIndex)
+        let (start, end) = storage.withUnsafeBytes {
+            (
+                index == 0 ? 4 * endIndex : Self.end(of: index - 1, in: $0),
+                Self.end(of: index, in: $0)
+            )
+        }
+        return storage[storage.startIndex + start..<storage.startIndex + end]
     }
 
-    private func end(of index: Int) -> Int {
-        precondition(index < count)
-        return storage.withUnsafeBytes {
-            Int(UInt32(littleEndian: $0.loadUnaligned(fromByteOffset: 4 * index, as: UInt32.self)))
-        }
+    private static func end(of index: Int, in bytes: UnsafeRawBufferPointer) -> Int {
+        Int(UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 4 * index, as: UInt32.self)))
     }
 
     package static func == (left: Call, right: Call) -> Bool {
@@ -40,14 +44,14 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
 
     /// Copies the arguments of a request for `command`.
     package init(_ command: RedisCommand, _ frame: RequestFrame, valueBytesMax: Int) {
-        precondition(command.syntax.allows(frame.count))
+        precondition(command.syntax.shape.allows(frame.count))
         let size = (0..<frame.count).reduce(4 * frame.count) { $0 + frame.byteCount($1) }
         let bytes = [UInt8](unsafeUninitializedCapacity: size) { buffer, end in
             let all = UnsafeMutableRawBufferPointer(buffer)
             end = 4 * frame.count
             for index in 0..<frame.count {
                 let free = UnsafeMutableRawBufferPointer(rebasing: all[end...])
-                frame.withBytes(index) { free.copyMemory(from: $0) }
+                frame.copy(index, to: free)
                 end += frame.byteCount(index)
                 all.storeBytes(
                     of: UInt32(end).littleEndian,
@@ -63,8 +67,8 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     /// Creates a call from arguments; `nil` if they fit no command.
     package init?(_ arguments: [ArraySlice<UInt8>], valueBytesMax: Int = KeyspaceLimits.valueBytes)
     {
-        guard let command = RedisCommand.index[arguments.first.flatMap { CommandName($0) }],
-            command.syntax.allows(arguments.count)
+        guard let command = arguments.first?.withUnsafeBytes(RedisCommand.named),
+            command.syntax.shape.allows(arguments.count)
         else { return nil }
         let frame = RequestFrame(arguments: arguments.map(Array.init))
         self.init(command, frame, valueBytesMax: valueBytesMax)
@@ -73,7 +77,12 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     // MARK: Arguments
 
     /// The positions of the keys.
-    package var keyPositions: StrideTo<Int> { command.syntax.keyPositions(of: count) }
+    package var keyPositions: StrideTo<Int> { command.syntax.shape.keyPositions(of: count) }
+
+    /// The first key; `nil` if the command has none.
+    package var key: ArraySlice<UInt8>? {
+        command.syntax.shape.keys.first > 0 ? self[command.syntax.shape.keys.first] : nil
+    }
 
     /// Returns whether an argument equals `keyword`, which is in upper case, ignoring case.
     func equals(_ index: Int, _ keyword: StaticString) -> Bool {
@@ -85,14 +94,8 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
         return number
     }
 
-    /// Returns an argument that is to be stored.
-    func value(_ index: Int) throws(ErrorReply) -> ArraySlice<UInt8> {
-        let value = self[index]
-        try check(valueBytes: value.count)
-        return value
-    }
-
-    func check(valueBytes: Int) throws(ErrorReply) {
+    /// Throws if a value of this length may not be stored.
+    package func check(valueBytes: Int) throws(ErrorReply) {
         guard valueBytes > valueBytesMax else { return }
         throw ErrorReply("ERR value is longer than \(valueBytesMax) bytes (limits.value-bytes)")
     }
@@ -110,20 +113,25 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
         valueBytesMax = try reader.readCount(limit: KeyspaceLimits.valueBytes)
         endIndex = try reader.readCount(limit: KeyspaceLimits.keysPerCall + 1)
         storage = try reader.readLengthPrefixed(limit: KeyspaceLimits.callBytes)
-        var ends = ByteReader(storage)
-        var (nameEnd, previous) = (0, 4 * endIndex)
-        for index in 0..<endIndex {
-            let end = Int(try ends.readUInt32())
-            guard end >= previous else { throw .invalid("arguments overlap") }
-            if index == 0 { nameEnd = end }
-            previous = end
+        let (count, lengthMax) = (endIndex, Swift.max(valueBytesMax, KeyspaceLimits.keyBytes))
+        let found: RedisCommand? = storage.withUnsafeBytes { bytes in
+            guard count > 0, 4 * count <= bytes.count else { return nil }
+            var start = 4 * count
+            for index in 0..<count {
+                let end = Self.end(of: index, in: bytes)
+                guard end >= start, end - start <= lengthMax else { return nil }
+                start = end
+            }
+            guard start == bytes.count else { return nil }
+            return RedisCommand.named(
+                .init(rebasing: bytes[4 * count..<Self.end(of: 0, in: bytes)])
+            )
         }
-        guard previous == storage.count else { throw .invalid("size of the arguments") }
-        let name = CommandName(storage.prefix(nameEnd).dropFirst(4 * endIndex))
-        guard let command = RedisCommand.index[name], command.isWrite,
-            command.syntax.allows(endIndex)
-        else { throw .invalid("not a write command") }
-        self.command = command
+        guard let found, found.isWrite, found.syntax.shape.allows(count) else {
+            throw .invalid("not a write command")
+        }
+        command = found
+        guard storage.count > KeyspaceLimits.keyBytes else { return }
         for position in keyPositions where self[position].count > KeyspaceLimits.keyBytes {
             throw .tooLarge(self[position].count)
         }

@@ -1,5 +1,5 @@
 // The keys of one shard group with their values and deadlines, and the group's clock. The commands
-// in `Strings.swift` and `Keys.swift` read and change it only through the functions here.
+// change it only through the functions here.
 //
 // It is deterministic, and a value: a copy is a snapshot (`PagedArray`). Sessions are records of
 // the same table, so that one timer wheel, one digest and one snapshot cover both.

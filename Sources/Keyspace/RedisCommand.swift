@@ -4,6 +4,7 @@
 // The log stores a write as its arguments, and every replica runs the function. So the behavior of
 // a released write is part of the log's format: changing it needs a new cluster level.
 
+package import Bytes
 package import HoldfastWire
 
 /// One row of the table. It is a class, so that a lookup does not copy it.
@@ -13,42 +14,52 @@ package final class RedisCommand: Sendable {
     /// A function that writes. It must throw before it changes a key, or not at all.
     typealias Write = @Sendable (inout Keyspace, Call) throws(ErrorReply) -> RESPValue
 
-    package enum Flag: Sendable {
-        /// Takes constant or logarithmic time.
-        case fast
+    package struct Flags: OptionSet, Sendable {
+        package let rawValue: UInt8
+
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        /// Redis reports the command as taking constant or logarithmic time.
+        package static var fast: Flags { Flags(rawValue: 1) }
         /// May use more memory, so it is refused if memory or disk space is short.
-        case grows
+        package static var grows: Flags { Flags(rawValue: 2) }
+        /// A small request may copy a large value, so only a few share a log entry.
+        package static var copiesValue: Flags { Flags(rawValue: 4) }
         /// Treats each key alone, so the standalone port may split it by slot.
-        case splits
+        package static var splits: Flags { Flags(rawValue: 8) }
         /// Without options it is a GET, and needs no log entry.
-        case getsWithoutOptions
+        package static var getsWithoutOptions: Flags { Flags(rawValue: 16) }
         /// Has no key. The reply is the sum of all groups' replies.
-        case sumsGroups
+        package static var sumsGroups: Flags { Flags(rawValue: 32) }
         /// Has no key. The first argument is a cursor, which names the group.
-        case scansGroups
+        package static var scansGroups: Flags { Flags(rawValue: 64) }
     }
 
     package let syntax: CommandSyntax
     package let summary: String
     /// How the command differs from that of Redis 7.0; empty if it does not.
     package let differs: String
-    package let flags: [Flag]
+    package let flags: Flags
+    /// The cluster level from which every node can apply a write as a `Call`.
+    package let level: ClusterLevel
     let read: Read?
     let write: Write?
 
-    package var name: String { syntax.path[0] }
+    package let name: String
     package var isWrite: Bool { write != nil }
 
     init(
         _ syntax: String,
         _ summary: String,
-        _ flags: [Flag] = [],
+        _ flags: Flags = [],
+        level: ClusterLevel = .third,
         differs: String = "",
         read: Read? = nil,
         write: Write? = nil
     ) {
         precondition((read == nil) != (write == nil))
         self.syntax = CommandSyntax(syntax)
+        (name, self.level) = (self.syntax.path[0], level)
         (self.summary, self.flags, self.differs) = (summary, flags, differs)
         (self.read, self.write) = (read, write)
     }
@@ -58,7 +69,12 @@ package final class RedisCommand: Sendable {
         (name: "string", commands: Strings.commands), (name: "generic", commands: Keys.commands),
     ]
 
-    static let index = CommandIndex(groups.flatMap(\.commands), by: \.name)
+    private static let all = groups.flatMap(\.commands)
+    private static let index = CommandIndex(all.map(\.name))
+
+    static func named(_ name: UnsafeRawBufferPointer) -> RedisCommand? {
+        index.position(of: name).map { all[$0] }
+    }
 }
 
 extension Keyspace {

@@ -46,7 +46,7 @@ enum Strings {
         .init(
             "APPEND key value",
             "Appends to the value of a key, and returns the new length.",
-            [.grows],
+            [.grows, .copiesValue],
             differs: "It takes time in proportion to the whole value.",
             write: append
         ),
@@ -157,12 +157,12 @@ extension SetValue {
         let name = call.command.name
         guard name == "set" || name == "setnx" else {
             let time = try call.expiry(2, name == "setex" ? .ex : .px)
-            self.init(key: call[1], value: try call.value(3), expiry: .to(time))
+            self.init(key: call[1], value: call[3], expiry: .to(time))
             return
         }
         self.init(
             key: call[1],
-            value: try call.value(2),
+            value: call[2],
             condition: name == "set" ? .always : .ifAbsent
         )
         let change = try call.expiryOptions(from: 3, "KEEPTTL", means: .keep) { index in

@@ -142,13 +142,14 @@ struct ProposalQueue: Sendable {
         guard hasQueued else { return nil }
         var commands = ByteWriter(capacity: 4_096)
         var waiters = Waiters()
-        while waiters.writes.count < queued.count,
-            waiters.writes.count < Limits.entryCommandsMax,
+        var weight = 0
+        while waiters.writes.count < queued.count, weight < Limits.entryCommandsMax,
             commands.count < Limits.entryBytesMax
         {
             let next = queued[waiters.writes.count]
             next.command.encode(into: &commands)
             waiters.writes.append(next.token)
+            weight += next.command.weight
         }
         queued.removeFirst(waiters.writes.count)
         var count = waiters.writes.count

@@ -42,9 +42,6 @@ extension Replica {
         guard case .command(let payload) = entry.content else { return }
         do {
             var batch = try EntryPayload(decoding: payload)
-            // `applyCommitted` charged one unit for this entry. Charge one more for each command
-            // after the first.
-            applyBudget -= max(0, batch.count - 1)
             // Advance the state machine's clock to the entry's timestamp.
             machine.beginEntry(
                 at: batch.time,
@@ -52,6 +49,8 @@ extension Replica {
                 index: entry.position.index.rawValue
             )
             let commands = try decodeCommands(from: &batch)
+            // `applyCommitted` has charged one unit for this entry.
+            applyBudget -= max(0, commands.reduce(-1) { $0 + $1.weight })
             applyCommands(commands, answering: waiters.writes, &effects)
             resumeValidations(of: waiters, &effects)
         } catch DecodeError.newerLevel(let level) {

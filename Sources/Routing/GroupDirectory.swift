@@ -1,6 +1,6 @@
 // Where each shard group is: the slots that it owns, its members, its leader as far as this node
-// knows, and the reactor (event loop) that runs this node's replica. Nothing else in a node may
-// assume that a group is local.
+// knows, and the reactor (event loop) that runs this node's replica. Only group 0, which has the
+// users, is on every node by design.
 
 import HoldfastWire
 package import RaftCore

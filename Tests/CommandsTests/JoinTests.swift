@@ -47,7 +47,7 @@ struct JoinTests {
 
     @Test("the cluster port takes keys of one slot only")
     func oneSlot() throws {
-        #expect(requests(try join("DEL {a}1 {a}2", allowsManySlots: false)) == ["DEL {a}1 {a}2"])
+        #expect(try join("DEL {a}1 {a}2", allowsManySlots: false).parts.count == 1)
         let error = #expect(throws: ErrorReply.self) { try join("DEL a b", allowsManySlots: false) }
         #expect(error?.code == "CROSSSLOT")
     }

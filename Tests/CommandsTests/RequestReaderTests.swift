@@ -50,13 +50,12 @@ func frame(_ words: String...) -> RequestFrame {
     RequestFrame(arguments: words.map { Array($0.utf8) })
 }
 
-func read(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-    let reader = RequestReader(
-        secrets: PlainSecrets(),
-        bounds: RequestBounds(valueBytesMax: 1_024)
-    )
-    return try reader.read(frame)
-}
+private let reader = RequestReader(
+    secrets: PlainSecrets(),
+    bounds: RequestBounds(valueBytesMax: 1_024)
+)
+
+func read(_ frame: RequestFrame) throws(ErrorReply) -> Operation { try reader.read(frame) }
 
 /// Returns the error for a line of arguments; `nil` if it is valid.
 func refusal(_ line: String) -> String? {
@@ -140,6 +139,11 @@ struct RequestReaderTests {
         #expect(refusal("SET \(key.dropLast()) v") == nil)
         let keys = Array(repeating: key.dropLast(), count: 1_030).joined(separator: " ")
         #expect(refusal("DEL \(keys)")?.hasPrefix("ERR the arguments have more than") == true)
+        let value = String(repeating: "v", count: 1_025)
+        for line in ["SET a \(value)", "SETEX a 1 \(value)", "EXPIRE a 1 \(value)"] {
+            #expect(refusal(line) == "ERR value is longer than 1024 bytes (limits.value-bytes)")
+        }
+        #expect(refusal("SET a \(value.dropLast())") == nil)
         let many = String(repeating: " k", count: 16_385)
         #expect(refusal("EXISTS\(many)") == "ERR more than 16384 keys in one command")
         let subject = String(repeating: "s", count: RequestBounds.subjectBytesMax + 1)

@@ -56,7 +56,18 @@ struct CommandSyntaxTests {
     )
     func numbers(text: String, expected: [Int]) {
         let syntax = CommandSyntax(text)
-        #expect([syntax.arity, syntax.keys.first, syntax.keys.last, syntax.keys.step] == expected)
+        #expect(
+            [
+                syntax.shape.arity, syntax.shape.keys.first, syntax.shape.keys.last,
+                syntax.shape.keys.step,
+            ] == expected
+        )
+    }
+
+    @Test("a repeated key needs the arguments that go with it")
+    func pairs() {
+        let shape = CommandSyntax("MSET <key value>...").shape
+        #expect((1...6).filter(shape.allows) == [3, 5])
     }
 
     @Test("a keyword belongs to the arguments that follow it")

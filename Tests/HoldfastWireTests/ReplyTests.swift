@@ -61,9 +61,9 @@ func written(
             $0.pair("n", .min)
             $0.pair("none", nil as Int64?)
             $0.pair("bytes", [13, 10, 0][...])
-            $0.pair("text", "")
-            $0.pair("long", long)
-            $0.pair("handle", handle.text)
+            $0.pair("text", ArraySlice("".utf8))
+            $0.pair("long", ArraySlice(long.utf8))
+            $0.pair("handle", ArraySlice(handle.text.utf8))
         }
         let apart = written(.three) {
             $0.bulk("n")

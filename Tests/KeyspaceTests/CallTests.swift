@@ -26,7 +26,7 @@ struct CallTests {
             "EXAT", "PXAT", "NX", "XX", "GET", "KEEPTTL", "PERSIST", "GT", "LT",
         ]
         let command = writes[random.below(writes.count)]
-        let arity = command.syntax.arity
+        let arity = command.syntax.shape.arity
         let count = arity > 0 ? arity : -arity + random.below(4)
         let rest = (2..<count).map { _ in words[random.below(words.count)] }
         return call(([command.name, words[random.below(3)]] + rest).joined(separator: " "))

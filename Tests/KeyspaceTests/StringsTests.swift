@@ -86,14 +86,6 @@ struct StringsTests {
         #expect(run("SET a 1; \(line); GET a; TTL a") == "OK; \(error); '1'; -1")
     }
 
-    @Test("a value above the receiving node's limit is refused")
-    mutating func valueLimit() {
-        let longest = String(repeating: "v", count: 1_024)
-        let error = "ERR value is longer than 1024 bytes (limits.value-bytes)"
-        #expect(run("SET a \(longest); SET a \(longest)v; STRLEN a") == "OK; \(error); 1024")
-        #expect(run("SETEX a 1 \(longest)v; SETNX b \(longest)v") == "\(error); \(error)")
-    }
-
     @Test("APPEND creates or extends a value up to the limit, and keeps the expiry")
     mutating func append() {
         #expect(run("APPEND a ; GET a; APPEND a xy; PEXPIRE a 9") == "0; ''; 2; 1")

@@ -51,6 +51,24 @@ struct LevelTests {
         }
     }
 
+    @Test("APPEND needs level 3, and only a few share an entry, because each may copy megabytes")
+    func append() throws {
+        var (group, leader) = Self.group()
+        let refused = group.submit(.write(redis("APPEND", "a", "x")), at: leader)
+        group.settle()
+        guard case .levelTooLow(needed: .third)? = group.answers[refused]?.answer else {
+            Issue.record("APPEND was not refused")
+            return
+        }
+        Self.greet(&group, leader, [.latest, .latest])
+        #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
+        let before = group[leader].raft.log.last.index
+        _ = group.submit(Array(repeating: .write(redis("APPEND", "a", "x")), count: 64), at: leader)
+        group.settle()
+        #expect(group[leader].raft.log.last.index.distance(from: before) == 4)
+        #expect(group[leader].machine.get(key("a"))?.count == 64)
+    }
+
     @Test("the level only rises if every member has a link and supports it")
     func raise() throws {
         var (group, leader) = Self.group()

@@ -29,9 +29,9 @@ extension CommandSpec {
     /// The command's ten-element entry. ACL categories, tips, key specifications and subcommands
     /// are left empty.
     fileprivate var info: RESPValue {
-        let keys = row.syntax.keys
+        let keys = row.syntax.shape.keys
         return .array([
-            .text(name), .number(row.syntax.arity), .set(row.flags.map(RESPValue.status)),
+            .text(name), .number(row.syntax.shape.arity), .set(row.flags.map(RESPValue.status)),
             .number(keys.first), .number(keys.last), .number(keys.step),
             .array([]), .array([]), .array([]), .array([]),
         ])

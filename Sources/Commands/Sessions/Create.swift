@@ -24,7 +24,7 @@ extension CommandTable {
 extension RequestReader {
     func create(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let subject = try subject(frame)
-        let slot = slot(frame, 2)
+        let slot = frame.slot(2)
         var requestedID: SessionID?
         // The handle and the digest are placeholders until the options are read.
         var create = CreateSession(

@@ -20,7 +20,7 @@ extension RequestReader {
     func list(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let subject = try subject(frame)
         return .keyed(
-            slot: slot(frame, 2),
+            slot: frame.slot(2),
             action: .read { .array($0.list(subject[...]).map(\.listed)) }
         )
     }

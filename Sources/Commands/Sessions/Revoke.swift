@@ -53,7 +53,7 @@ extension RequestReader {
                 throw .syntax
             }
         }
-        return .keyed(slot: slot(frame, 2), action: .write(.revokeAll(revoke)) { $0.reply })
+        return .keyed(slot: frame.slot(2), action: .write(.revokeAll(revoke)) { $0.reply })
     }
 
     /// Reads a handle, or an id, of which only the handle is used.

@@ -97,7 +97,7 @@ extension Validation {
             .init("idle-expires-at", .time(session.idleExpiresAt)),
             .init("expires-at", .time(session.expiresAt)),
             .init("issued-at", .time(session.issuedAt)),
-            .init("logged-in-at", .time(login.at)), .init("aal", .number(login.assurance)),
+            .init("logged-in-at", .time(login.at)), .init("aal", .integer(Int64(login.assurance))),
         ]
         // `rotate` asks the client to call SESSION ROTATE.
         if oldIDLogin != nil || rotatesAt.map({ $0 <= now }) == true {

@@ -16,7 +16,7 @@ import RaftCore
 import Routing
 
 final class LocalClient: Sendable {
-    fileprivate struct Call: Sendable {
+    fileprivate struct Submission: Sendable {
         let operation: Operation
         let frame: RequestFrame
         let command: CommandSpec
@@ -31,7 +31,7 @@ final class LocalClient: Sendable {
     /// Keeps the limits of the start: calls store no values.
     private let reader: RequestReader
     /// By reactor, the calls that are not handed over yet.
-    private let waiting: [NIOLockedValueBox<[Call]>]
+    private let waiting: [NIOLockedValueBox<[Submission]>]
     private let isOpen = NIOLockedValueBox(true)
 
     init(_ reactors: [Reactor]) {
@@ -59,7 +59,7 @@ final class LocalClient: Sendable {
         }
         let group = operation.slot.map(directory.group)
         let index = group.flatMap { directory[$0].reactor } ?? 0
-        let call = Call(
+        let call = Submission(
             operation: operation,
             frame: frame,
             command: command,
@@ -129,7 +129,7 @@ struct LocalCall {
 }
 
 extension Reactor {
-    fileprivate func start(_ call: LocalClient.Call) {
+    fileprivate func start(_ call: LocalClient.Submission) {
         let request = ClientConnection.Received(
             call.operation,
             call.frame,

@@ -133,7 +133,7 @@ extension Reactor {
         let keys: [ArraySlice<UInt8>] = group.effects.answers.compactMap { token, answer in
             guard case .readable = answer, case .readKeys(let call)? = requests.action(of: token)
             else { return nil }
-            return call.command.syntax.keys.first == 1 ? call[1] : nil
+            return call.key
         }
         group.replica.withMachine { $0.prefetch(values: keys) }
     }

@@ -5,9 +5,11 @@
 // microseconds at a time, whereas a flat array would be copied as a whole. Growth never copies a
 // full page.
 
+/// Inlinable, because generic code is not specialized across modules otherwise.
+@usableFromInline
 package struct PagedArray<Element: Sendable>: Sendable {
-    private var pages: [[Element]] = []
-    package private(set) var count = 0
+    @usableFromInline var pages: [[Element]] = []
+    @usableFromInline package internal(set) var count = 0
 
     package init() {}
 
@@ -15,16 +17,16 @@ package struct PagedArray<Element: Sendable>: Sendable {
     /// memory. Any other size shares memory pages with short-lived log entries, and keeps the
     /// allocator from returning those pages when the log is compacted.
     @inline(__always)
-    private static var pageSize: Int { (4_096 - 32) / MemoryLayout<Element>.stride }
+    @inlinable static var pageSize: Int { (4_096 - 32) / MemoryLayout<Element>.stride }
 
-    package subscript(index: Int) -> Element {
+    @inlinable package subscript(index: Int) -> Element {
         @inline(__always)
         get { pages[index / Self.pageSize][index % Self.pageSize] }
         @inline(__always)
         _modify { yield &pages[index / Self.pageSize][index % Self.pageSize] }
     }
 
-    package mutating func append(_ element: Element) {
+    @inlinable package mutating func append(_ element: Element) {
         let page = count / Self.pageSize
         if page == pages.count {
             pages.append([])
@@ -36,7 +38,7 @@ package struct PagedArray<Element: Sendable>: Sendable {
     }
 
     /// Removes the last element. The array must not be empty.
-    package mutating func removeLast() -> Element {
+    @inlinable package mutating func removeLast() -> Element {
         precondition(count > 0)
         count -= 1
         let page = count / Self.pageSize

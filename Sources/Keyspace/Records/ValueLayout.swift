@@ -6,14 +6,14 @@ package enum ValueLayout {
 
     package static func payload(key: ArraySlice<UInt8>, value: ArraySlice<UInt8>) -> [UInt8] {
         let keyLength = UInt16(truncatingIfNeeded: key.count)
-        var payload: [UInt8] = []
-        payload.reserveCapacity(headerBytes + key.count + value.count)
-        payload.append(RecordKind.value.rawValue)
-        payload.append(UInt8(truncatingIfNeeded: keyLength))
-        payload.append(UInt8(truncatingIfNeeded: keyLength >> 8))
-        payload.append(contentsOf: key)
-        payload.append(contentsOf: value)
-        return payload
+        let size = headerBytes + key.count + value.count
+        return [UInt8](unsafeUninitializedCapacity: size) { payload, count in
+            payload[0] = RecordKind.value.rawValue
+            payload[1] = UInt8(truncatingIfNeeded: keyLength)
+            payload[2] = UInt8(truncatingIfNeeded: keyLength >> 8)
+            let start = payload[headerBytes...].initialize(fromContentsOf: key)
+            count = payload[start...].initialize(fromContentsOf: value)
+        }
     }
 
     package static func key(of payload: [UInt8]) -> ArraySlice<UInt8> {

@@ -64,12 +64,19 @@ extension Command {
         }
     }
 
+    /// How many ordinary commands this one counts as, in the limits of an entry and of a turn.
+    /// Copying and hashing the largest value takes about a millisecond.
+    package var weight: Int {
+        if case .call(let call) = self, call.command.flags.contains(.copiesValue) { 256 } else { 1 }
+    }
+
     /// The lowest level at which the command can be logged.
     package var level: ClusterLevel {
         switch self {
         case .raiseLevel(let level): level
         case .audited(let command, by: _): command.level
-        case .call, .user(.password): .third
+        case .call(let call): call.command.level
+        case .user(.password): .third
         case .user, .report: .second
         case .create, .touch, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
             .rotate, .lock, .unlock, .misuse, .challenge, .prove, .setPolicy, .endPolicy, .oldCall,

@@ -4,7 +4,7 @@
 package import Bytes
 package import Keyspace
 
-/// A login. The client chooses the id, so a retry finds the session that the first attempt created.
+/// A login. If the client chooses the id, a retry finds the session that the first attempt created.
 package struct CreateSession: Equatable, Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest

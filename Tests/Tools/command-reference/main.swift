@@ -31,7 +31,7 @@ func notes(on row: CommandRow) -> [String] {
         }
     }
     // Any arguments do: an old command is converted or refused.
-    let arguments = [command.name] + Array(repeating: "1", count: abs(row.syntax.arity) - 1)
+    let arguments = [command.name] + Array(repeating: "1", count: abs(row.syntax.shape.arity) - 1)
     let call = Call(arguments.map { Array($0.utf8)[...] })
     let isNew =
         if command.isWrite,
@@ -81,7 +81,7 @@ for command in CommandTable.all {
         group = command.group
         print("\n## \(titles[group] ?? group.prefix(1).uppercased() + group.dropFirst())\n")
     }
-    let standsAlone = command.row.syntax.allows(1) || command.subcommands.isEmpty
+    let standsAlone = command.row.syntax.shape.allows(1) || command.subcommands.isEmpty
     for row in ((standsAlone ? [command] : []) + command.leaves).map(\.row) {
         let sentences = [row.summary] + notes(on: row)
         print(wrapped("- `\(row.syntax.text)`: \(sentences.joined(separator: " "))", indent: "  "))
