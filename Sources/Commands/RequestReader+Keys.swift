@@ -3,7 +3,6 @@
 
 import HoldfastWire
 import Keyspace
-import NIOCore
 import StateMachine
 
 extension RequestReader {
@@ -22,7 +21,7 @@ extension RequestReader {
             if frame.byteCount(position) > RequestBounds.keyBytesMax { hasLongKey = true }
         }
         if hasLongKey { return try absent(call, keyCount: keyCount) }
-        if command.isWrite, frame.bytes.readableBytes > bounds.valueBytesMax {
+        if command.isWrite, frame.byteCount > bounds.valueBytesMax {
             try checkSize(of: call)
         }
         if keyCount == 1 {

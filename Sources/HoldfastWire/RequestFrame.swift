@@ -48,6 +48,9 @@ package struct RequestFrame: Sendable {
     /// The number of arguments, including the command's name; at least 1.
     package var count: Int { ranges.count }
 
+    /// The length of the whole request.
+    package var byteCount: Int { bytes.readableBytes }
+
     /// Returns the length of an argument.
     package func byteCount(_ index: Int) -> Int { Int(ranges[index].count) }
 

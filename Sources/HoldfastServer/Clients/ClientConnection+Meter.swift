@@ -38,7 +38,7 @@ extension ClientConnection {
                 durationMicroseconds: microseconds,
                 command: CommandTable.names[request.command],
                 slot: request.operation.slot,
-                requestBytes: request.frame.bytes.readableBytes,
+                requestBytes: request.frame.byteCount,
                 clientAddress: remoteEndpoint,
                 clientName: name
             )

@@ -211,7 +211,7 @@ final class ClientConnection {
             pipeline.append(
                 Received(operation, frame, command, tick: reactor.ticks),
                 operation.rule,
-                byteCount: frame.bytes.readableBytes
+                byteCount: frame.byteCount
             )
         } catch {
             refuse(error.text)
