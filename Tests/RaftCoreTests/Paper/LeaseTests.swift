@@ -55,6 +55,20 @@ struct LeaseTests {
         #expect(cluster[1].leaseEnd == sentAt.advanced(by: Self.length))
     }
 
+    @Test("a response to an earlier heartbeat does not count for a later one")
+    func fromItsOwnRound() {
+        var cluster = Self.led()
+        cluster.pass(nanoseconds: 2_000_000_000)
+        cluster.tick(NodeID(1), count: 2)
+        let (sentAt, earlier) = (cluster.members[0].clock, cluster.network)
+        cluster.pass(nanoseconds: 300_000_000)
+        cluster.tick(NodeID(1), count: 2)
+        #expect(cluster.network.count > earlier.count)
+        cluster.network = earlier
+        cluster.settle()
+        #expect(cluster[1].leaseEnd == sentAt.advanced(by: Self.length))
+    }
+
     @Test("a read after the end of a lease uses a round of heartbeats")
     func fallsBack() {
         var cluster = Self.led()
