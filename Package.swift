@@ -146,11 +146,11 @@ if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
     keepOnly("HoldfastClient HoldfastTesting")
 }
 
-// With HOLDFAST_PURE=1 there are only the simulator and the tests of the modules that it runs:
-// `scripts/mutate` builds them once for each mutation.
+// With HOLDFAST_PURE=1 there are only the simulator, the checker, and the tests of the modules that
+// they use: `scripts/mutate` builds them once for each mutation.
 if Context.environment["HOLDFAST_PURE"] == "1" {
     keepOnly(
-        "simulate BytesTests KeyspaceTests PeerWireTests RaftCoreTests ReplicaTests StateMachineTests"
+        "simulate check-history BytesTests KeyspaceTests PeerWireTests RaftCoreTests ReplicaTests StateMachineTests"
     )
     package.traits = []
     package.dependencies = zip(package.dependencies, packages).compactMap { dependency, known in
