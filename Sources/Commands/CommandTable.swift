@@ -51,13 +51,6 @@ package enum CommandTable {
     /// `CommandSpec.number`.
     package static let names = rows.map { $0.row.syntax.path.joined(separator: "|") }
 
-    private static let index = CommandIndex(all.map(\.name))
-
-    /// Finds a command by its name, ignoring case.
-    package static func spec(named name: some Sequence<UInt8>) -> CommandSpec? {
-        Array(name).withUnsafeBytes(index.position).map { all[$0] }
-    }
-
     /// Creates the commands whose names continue `path`.
     static func specs(below path: [String] = []) -> [CommandSpec] {
         rows.indices.filter { rows[$0].row.syntax.path.dropLast() == path[...] }.map { number in

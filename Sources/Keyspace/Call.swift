@@ -13,8 +13,8 @@ package import HoldfastWire
 package struct Call: RandomAccessCollection, Equatable, Sendable {
     /// Rows live as long as the process. All threads would contend for their reference counts.
     package unowned(unsafe) let command: RedisCommand
-    /// The leader's `limits.value-bytes`. It travels with the call,
-    /// because replicas with different settings must still reach the same result.
+    /// The leader's `limits.value-bytes`. It travels with the call, because replicas with
+    /// different settings must still reach the same result.
     package let valueBytesMax: Int
     package let endIndex: Int
     private let storage: ArraySlice<UInt8>

@@ -126,7 +126,7 @@ struct GreetingTests {
             Issue.record("\(name) HELP is not parsed as help")
             return
         }
-        let spec = try #require(CommandTable.spec(named: name.utf8))
+        let spec = try #require(CommandTable.all.first { $0.name == name })
         for leaf in spec.leaves {
             #expect(lines.contains(.status(String(leaf.row.syntax.text.dropFirst(name.count + 1)))))
         }
@@ -144,6 +144,11 @@ struct GreetingTests {
             .init("name", .text("subject")), .init("type", .text("string")),
         ])
         #expect(find("session", "subcommands", "session|list", "arguments") == .array([subject]))
+        let list = try #require(find("session", "subcommands", "session|list"))
+        #expect(
+            CommandQuery.docs(["SESSION|list", "none"]).reply == .map([.init("session|list", list)])
+        )
+        #expect(CommandQuery.info(["client|id"]).reply != .array([.null]))
         #expect(find("holdfast", "subcommands", "holdfast|policy", "arguments") != nil)
         #expect(find("holdfast", "subcommands", "holdfast|policy", "subcommands") == nil)
     }

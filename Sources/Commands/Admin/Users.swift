@@ -1,5 +1,5 @@
-// `HOLDFAST USERS`, which manages the users of the cluster. These commands contain no
-// password, only its hash: the verifier, which `holdfast users` computes (see `PasswordVerifier`).
+// `HOLDFAST USERS`, which manages the users of the cluster. These commands contain no password,
+// only its hash: the verifier, which `holdfast users` computes (see `PasswordVerifier`).
 //
 // The first group stores the users. A node forwards `LIST` to it with `SLOT 0`, and a change as
 // `HOLDFAST LOG`. `ADD` takes no `SLOT`, which would skip the check that the node has keys.

@@ -3,6 +3,9 @@
 package import HoldfastWire
 
 extension CommandQuery {
+    /// The commands that a query can name, such as `get` and `session|create`.
+    private static let named = CommandTable.all + CommandTable.all.flatMap(\.subcommands)
+
     package var reply: RESPValue {
         let all = CommandTable.all
         switch self {
@@ -11,27 +14,31 @@ extension CommandQuery {
         case .list: return .array(all.map { .text($0.name) })
         case .info(let names):
             // Shared, because a request may name a command a million times.
-            let entries = Dictionary(uniqueKeysWithValues: all.map { ($0.number, $0.info) })
-            return .array(
-                names.map {
-                    CommandTable.spec(named: $0.utf8).flatMap { entries[$0.number] } ?? .null
-                }
+            let entries = Dictionary(
+                uniqueKeysWithValues: Self.named.map { ($0.fullName, $0.info) }
             )
+            return .array(names.map { entries[$0.lowercased()] ?? .null })
         case .docs(let names):
             // Each command once: otherwise a small request could ask for gigabytes.
-            let numbers = Set(names.compactMap { CommandTable.spec(named: $0.utf8)?.number })
-            return .map(all.filter { names.isEmpty || numbers.contains($0.number) }.map(\.docs))
+            let wanted = Set(names.map { $0.lowercased() })
+            return .map(
+                (names.isEmpty ? all : Self.named.filter { wanted.contains($0.fullName) }).map(
+                    \.docs
+                )
+            )
         }
     }
 }
 
 extension CommandSpec {
+    fileprivate var fullName: String { CommandTable.names[number] }
+
     /// The command's ten-element entry. ACL categories, tips, key specifications and subcommands
     /// are left empty.
     fileprivate var info: RESPValue {
         let keys = row.syntax.shape.keys
         return .array([
-            .text(name), .number(row.syntax.shape.arity), .set(row.flags.map(RESPValue.status)),
+            .text(fullName), .number(row.syntax.shape.arity), .set(row.flags.map(RESPValue.status)),
             .number(keys.first), .number(keys.last), .number(keys.step),
             .array([]), .array([]), .array([]), .array([]),
         ])
@@ -54,7 +61,7 @@ extension CommandSpec {
                 ).arguments
         }
         if !arguments.isEmpty { pairs.append(.init("arguments", .array(arguments.map(\.docs)))) }
-        return RESPPair(key: .text(CommandTable.names[number]), value: .map(pairs))
+        return RESPPair(key: .text(fullName), value: .map(pairs))
     }
 }
 

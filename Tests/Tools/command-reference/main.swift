@@ -69,6 +69,9 @@ print(
     - A key has at most \(RequestBounds.keyBytesMax) bytes, and a command at most \
     \(KeyspaceLimits.keysPerCall) keys.
       The [setting](configuration.md) `limits.value-bytes` limits values.
+    - The leader checks the options of a command on keys, before it looks the key up.
+    - `CLIENT INFO` has only `id`, `addr`, `name`, `db`, `user` and `resp`. `COMMAND INFO` has no
+      ACL categories or key specifications.
     - Nothing is evicted. If memory or disk space is short, writes that may need more get `OOM`.
     - Sessions are not keys: `SCAN`, `DBSIZE` and `DEL` do not see them. The
       [guide](../guides/sessions.md) explains the options and replies of `SESSION`.
