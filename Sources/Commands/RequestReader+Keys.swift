@@ -38,12 +38,13 @@ extension RequestReader {
         for index in call.indices where !keys.contains(index) {
             try call.check(valueBytes: call[index].count)
         }
-        guard call.reduce(0, { $0 + $1.count }) <= KeyspaceLimits.argumentBytes else {
-            throw ErrorReply(
-                "ERR the arguments have more than \(KeyspaceLimits.argumentBytes) bytes together; "
-                    + "send them in several commands"
-            )
-        }
+        guard call.reduce(0, { $0 + $1.count }) > KeyspaceLimits.argumentBytes else { return }
+        // No valid options of one key are this long.
+        guard keys.count > 1 else { throw .syntax }
+        throw ErrorReply(
+            "ERR the keys have more than \(KeyspaceLimits.valueBytes) bytes together; "
+                + "delete them in several commands"
+        )
     }
 
     /// Answers a command on a key that is too long to exist, as an empty group would. With several

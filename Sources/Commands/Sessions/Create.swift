@@ -107,10 +107,6 @@ extension RequestReader {
         var bytes = create.subject.count + create.ip.count + create.agent.count
         bytes += create.device.count + create.methods.count + create.policy.count + 128
         for field in create.fields { bytes += field.name.count + field.value.count + 16 }
-        guard bytes <= RequestBounds.sessionBytesMax else {
-            throw ErrorReply(
-                "ERR a session has at most \(RequestBounds.sessionBytesMax) bytes with its fields"
-            )
-        }
+        guard bytes <= RequestBounds.sessionBytesMax else { throw .largeSession }
     }
 }

@@ -68,11 +68,7 @@ extension RequestReader {
         guard !fields.isEmpty else { throw .arity("session|set") }
         var bytes = 0
         for field in fields { bytes += field.name.count + field.value.count }
-        guard bytes <= RequestBounds.sessionBytesMax else {
-            throw ErrorReply(
-                "ERR a session has at most \(RequestBounds.sessionBytesMax) bytes with its fields"
-            )
-        }
+        guard bytes <= RequestBounds.sessionBytesMax else { throw .largeSession }
         var set = SetFields(
             handle: id.handle,
             digest: secrets.digest(ofSecret: id.secret),
@@ -154,12 +150,7 @@ extension RequestReader {
         }
         var fields: [SessionField] = []
         for index in stride(from: start, to: frame.count, by: 2) {
-            let name = frame.bytes(index)
-            guard name.count <= RequestBounds.fieldNameBytesMax else {
-                throw ErrorReply(
-                    "ERR a field name has at most \(RequestBounds.fieldNameBytesMax) bytes"
-                )
-            }
+            let name = try fieldName(frame, index)
             guard !fields.contains(where: { $0.name == name[...] }) else {
                 throw ErrorReply("ERR a field is set twice; name each once")
             }
@@ -176,16 +167,16 @@ extension RequestReader {
         guard frame.count - start <= RequestBounds.fieldsMax else {
             throw ErrorReply("ERR name at most \(RequestBounds.fieldsMax) fields at a time")
         }
-        var names: [[UInt8]] = []
-        for index in start..<frame.count {
-            guard frame.byteCount(index) <= RequestBounds.fieldNameBytesMax else {
-                throw ErrorReply(
-                    "ERR a field name has at most \(RequestBounds.fieldNameBytesMax) bytes"
-                )
-            }
-            names.append(frame.bytes(index))
+        return try (start..<frame.count).map { index throws(ErrorReply) in
+            try fieldName(frame, index)
         }
-        return names
+    }
+
+    private func fieldName(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> [UInt8] {
+        guard frame.byteCount(index) > RequestBounds.fieldNameBytesMax else {
+            return frame.bytes(index)
+        }
+        throw ErrorReply("ERR a field name has at most \(RequestBounds.fieldNameBytesMax) bytes")
     }
 }
 

@@ -92,6 +92,9 @@ extension RequestReader {
 extension ErrorReply {
     /// The presented id cannot be valid. Most commands reply as for a missing session instead.
     static let malformedID = ErrorReply("ERR the presented text is not a session id")
+    static let largeSession = ErrorReply(
+        "ERR a session has at most \(RequestBounds.sessionBytesMax) bytes with its fields"
+    )
 }
 
 extension ArraySlice<UInt8> {
