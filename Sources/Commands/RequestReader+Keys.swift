@@ -38,13 +38,14 @@ extension RequestReader {
         for index in call.indices where !keys.contains(index) {
             try call.check(valueBytes: call[index].count)
         }
-        guard call.reduce(0, { $0 + $1.count }) > KeyspaceLimits.argumentBytes else { return }
-        // No valid options of one key are this long.
-        guard keys.count > 1 else { throw .syntax }
-        throw ErrorReply(
-            "ERR the keys have more than \(KeyspaceLimits.valueBytes) bytes together; "
-                + "delete them in several commands"
-        )
+        guard keys.reduce(0, { $0 + call[$1].count }) <= KeyspaceLimits.valueBytes else {
+            throw ErrorReply(
+                "ERR the keys have more than \(KeyspaceLimits.valueBytes) bytes together; "
+                    + "delete them in several commands"
+            )
+        }
+        // No valid options are this long.
+        if call.reduce(0, { $0 + $1.count }) > KeyspaceLimits.argumentBytes { throw .syntax }
     }
 
     /// Answers a command on a key that is too long to exist, as an empty group would. With several

@@ -139,6 +139,9 @@ struct RequestReaderTests {
         #expect(refusal("SET \(key.dropLast()) v") == nil)
         let keys = Array(repeating: key.dropLast(), count: 1_030).joined(separator: " ")
         #expect(refusal("DEL \(keys)")?.hasPrefix("ERR the keys have more than") == true)
+        let most = Array(repeating: key.dropLast(), count: 1_024).joined(separator: " ")
+        #expect(refusal("DEL \(most)") == nil)
+        #expect(refusal("DEL \(most) k")?.hasPrefix("ERR the keys have more than 4194304") == true)
         let value = String(repeating: "v", count: 1_025)
         for line in ["SET a \(value)", "SETEX a 1 \(value)", "EXPIRE a 1 \(value)"] {
             #expect(refusal(line) == "ERR value is longer than 1024 bytes (limits.value-bytes)")
