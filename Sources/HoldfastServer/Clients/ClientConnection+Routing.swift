@@ -55,11 +55,11 @@ extension ClientConnection {
     /// Returns the request for one group that `target` refers to; `nil` if there is none.
     private func part(_ target: ReplyTarget, of request: Received) -> KeyedOperation? {
         if case .keyed(let operation) = request.operation {
-            // Only operators and nodes send changes that are recorded as events.
-            return request.access.requiresClusterPort
-                ? withRequester(operation, request.frame) : operation
+            return withRequester(operation, request.frame)
         }
-        return target.part.flatMap { join?.parts[$0] }
+        guard let index = target.part, let parts = join?.parts, index < parts.count
+        else { return nil }
+        return parts[index]
     }
 
     private func elsewhere(_ target: ReplyTarget) -> Route.Elsewhere {
