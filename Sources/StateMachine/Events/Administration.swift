@@ -131,16 +131,11 @@ extension Requester {
 extension ByteReader {
     /// Reads events reported by nodes. Their times and ids are assigned when the entry is applied.
     mutating func readReport() throws(DecodeError) -> [SessionEvent] {
-        let count = try readCount(limit: Limits.eventsPerReport)
-        // Each event takes at least one byte.
-        guard count <= remaining else { throw .truncated }
-        var events: [SessionEvent] = []
-        for _ in 0..<count {
-            let event = try SessionEvent(from: &self, after: 0)
+        try readList(limit: Limits.eventsPerReport, bytesMin: 1) { reader throws(DecodeError) in
+            let event = try SessionEvent(from: &reader, after: 0)
             guard !event.kind.isSessionEvent else { throw .invalid("not a node event") }
-            events.append(event)
+            return event
         }
-        return events
     }
 
     /// Reads a change and its `Requester`.
