@@ -98,12 +98,12 @@ package struct UpgradeStatus: Sendable {
         )
         if case .error(let text) = reply { throw ProbeError(description: text) }
         // Followers report the level a moment later, and until then `status` would ask for another
-        // `finalize`. Nothing announces that moment. A node that lags longer does not undo the
-        // step.
+        // `finalize`. A node that lags longer does not undo the step.
         let end = ContinuousClock.now + .seconds(5)
         while await Self.fetch(from: cluster).level != target, ContinuousClock.now < end,
             !Task.isCancelled
         {
+            // Nothing announces that moment, so poll. Cancellation ends the loop above.
             try? await Task.sleep(for: .milliseconds(50))
         }
     }
