@@ -140,20 +140,21 @@ struct ProxyTests {
             }
             // Without a quorum it must not ask for a login: that would log everybody out. The same
             // holds if the last node is too slow for the proxy, or gone.
-            func expectOutage() throws {
+            func expectOutage(_ cause: String) throws {
                 for proxy in proxies {
+                    let reply = try proxy.get("/", [other])
                     #expect(
-                        [502, 503, 504].contains(try proxy.get("/", [other]).status),
-                        "\(proxy.name)"
+                        [502, 503, 504].contains(reply.status),
+                        "\(proxy.name), \(cause): \(reply.text)"
                     )
                 }
             }
             try cluster.crash("n2")
-            try expectOutage()
+            try expectOutage("no quorum")
             try cluster.freeze("n3")
-            try expectOutage()
+            try expectOutage("last node frozen")
             try cluster.crash("n3")
-            try expectOutage()
+            try expectOutage("no node")
         }
     }
 }
