@@ -19,7 +19,8 @@ struct Proxy {
 
     /// Returns the status, and the text with the headers.
     func get(_ path: String, _ headers: [String]) throws -> (status: Int, text: String) {
-        let client = try RawClient(port: port)
+        // Traefik waits ten seconds for a frozen node, and may try three.
+        let client = try RawClient(port: port, seconds: 45)
         let lines = ["GET \(path) HTTP/1.0", "Host: 127.0.0.1"] + headers
         client.send(lines.map { $0 + "\r\n" }.joined() + "\r\n")
         let text = client.all()

@@ -9,7 +9,8 @@ final class RawClient {
     private var buffer: [UInt8] = []
     private var start = 0
 
-    init(port: Int) throws {
+    /// `seconds` limits each wait for the other end.
+    init(port: Int, seconds: Int = 10) throws {
         // No node that is started meanwhile may inherit the socket.
         handle = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var address = sockaddr_in()
@@ -17,7 +18,7 @@ final class RawClient {
         address.sin_port = UInt16(port).bigEndian
         address.sin_addr.s_addr = UInt32(0x7f00_0001).bigEndian
         // A missing reply must fail the test, not block it forever.
-        var patience = timeval(tv_sec: 10, tv_usec: 0)
+        var patience = timeval(tv_sec: seconds, tv_usec: 0)
         let size = socklen_t(MemoryLayout<timeval>.size)
         setsockopt(handle, SOL_SOCKET, SO_RCVTIMEO, &patience, size)
         setsockopt(handle, SOL_SOCKET, SO_SNDTIMEO, &patience, size)
