@@ -33,6 +33,7 @@ let product = """
 
     Randomness:
     Commands: Bytes HoldfastWire Keyspace Randomness StateMachine Crypto CryptoExtras
+    SessionAPI: Bytes Commands HoldfastWire StateMachine
     NodeBasics: Bytes RaftCore
     Sealing: Bytes Randomness Crypto
     LogStore: Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing
@@ -43,8 +44,8 @@ let product = """
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
     ClusterStatus: Bytes ClusterConfig HoldfastWire NodeBasics RaftCore Transport NIOCore NIOPosix
     HoldfastServer: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
-        NodeBasics NodeData PeerWire RaftCore Replica Routing Sealing StateMachine Transport \
-        Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
+        NodeBasics NodeData PeerWire RaftCore Replica Routing Sealing SessionAPI StateMachine \
+        Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
     holdfastd: CAllocator ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 
@@ -54,11 +55,13 @@ let product = """
     HoldfastTesting: Bytes Commands HoldfastClient HoldfastWire Keyspace StateMachine \
         NIOConcurrencyHelpers NIOCore
     devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
+    phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
 
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
         NodeBasics NodeData PeerWire RaftCore Sealing StateMachine Transport Crypto NIOCore NIOPosix
-    holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient LogStore \
-        NodeBasics RaftCore Sealing StateMachine Transport ArgumentParser Logging UnixSignals
+    holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient HoldfastWire \
+        LogStore NodeBasics RaftCore Sealing StateMachine Transport ArgumentParser Logging \
+        UnixSignals
     """
 
 /// What tests and scripts use, in Tests/Tools.
@@ -83,6 +86,7 @@ let tests = """
     ReplicaTests: Replica TestKit
     RoutingTests: Routing
     CommandsTests: Commands
+    SessionAPITests: HoldfastTesting SessionAPI TestKit
     SealingTests: Sealing TestKit
     LogStoreTests: LogStore TestKit
     ClusterConfigTests: ClusterConfig
@@ -92,7 +96,7 @@ let tests = """
     HoldfastAdminTests: HoldfastAdmin TestKit
     CheckersTests: Checkers
     SimulationTests: Simulation
-    ClusterTests: HoldfastTesting TestKit devices-example holdfast holdfastd
+    ClusterTests: HoldfastTesting TestKit devices-example phones-example holdfast holdfastd
     """
 
 let package = Package(
@@ -129,6 +133,8 @@ let package = Package(
         + targets(tests, in: "Tests")
 )
 target("devices-example")?.path = "docs/examples/Devices"
+target("phones-example")?.path = "docs/examples/Phones"
+target("phones-example")?.exclude = ["backend.py"]
 target("HoldfastServer")?.resources =
     words("dashboard.html dashboard.css dashboard.js elements.js rates.js charts.js lists.js")
     .map { .embedInCode("Http/Dashboard/\($0)") }

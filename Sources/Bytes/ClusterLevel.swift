@@ -5,7 +5,8 @@
 //     1   the first release, commit dde46be
 //     2   commit e5f5478: adds the level to the state and to snapshots; adds users; exempts the
 //         policy `default` from the limit on policies
-//     3   a user can have two passwords; one log tag for all Redis commands (`Call`)
+//     3   a user can have two passwords; one log tag for all Redis commands (`Call`); refresh
+//         tokens, keys for retries, guests; rotations have no limit, and their secrets are erased
 
 /// A cluster's level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {

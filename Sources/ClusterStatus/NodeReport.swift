@@ -23,6 +23,8 @@ package struct NodeReport: Sendable {
     package var clients = Clients()
     /// Memory used by sessions and values.
     package var memoryBytes = 0
+    /// The part of `memoryBytes` that is the content of records.
+    package var datasetBytes = 0
     /// The memory of the whole process that is in RAM; `nil` if unknown.
     package var residentBytes: Int?
     /// The limit of `memoryBytes`; 0 for no limit.
@@ -197,6 +199,7 @@ extension NodeReport {
         clients.accepted = info.number("total_connections_received")
         clients.refused = info.number("rejected_connections")
         memoryBytes = info.number("used_memory")
+        datasetBytes = info.number("used_memory_dataset")
         residentBytes = info["used_memory_rss"].flatMap { Int($0) }
         memoryBytesMax = info.number("maxmemory")
         disk = DiskCondition(rawValue: info["disk"] ?? DiskCondition.ok.rawValue) ?? .unknown

@@ -21,7 +21,10 @@ package enum CommandTable {
                 flags: "write denyoom"
             )
         ]
-        + [create, validate, renew, rotate, revoke, list, fields, lock, deviceKey, sessionEvents]
+        + [
+            create, validate, renew, rotate, refresh, revoke, list, fields, subjectFields, lock,
+            deviceKey, sessionEvents,
+        ]
         .joined()
 
     private static let holdfast: [CommandRow] =
@@ -38,7 +41,7 @@ package enum CommandTable {
                 .anyone,
                 local: .nonce
             ),
-        ] + [members, backup, policies, upgrade, users, allEvents].joined()
+        ] + [members, backup, policies, upgrade, users, allEvents, guestSteps].joined()
 
     private static let rows = groups.flatMap { group in
         group.rows.map { (group: group.name, row: $0) }
@@ -50,6 +53,14 @@ package enum CommandTable {
     /// The names of all commands and subcommands, such as `session|create`, indexed by
     /// `CommandSpec.number`.
     package static let names = rows.map { $0.row.syntax.path.joined(separator: "|") }
+
+    /// Returns who may send a subcommand of SESSION, given in lower case.
+    package static func access(ofSessionCommand name: String) -> Access {
+        guard let row = session.first(where: { $0.syntax.path == ["session", name] }) else {
+            preconditionFailure("no such command")
+        }
+        return row.access
+    }
 
     /// Creates the commands whose names continue `path`.
     static func specs(below path: [String] = []) -> [CommandSpec] {

@@ -8,6 +8,7 @@
 //     policies, level     one per group: each stores its own copy
 //     events              one per group: each has its own event log
 //     users               one, for group 0
+//     a login with FROM   up to three, one after the other (`GuestLogin`)
 //
 // Each part has the request that means it to another node, in case that node leads the group.
 
@@ -26,11 +27,12 @@ package enum MultiGroupOperation: Sendable {
     case events(EventCursor, count: Int, includesAdminEvents: Bool)
     case raiseLevel(ClusterLevel)
     case users(UsersRequest)
+    case login(GuestLogin)
 
     package var isWrite: Bool {
         switch self {
         case .keys(let call): call.command.isWrite
-        case .policy(.set), .policy(.end), .raiseLevel, .users(.command): true
+        case .policy(.set), .policy(.end), .raiseLevel, .users(.command), .login: true
         case .count, .scan, .policy, .events, .users: false
         }
     }
@@ -78,6 +80,7 @@ package struct Join: Sendable {
         case .keys(let call): try split(call)
         case .count(let call): for group in groups.served { add(group, Action(call), arguments) }
         case .scan(let cursor, let call): try scan(cursor, call)
+        case .login(let login): parts = [login.first]
         case .users(let request): add(0, request.action, arguments, namingSlot: true)
         case .policy(var command):
             var arguments = arguments
@@ -198,20 +201,28 @@ package struct Join: Sendable {
 
     // MARK: Replies
 
-    /// Stores the reply to a part, unless it has one.
+    /// Stores the reply to a part, unless it has one. That may add a part.
     package mutating func record(_ reply: RESPValue, ofPart index: Int) {
         guard parts.indices.contains(index), replies[index] == nil else { return }
         if case .array(let values) = reply {
             for case .bulk(let value) in values { replyBytes += value.count }
         }
         replies[index] = replyBytes > KeyspaceLimits.replyBytes ? .null : reply
+        if case .login(let login) = operation, let next = login.step(after: values) {
+            parts.append(next)
+        }
     }
+
+    private var values: [RESPValue] { parts.indices.compactMap { replies[$0] } }
 
     /// The reply to the whole request; `nil` until all parts have replied.
     package var reply: RESPValue? {
         guard replies.count == parts.count else { return nil }
         guard replyBytes <= KeyspaceLimits.replyBytes else { return RESPValue(.replyLimit) }
-        let values = parts.indices.compactMap { replies[$0] }
+        let values = values
+        if case .login(let login) = operation, let reply = login.reply(after: values) {
+            return reply
+        }
         if let error = values.lazy.compactMap(\.asError).first {
             // One group's "nothing was done" is wrong if another group has executed its part.
             guard operation.isWrite, values.contains(where: { $0.asError != error }) else {
@@ -232,6 +243,7 @@ package struct Join: Sendable {
         switch operation {
         case .policy(.list): return PolicyCommand.joined(values)
         case .policy, .raiseLevel, .users: return values.first
+        case .login: return nil
         case .events: return EventCursor.joined(values, of: groups.cluster)
         case .scan(let cursor, _): return page(values.first, from: cursor)
         case .keys, .count:

@@ -21,15 +21,13 @@ package struct RequestBounds: Sendable {
     package static let agentBytesMax = 1_024
     /// Maximum length of a connection's name, which CLIENT LIST returns for each connection.
     package static let clientNameBytesMax = 256
-    /// The default grace period of a rotated id, in seconds: enough for requests that were in
-    /// progress.
-    package static let defaultGraceSeconds: Int64 = 30
+    package static let defaultGraceSeconds = Int64(Limits.defaultGrace.count / 1_000)
     /// Maximum grace period in seconds, as enforced by the state machine.
     package static let graceSecondsMax = Int64(Limits.rotationGrace.count / 1_000)
     /// Minimum time in seconds for which the state machine remembers a revoked session.
     package static let rememberSecondsMin = Int64(Limits.tombstoneFloor.count / 1_000)
-    /// The default number of events per group in one reply.
-    package static let eventsDefault = 100
+    /// The default number of sessions, or of events per group, in one reply.
+    package static let pageDefault = 100
     /// Maximum lease of a lock: ten minutes, enough for the work of any one request.
     package static let leaseMillisecondsMax: Int64 = 600_000
     /// Maximum idle or absolute timeout, in seconds: a hundred years. Longer ones are errors.

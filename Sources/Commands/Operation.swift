@@ -8,11 +8,10 @@
 // `RequestReader` creates an operation, the server routes and executes it, and the operation's
 // own function turns the result into a reply value.
 //
-// An operation normally has only the hash of a session's secret. It has plain secrets in three
+// An operation normally has only the hash of a session's secret. It has plain secrets in these
 // cases:
 //
-//   - SESSION CREATE: the new id, for the reply.
-//   - SESSION ROTATE: the old and the new id, for the reply.
+//   - SESSION CREATE, ROTATE and REFRESH: the old and the new ids and tokens, for the reply.
 //   - AUTH and HELLO: the password.
 
 package import HoldfastWire

@@ -16,8 +16,12 @@ extension Outcome {
         case .version(let number), .locked(let number, until: _): .number(number)
         case .lockHeld: .integer(0)
         case .challenged(let challenge): .text(challenge.text)
-        case .created(let session, evicted: _), .renewed(let session): session.reply(id: nil)
+        case .created(let session, evicted: _), .renewed(let session), .refreshed(let session):
+            session.reply(id: nil)
         case .rotated(let result): result.info.reply(id: nil)
+        case .notRefreshed(let status): status.reply
+        case .tokenReused: .sessionStatus("reused")
+        case .handedOver(let fields): .fields(fields)
         case .conflict(let version):
             .error("CONFLICT the session has version \(version); read it and try again")
         case .handleTaken: .error("CONFLICT another session has this id; create a new one")
@@ -26,7 +30,8 @@ extension Outcome {
         }
     }
 
-    /// The reply of RENEW and ROTATE, which name the status of a session that is not valid.
+    /// The reply of RENEW, ROTATE and REFRESH, which name the status of a session that is not
+    /// valid.
     var replyOrStatus: RESPValue {
         switch self {
         case .ended(let end): .sessionStatus(end.status)
@@ -42,7 +47,9 @@ extension Refusal {
         case .tooLarge:
             .error("ERR the key, value or session would be too large or have too many fields")
         case .rotationLimitReached:
-            .error("ERR the session was rotated too often; log in again")
+            .error(
+                "ERR the session was rotated too often; log in again"
+            )
         case .requestReused:
             .error("ERR this REQ number was used for another kind of request; use a new number")
         case .zeroLifetime: .error("ERR TTL must be above 0")
@@ -64,6 +71,18 @@ extension Refusal {
             .error("ERR the policy does not let the session move to this client; log in again")
         case .noDeviceKey:
             .error("ERR the session has no device key; create the session with the KEY option")
+        case .refreshTokenRequired:
+            .error(
+                "ERR the policy allows only sessions with a refresh token; ask for one with REFRESH"
+            )
+        case .hasRefreshToken:
+            .error("ERR only its refresh token renews this session or gets a new id; use REFRESH")
+        case .tokenJustReplaced:
+            .error(
+                "CONFLICT another refresh has just replaced this token; use its new token"
+            )
+        case .tooManyToChange:
+            .error("LIMIT the subject's sessions are too large to change at once; end some first")
         case .recordLimitReached:
             RESPValue(.recordLimit)
         }
@@ -76,14 +95,21 @@ extension SessionEnd {
 }
 
 extension SessionInfo {
-    /// A map that describes the session. It includes the id if one is given.
-    func reply(id: SessionID?) -> RESPValue {
-        let pairs: [RESPPair] = [
+    /// A map that describes the session. It includes the id and the refresh token, if given.
+    func reply(id: SessionID?, token: RefreshSecret? = nil) -> RESPValue {
+        var pairs: [RESPPair] = id.map { [.init("id", .text($0.text))] } ?? []
+        pairs += [
             .init("handle", .handle(handle)), .init("subject", .bulk(subject)),
             .init("version", .number(version)), .init("created-at", .time(createdAt)),
             .init("idle-expires-at", .time(idleExpiresAt)), .init("expires-at", .time(expiresAt)),
         ]
-        return .map(id.map { [.init("id", .text($0.text))] + pairs } ?? pairs)
+        if let token {
+            pairs += [
+                .init("refresh-token", .bulk(token.ascii[...])),
+                .init("id-expires-at", .time(idExpiresAt)),
+            ]
+        }
+        return .map(pairs)
     }
 }
 
@@ -92,6 +118,10 @@ extension RESPValue {
 
     static func sessionStatus(_ status: String) -> RESPValue {
         .map([.init("status", .text(status))])
+    }
+
+    static func fields(_ fields: [SessionField]) -> RESPValue {
+        .map(fields.map { RESPPair(key: .bulk($0.name), value: .bulk($0.value)) })
     }
 
     /// A time in Unix milliseconds, or null.

@@ -9,6 +9,7 @@ import HTTPTypes
 public import HoldfastClient
 public import Hummingbird
 import Logging
+import NIOConcurrencyHelpers
 
 /// A request context with a session. Initialize it with `RequestSession()`; the middleware sets it.
 public protocol HoldfastRequestContext: RequestContext {
@@ -37,6 +38,9 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         /// Whether the cookie is `Secure`. Set this to `false` only for tests over plain HTTP;
         /// `cookieName` must then not begin with `__Host-`.
         public var isSecure = true
+        /// Whether a request may present its token as `Authorization: Bearer`, as apps do. Such a
+        /// token takes precedence over the cookie, and a 401 then has the challenge of RFC 6750.
+        public var acceptsBearerTokens = false
         /// How long the browser keeps the cookie; `nil` means until the browser is closed. The
         /// store determines how long the session lives.
         public var cookieLife: Duration?
@@ -81,9 +85,19 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
     ) async throws -> Response {
         var context = context
         let origin = configuration.origin(request, context)
-        let session = RequestSession(store, from: origin)
-        if let value = request.cookieValue(named: configuration.cookieName) {
-            try await session.load(fromCookie: value)
+        let session = RequestSession(
+            store,
+            from: origin,
+            challenges: configuration.acceptsBearerTokens
+        )
+        let cookieValue = request.cookieValue(named: configuration.cookieName)
+        // An application may use bearer tokens of its own beside the cookie.
+        if configuration.acceptsBearerTokens, let value = request.bearerToken,
+            cookieValue == nil || SessionToken(rawValue: value) != nil
+        {
+            try await session.load(value, isBearer: true)
+        } else if let cookieValue {
+            try await session.load(cookieValue, isBearer: false)
         }
         context.session = session
         do {
@@ -91,7 +105,9 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
             await session.rotateIfDue(context.logger)
             if let change = session.takeCookie() {
                 response.setSessionCookie(cookie(change))
-            } else if session.current != nil, response.headers[.cacheControl] == nil {
+            } else if session.issuedTokens.withLockedValue({ $0 })
+                || session.current != nil && response.headers[.cacheControl] == nil
+            {
                 // Content for a logged-in user must not be cached.
                 response.headers[.cacheControl] = "no-store"
             }
@@ -124,6 +140,13 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
 }
 
 extension Request {
+    fileprivate var bearerToken: String? {
+        guard let value = headers[.authorization]?.utf8,
+            value.prefix(7).map({ $0 | 0x20 }).elementsEqual("bearer ".utf8)
+        else { return nil }
+        return String(decoding: value.dropFirst(7).drop { $0 == UInt8(ascii: " ") }, as: UTF8.self)
+    }
+
     /// Returns the value of the first cookie with exactly this name. `cookies` compares characters:
     /// it takes U+037E for `;` and skips Unicode spaces before a name, so a sibling domain could
     /// plant a `__Host-` cookie.

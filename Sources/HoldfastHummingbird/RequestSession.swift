@@ -22,20 +22,29 @@ public final class RequestSession: Sendable {
         var session: ValidSession?
         var mismatch: Mismatch?
         var cookie: CookieChange?
+        /// Whether the token came as a bearer token, so that no cookie can replace it.
+        var isBearer = false
+        var canRefresh = false
     }
 
     private let store: StoreAccess?
-    private let origin: Origin
+    let origin: Origin
+    /// Whether a 401 has the challenge for bearer tokens.
+    private let challenges: Bool
+    /// Whether the response has tokens in its body, so that it must not be cached.
+    let issuedTokens = NIOLockedValueBox(false)
     private let state = NIOLockedValueBox(State())
 
     /// Creates a placeholder, which the middleware replaces.
     public init() {
         store = nil
         origin = Origin()
+        challenges = false
     }
 
-    init(_ store: StoreAccess, from origin: Origin) {
+    init(_ store: StoreAccess, from origin: Origin, challenges: Bool = false) {
         self.store = store
+        self.challenges = challenges
         self.origin = origin
     }
 
@@ -47,13 +56,30 @@ public final class RequestSession: Sendable {
     /// The session's subject; `nil` if the user is not logged in.
     public var subject: String? { current?.state.subject }
 
-    /// The token from the request's cookie, valid or not; after a login or a step-up, the new
-    /// token. Use it for `Sessions` methods that this type does not wrap.
+    /// The token from the request's cookie or bearer token, valid or not; after a login or a
+    /// step-up, the new token. Use it for `Sessions` methods that this type does not wrap.
     public var token: SessionToken? { state.withLockedValue { $0.token } }
 
     /// The mismatch, if the token is valid but came from an origin that does not match. If its
     /// `stepUp` is set, the holder can continue after another login; see ``stepUp(to:)``.
     public var mismatch: Mismatch? { state.withLockedValue { $0.mismatch } }
+
+    /// Whether the token has expired while its session lives, so that its holder should refresh it.
+    public var canRefresh: Bool { state.withLockedValue { $0.canRefresh } }
+
+    /// The 401 for a request without a sufficient session.
+    private var refusal: HTTPError {
+        guard challenges else { return HTTPError(.unauthorized) }
+        let state = state.withLockedValue { $0 }
+        guard state.isBearer else { return unauthorized(nil) }
+        guard state.session == nil else {
+            return unauthorized(
+                "another login is needed",
+                error: "insufficient_user_authentication"
+            )
+        }
+        return unauthorized(state.canRefresh ? "expired; refresh it" : "not valid")
+    }
 
     /// Returns the session if its login has the required assurance level.
     ///
@@ -63,25 +89,27 @@ public final class RequestSession: Sendable {
     public func require(assurance: Int = 1) throws -> ValidSession {
         // A login without an assurance level counts as level 1.
         guard let current, max(1, current.assurance) >= assurance else {
-            throw HTTPError(.unauthorized)
+            throw refusal
         }
         return current
     }
 
-    /// Validates the token of the request's cookie.
-    func load(fromCookie text: String) async throws {
-        guard let token = SessionToken(rawValue: text) else { return }
-        state.withLockedValue { $0.token = token }
+    /// Validates the token that the request presents.
+    func load(_ text: String, isBearer: Bool) async throws {
+        let token = SessionToken(rawValue: text)
+        state.withLockedValue { ($0.token, $0.isBearer) = (token, isBearer) }
+        guard let token else { return }
         try await validate(token)
     }
 
     private func validate(_ token: SessionToken) async throws {
         let store = try requireStore()
-        let validation = try await store.perform { deadline in
-            try await store.sessions.validate(token, from: origin, fields: .all, deadline: deadline)
+        let (validation, canRefresh) = try await store.perform { deadline in
+            try await store.sessions.check(token, from: origin, fields: .all, deadline: deadline)
         }
         state.withLockedValue { state in
             state.session = if case .valid(let session) = validation { session } else { nil }
+            state.canRefresh = canRefresh
             state.mismatch = if case .mismatch(let mismatch) = validation { mismatch } else { nil }
         }
     }
@@ -89,7 +117,8 @@ public final class RequestSession: Sendable {
     /// Rotates the token if the policy requires it. Concurrent requests get the same new token.
     func rotateIfDue(_ logger: Logger) async {
         let tokenToRotate = state.withLockedValue { state in
-            state.cookie == nil && state.session?.mustRotate == true ? state.token : nil
+            state.cookie == nil && !state.isBearer && state.session?.mustRotate == true
+                ? state.token : nil
         }
         guard let tokenToRotate, let store else { return }
         do {
@@ -120,17 +149,29 @@ public final class RequestSession: Sendable {
     /// - Parameters:
     ///   - subject: The session's owner.
     ///   - options: Properties of the session. If address or user agent are `nil`, they are taken
-    ///     from the request.
+    ///     from the request. Set its `guest` to ``token`` to keep a guest's fields.
     /// - Throws: 503 if the store cannot be reached; `HoldfastError` if it refuses.
     public func logIn(as subject: String, _ options: SessionOptions = SessionOptions()) async throws
     {
+        guard !options.issuesRefreshToken else {
+            throw HoldfastError(
+                .invalidArgument,
+                outcome: .notDone,
+                message: "a cookie cannot carry a refresh token; call logInDevice"
+            )
+        }
+        _ = try await create(for: subject, options)
+    }
+
+    /// Replaces the request's session. Sets the cookie unless the session has a refresh token.
+    func create(for subject: String, _ options: SessionOptions) async throws -> Session {
         let store = try requireStore()
         var options = options
         options.ip = options.ip ?? origin.ip
         options.agent = options.agent ?? origin.agent
         let resolvedOptions = options
         // Revoke first: the subject may have reached its session limit.
-        if let token {
+        if let token, token != options.guest {
             _ = try await store.perform { deadline in
                 try await store.sessions.revoke(token, reason: "another login", deadline: deadline)
             }
@@ -143,9 +184,12 @@ public final class RequestSession: Sendable {
             state = State(
                 token: created.token,
                 session: ValidSession(created, with: resolvedOptions),
-                cookie: .set(created.token)
+                cookie: created.refreshToken == nil ? .set(created.token) : nil,
+                isBearer: created.refreshToken != nil
             )
         }
+        if created.guest == .adopted { try await validate(created.token) }
+        return created
     }
 
     /// Records that the holder authenticated again, with another factor or from a new origin.
@@ -156,8 +200,19 @@ public final class RequestSession: Sendable {
     /// - Throws: 401 if the session has ended, 503 if the store cannot be reached; `HoldfastError`
     ///   if the policy does not let the session continue.
     public func stepUp(to assurance: Int) async throws {
+        try await stepUp(to: assurance, methods: nil)
+    }
+
+    /// Like ``stepUp(to:)``, and also records the methods of the login. A session with a refresh
+    /// token steps up with ``refresh(_:assurance:methods:proof:)`` instead.
+    ///
+    /// - Parameters:
+    ///   - assurance: The new assurance level, 1 to 3.
+    ///   - methods: The methods, such as `pwd otp`; `nil` to keep them.
+    /// - Throws: As ``stepUp(to:)``.
+    public func stepUp(to assurance: Int, methods: String?) async throws {
         let store = try requireStore()
-        guard let token else { throw HTTPError(.unauthorized) }
+        guard let token else { throw refusal }
         let newOrigin = mismatch == nil ? nil : origin
         let rotation = try await store.perform { deadline in
             // No grace period: an attacker may have the old token (OWASP ASVS 7.2.4).
@@ -165,12 +220,19 @@ public final class RequestSession: Sendable {
                 token,
                 grace: .zero,
                 assurance: assurance,
+                methods: methods,
                 boundTo: newOrigin,
                 deadline: deadline
             )
         }
-        guard case .rotated(let new) = rotation else { throw HTTPError(.unauthorized) }
-        state.withLockedValue { $0 = State(token: new.token, cookie: .set(new.token)) }
+        guard case .rotated(let new) = rotation else { throw refusal }
+        state.withLockedValue {
+            $0 = State(
+                token: new.token,
+                cookie: $0.isBearer ? nil : .set(new.token),
+                isBearer: $0.isBearer
+            )
+        }
         try await validate(new.token)
     }
 
@@ -184,7 +246,7 @@ public final class RequestSession: Sendable {
         _ = try await store.perform { deadline in
             try await store.sessions.revoke(token, reason: reason, deadline: deadline)
         }
-        state.withLockedValue { $0 = State(cookie: .delete) }
+        state.withLockedValue { $0 = State(cookie: $0.isBearer ? nil : .delete) }
     }
 
     /// Logs out on all devices.
@@ -204,7 +266,9 @@ public final class RequestSession: Sendable {
                 deadline: deadline
             )
         }
-        if !keepsThisOne { state.withLockedValue { $0 = State(cookie: .delete) } }
+        if !keepsThisOne {
+            state.withLockedValue { $0 = State(cookie: $0.isBearer ? nil : .delete) }
+        }
         return count
     }
 
@@ -260,11 +324,11 @@ public final class RequestSession: Sendable {
         _ change: (inout Attributes) -> Void
     ) async throws -> Attributes {
         let store = try requireStore()
-        guard let token else { throw HTTPError(.unauthorized) }
+        guard let token else { throw refusal }
         let stored = try await store.perform { deadline in
             try await store.sessions.applyUpdate(initial: initial, token, origin, deadline, change)
         }
-        guard let stored else { throw HTTPError(.unauthorized) }
+        guard let stored else { throw refusal }
         refreshFields(from: stored.session, of: token)
         return stored.attributes
     }
@@ -291,7 +355,7 @@ public final class RequestSession: Sendable {
         }
     }
 
-    private func requireStore() throws -> StoreAccess {
+    func requireStore() throws -> StoreAccess {
         guard let store else {
             throw HTTPError(
                 .internalServerError,

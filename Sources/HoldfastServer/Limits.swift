@@ -192,7 +192,10 @@ enum Limits {
     /// The time after which an idle HTTP connection is closed. Longer than proxies keep theirs (one
     /// or two minutes), so that they never send a request on a connection that is just closing.
     static let httpIdleMilliseconds: UInt64 = 300_000
-    /// Maximum size of an HTTP request body.
+    /// How long a call of the API waits for its command: longer than a request waits for a leader
+    /// with the default timing, and shorter than `httpRequestMilliseconds`.
+    static let apiTimeout = Duration.seconds(10)
+    /// Maximum size of an HTTP request body, except in the API.
     static let httpBodyBytesMax = 16 * 1024
     /// Maximum size of a request without its body: as much as Chromium sends.
     static let httpHeadBytesMax = 256 * 1024

@@ -38,8 +38,10 @@ struct InMemoryGroup {
                 // The clock may stand still, so the entry's index orders the changes of a policy.
                 let revision = MachineTime(millisecondsSince1970: index + 1)
                 var join = try Join(operation, frame, in: groups, now: revision)
-                for (index, part) in join.parts.enumerated() {
-                    join.record(execute(part.action), ofPart: index)
+                var part = 0
+                while part < join.parts.count {
+                    join.record(execute(join.parts[part].action), ofPart: part)
+                    part += 1
                 }
                 return join.reply ?? .null
             }
@@ -62,6 +64,7 @@ struct InMemoryGroup {
             switch machine.validate(request, now: now).followUp {
             case .answer, .logTime: break
             case .logTouch: _ = machine.apply(.touch([request.handle]))
+            case .logFirstUse: _ = machine.apply(.firstUse([FirstUse(request)]))
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))
             }
             return reply(machine.validate(request.withoutCountingUse, now: now), now)

@@ -68,6 +68,12 @@ package struct RESPPair: Hashable, Sendable {
         (self.name, otherKey, self.value) = (name, .null, value)
     }
 
+    /// Appends the key, if it is a byte string.
+    package func appendKey(to bytes: inout [UInt8]) {
+        if let name { return name.withUTF8Buffer { bytes.append(contentsOf: $0) } }
+        if case .bulk(let key) = otherKey { bytes.append(contentsOf: key) }
+    }
+
     /// Returns whether the key is the byte string `text`.
     package func hasKey(_ text: String) -> Bool {
         if let name { return name.withUTF8Buffer { $0.elementsEqual(text.utf8) } }

@@ -48,6 +48,12 @@ enum RoutingCharacters {
         text.append(suffix.2)
     }
 
+    /// Appends one character for the low six bits of each byte.
+    static func append(digits: ArraySlice<UInt8>, to text: inout [UInt8]) {
+        let alphabet = alphabet
+        for digit in digits { text.append(alphabet[Int(digit & 63)]) }
+    }
+
     /// Returns the slot of `text`; `nil` unless it ends in the canonical suffix that `append` adds.
     /// `text` must be longer than `count` and have no braces before the suffix.
     static func slot(of text: UnsafeRawBufferPointer) -> UInt16? {

@@ -47,6 +47,18 @@ extension SessionHandle {
         )
     }
 
+    /// Creates a handle in `slot` from the first 19 bytes, of which six bits each are used.
+    package static func mint(digits: ArraySlice<UInt8>, slot: UInt16) -> SessionHandle {
+        var digits = digits.prefix(randomCount)
+        // Command-line tools would parse a leading '-' as an option, so replace it with '_'. That
+        // makes a leading '_' twice as likely, which does not help an attacker.
+        let first = digits.startIndex
+        if RoutingCharacters.alphabet[Int(digits[first] & 63)] == UInt8(ascii: "-") {
+            digits[first] ^= 1
+        }
+        return SessionHandle(digits: digits, slot: slot)
+    }
+
     /// Creates a handle from the values of its characters, six bits each.
     init(digits: ArraySlice<UInt8>, slot: UInt16) {
         precondition(digits.count == Self.randomCount)

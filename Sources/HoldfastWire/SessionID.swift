@@ -38,19 +38,21 @@ package struct SessionID: Sendable {
     /// Creates an id in `slot` from `randomByteCount` unpredictable bytes.
     package static func mint(randomBytes: [UInt8], slot: UInt16) -> SessionID {
         precondition(randomBytes.count == randomByteCount, "one random byte for each character")
-        var digits = randomBytes[..<SessionHandle.randomCount]
-        // Command-line tools would parse a leading '-' as an option, so replace it with '_'. That
-        // makes a leading '_' twice as likely, which does not help an attacker.
-        if RoutingCharacters.alphabet[Int(digits[0] & 63)] == UInt8(ascii: "-") { digits[0] ^= 1 }
-        let handle = SessionHandle(digits: digits, slot: slot)
+        return SessionID(
+            handle: .mint(digits: randomBytes[...], slot: slot),
+            digits: randomBytes[SessionHandle.randomCount...]
+        )
+    }
+
+    /// Creates an id with this handle from the first 43 unpredictable bytes.
+    package init(handle: SessionHandle, digits: ArraySlice<UInt8>) {
+        precondition(digits.count >= Self.secretRandomCount)
         var text = handle.ascii
-        text.reserveCapacity(byteCount)
+        text.reserveCapacity(Self.byteCount)
         text.append(UInt8(ascii: "."))
-        for byte in randomBytes[SessionHandle.randomCount...] {
-            text.append(RoutingCharacters.alphabet[Int(byte & 63)])
-        }
-        RoutingCharacters.append(to: &text, for: slot)
-        return SessionID(handle: handle, secret: Array(text[secretStart...]))
+        RoutingCharacters.append(digits: digits.prefix(Self.secretRandomCount), to: &text)
+        RoutingCharacters.append(to: &text, for: handle.slot)
+        self.init(handle: handle, secret: Array(text[Self.secretStart...]))
     }
 
     /// Parses the text form; `nil` if it is not valid.

@@ -169,7 +169,7 @@ struct ProposalQueue: Sendable {
         return (payload[...], token)
     }
 
-    /// Encodes as many follow-ups as fit: one command for the touches, and one for the misuses. A
+    /// Encodes as many follow-ups as fit: one command each for touches, first uses and misuses. A
     /// `logTime` follow-up needs only the entry's timestamp. Returns the number of commands.
     private mutating func encodeFollowUps(
         into commands: inout ByteWriter,
@@ -178,6 +178,7 @@ struct ProposalQueue: Sendable {
         needsTimeEntry = false
         var handles: [SessionHandle] = []
         var misuses: [Misuse] = []
+        var firstUses: [FirstUse] = []
         let taken = followUps.prefix(Limits.followUpsPerEntryMax)
         for next in taken {
             switch next.followUp {
@@ -186,13 +187,15 @@ struct ProposalQueue: Sendable {
                 waiters.validationsToRestart.append((next.proof, next.token))
                 continue
             case .logTouch: handles.append(next.proof.handle)
+            case .logFirstUse: firstUses.append(FirstUse(next.proof))
             case .logMisuse(let misuse): misuses.append(misuse)
             }
             waiters.validationsToAnswer.append((next.proof, next.token))
         }
         followUps.removeFirst(taken.count)
         if !misuses.isEmpty { Command.misuse(misuses).encode(into: &commands) }
-        let count = misuses.isEmpty ? 0 : 1
+        if !firstUses.isEmpty { Command.firstUse(firstUses).encode(into: &commands) }
+        let count = (misuses.isEmpty ? 0 : 1) + (firstUses.isEmpty ? 0 : 1)
         guard !handles.isEmpty else { return count }
         // Several requests for one session in one turn need one touch.
         handles.sort()

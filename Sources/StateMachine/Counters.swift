@@ -11,6 +11,7 @@ package struct Counters: Equatable, Sendable {
     package internal(set) var evicted: UInt64 = 0
     package internal(set) var sessionsExpired: UInt64 = 0
     package internal(set) var valuesExpired: UInt64 = 0
+    /// New ids of existing sessions, by rotation or refresh.
     package internal(set) var rotated: UInt64 = 0
 
     /// All counters, in the order of the snapshot header.

@@ -98,7 +98,7 @@ extension StateMachine {
             switch records.kind(id) {
             case .value: break
             case .session:
-                let deadline = SessionView(payload: payload).deadline
+                let deadline = SessionView(payload: payload).timer
                 if records.deadline(id) != deadline { violations.append("session \(id): deadline") }
             case .tombstone:
                 if records.deadline(id) == nil {

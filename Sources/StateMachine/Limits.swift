@@ -33,7 +33,21 @@ package enum Limits {
     package static let lockQueueTimeout = Milliseconds.seconds(5)
     /// Maximum grace period of a rotated id. The id's tombstone must outlive the grace period.
     package static let rotationGrace = tombstoneFloor
-    /// Maximum number of rotations per session. Each rotation leaves a tombstone until the absolute
+    /// The grace period of a rotation or a refresh, unless the request or the policy sets one:
+    /// enough for requests that were in progress.
+    package static let defaultGrace = Milliseconds.seconds(30)
+    /// How long a request's key gets the same new id again: longer than any client retries.
+    package static let retryWindow = tombstoneFloor
+    /// The lifetime of an id that comes with a refresh token, unless the policy sets one.
+    package static let defaultIDLifetime = Milliseconds.seconds(900)
+    /// The maximum of that lifetime. A record stores it as 32 bits of milliseconds.
+    package static let idLifetime = Milliseconds.seconds(30 * 86_400)
+    /// Maximum size of the sessions that one SETALL changes, which takes some tens of milliseconds.
+    /// A subject's 4,096 sessions fit if they have 2 KiB and a dozen fields each.
+    package static let subjectChangeBytes = 16 * 1024 * 1024
+    /// What each field adds to that size, for the work of decoding and comparing it.
+    package static let bytesPerFieldChange = 128
+    /// Maximum number of old ids that lead to a session. Each has a tombstone until the absolute
     /// timeout, and each use of an old id may walk the whole chain of tombstones.
     package static let rotations: UInt32 = 1_024
     /// Maximum length of a user name.

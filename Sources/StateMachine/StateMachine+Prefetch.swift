@@ -24,6 +24,7 @@ extension StateMachine {
             case .call(let call): if let key = call.key { keys.append(key) }
             case .oldCall(.set(let set)): keys.append(set.key)
             case .touch(let touched): handles += touched
+            case .refresh(let refresh): handles.append(refresh.handle)
             default: break
             }
         }

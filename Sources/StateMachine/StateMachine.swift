@@ -93,6 +93,11 @@ package struct StateMachine: Sendable {
         case .unsetFields(let unset): return apply(unset)
         case .takeField(let take): return apply(take)
         case .rotate(let rotate): return apply(rotate)
+        case .refresh(let refresh): return apply(refresh)
+        case .firstUse(let uses): return apply(uses)
+        case .handOver(let handOver): return apply(handOver)
+        case .adopt(let adopt): return apply(adopt)
+        case .changeSubject(let change): return apply(change)
         case .lock(let lock): return apply(lock)
         case .unlock(let unlock): return apply(unlock)
         case .misuse(let misuses): return apply(misuses)
@@ -107,7 +112,9 @@ package struct StateMachine: Sendable {
             report(events)
             return .ok
         case .raiseLevel(let level):
+            let beginsErasing = self.level < .third && level >= .third
             self.level = max(self.level, level)
+            if beginsErasing { beginSweep() }
             return .ok
         }
     }
@@ -155,10 +162,11 @@ package struct StateMachine: Sendable {
 
 extension StateMachine {
     /// Ends a record if it has expired: removes a value or a tombstone, and turns a session into a
-    /// short-lived tombstone.
+    /// short-lived tombstone. If only its timer is due, erases its parts for retries.
     mutating func expireIfDue(_ record: RecordID) {
         applyPolicy(to: record)
-        guard isExpired(record) else { return }
+        guard keyspace.isExpired(record) else { return }
+        guard isExpired(record) else { return erase(in: record) }
         switch records.kind(record) {
         case .value: keyspace.removeExpired(record)
         case .session:
@@ -169,7 +177,9 @@ extension StateMachine {
         }
     }
 
-    func isExpired(_ record: RecordID) -> Bool { keyspace.isExpired(record) }
+    func isExpired(_ record: RecordID) -> Bool {
+        keyspace.isExpired(record) && deadline(of: record) ?? .latest <= time
+    }
 
     func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 { keyspace.hash(bytes) }
 

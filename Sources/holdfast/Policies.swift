@@ -23,8 +23,8 @@ struct PolicySet: AsyncParsableCommand {
         abstract: "Sets a policy, replacing one with the same name.",
         discussion: """
             A policy is set as a whole: options that are not given set no limit. Times are in \
-            seconds. --preset starts with the limits of NIST SP 800-63B or of OWASP, which the \
-            other options change.
+            seconds. --preset starts with the limits of NIST SP 800-63B, of OWASP or for phones, \
+            which the other options change.
             """
     )
 
@@ -33,8 +33,8 @@ struct PolicySet: AsyncParsableCommand {
     @Argument(help: "The policy's name.")
     var name: String
 
-    @Option(help: "\(Policy.Preset.allCases.map(\.rawValue).joined(separator: ", ")).")
-    var preset: Policy.Preset?
+    @Option(help: "\(Policy.Preset.allCases.map(\.rawValue).joined(separator: ", ")), mobile.")
+    var preset: PresetArgument?
 
     @Option(help: "Maximum idle timeout; 0 for no limit.")
     var idle: Int?
@@ -51,10 +51,16 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "Age at which a session's id should be rotated.")
     var rotate: Int?
 
+    @Option(help: "Lifetime of an id that comes with a refresh token. Logins then need one.")
+    var refresh: Int?
+
     @Option(help: "Maximum time for which a rotated id remains valid; above 600 acts as 600.")
     var grace: Int?
 
-    @Option(help: "Action if a rotated id is used after that time: report, end.")
+    @Option(
+        help:
+            "Action if a rotated id is used after that time, or an old refresh token: report, end."
+    )
     var reuse: Policy.ReuseRule?
 
     @Option(help: "Minimum time to remember a revoked session or a rotated id.")
@@ -87,12 +93,13 @@ struct PolicySet: AsyncParsableCommand {
     }
 
     private var policy: Policy {
-        var policy = preset.map { Policy(name: name, preset: $0) } ?? Policy(name: name)
+        var policy = preset?.policy(name) ?? Policy(name: name)
         // As for a session, 0 means no idle timeout.
         if let idle { policy.idle = idle == 0 ? nil : .seconds(idle) }
         policy.lifetime = ttl.map { .seconds($0) } ?? policy.lifetime
         policy.cap = maxEvict.map { .evict(above: $0) } ?? maxReject.map { .reject(above: $0) }
         policy.rotateAfter = rotate.map { .seconds($0) } ?? policy.rotateAfter
+        policy.tokenLifetime = refresh.map { .seconds($0) } ?? policy.tokenLifetime
         policy.grace = grace.map { .seconds($0) }
         policy.reuse = reuse ?? policy.reuse
         policy.remember = remember.map { .seconds($0) }
@@ -173,7 +180,21 @@ struct PolicyEnd: AsyncParsableCommand {
 
 // MARK: Output
 
-extension Policy.Preset: ExpressibleByArgument {}
+/// `Policy.Preset` is public, and so gets no case for `mobile`.
+struct PresetArgument: ExpressibleByArgument {
+    let policy: @Sendable (String) -> Policy
+
+    init?(argument: String) {
+        if let preset = Policy.Preset(rawValue: argument) {
+            policy = { Policy(name: $0, preset: preset) }
+        } else if argument == "mobile" {
+            policy = { .mobile(name: $0) }
+        } else {
+            return nil
+        }
+    }
+}
+
 extension Policy.ReuseRule: ExpressibleByArgument {}
 extension Policy.AgentRule: ExpressibleByArgument {}
 extension Policy.MismatchRule: ExpressibleByArgument {}
@@ -203,7 +224,7 @@ extension Policy {
             ("grace", seconds(grace)), ("reuse", .text(reuse.rawValue)),
             ("remember", seconds(remember)), ("ip", .text(address.rawValue)),
             ("agent", .text(agent.rawValue)), ("proof", seconds(proofEvery)),
-            ("mismatch", .text(mismatch.rawValue)),
+            ("mismatch", .text(mismatch.rawValue)), ("refresh", seconds(tokenLifetime)),
         ]
     }
 
@@ -241,14 +262,21 @@ extension Policy {
 
     private var rotationLines: [String] {
         var lines: [String] = []
-        if let rotateAfter {
+        if let tokenLifetime {
+            let effective = min(tokenLifetime, idle.map { $0 / 2 } ?? tokenLifetime)
+            lines.append("  needs a refresh token to get a new id every \(Self.text(effective))")
+            lines.append("  counts only a refresh as a use")
+            if reuse == .end { lines.append("  ends if an old refresh token is used") }
+        } else if let rotateAfter {
             lines.append("  should get a new id every \(Self.text(rotateAfter))")
         }
         if let grace {
             let effective = min(grace, Duration.seconds(RequestBounds.graceSecondsMax))
             lines.append("  accepts its previous id for at most \(Self.text(effective))")
         }
-        if reuse == .end { lines.append("  ends if a previous id is used after that time") }
+        if reuse == .end, tokenLifetime == nil {
+            lines.append("  ends if a previous id is used after that time")
+        }
         return lines
     }
 

@@ -1,4 +1,4 @@
-// Implements `holdfast session get|set|unset|take`: the fields of a session.
+// Implements the subcommands of `holdfast session` that read and change fields.
 
 import ArgumentParser
 import HoldfastClient
@@ -117,6 +117,52 @@ struct SessionTake: AsyncParsableCommand {
                 throw reportInvalid("no such field, or not valid", options)
             }
             options.show(Report(fields: SessionFields([name: value])))
+        }
+    }
+}
+
+struct SessionSetAll: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "set-all",
+        abstract: "Sets fields in all sessions of a subject."
+    )
+
+    @OptionGroup var options: SessionOptionsGroup
+
+    @Argument(help: "The subject.")
+    var subject: String
+
+    @Argument(help: "NAME=VALUE ...")
+    var fields: [NameAndValue]
+
+    func run() async throws {
+        var values = SessionFields()
+        for field in fields { values[field.name] = Array(field.value.utf8) }
+        try await options.run { client in
+            let count = try await client.sessions.setAll(values, of: subject)
+            options.show(Report([("sessions", .number(Int64(count)))]))
+        }
+    }
+}
+
+struct SessionUnsetAll: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "unset-all",
+        abstract: "Removes fields from all sessions of a subject."
+    )
+
+    @OptionGroup var options: SessionOptionsGroup
+
+    @Argument(help: "The subject.")
+    var subject: String
+
+    @Argument(help: "The fields to remove.")
+    var names: [String]
+
+    func run() async throws {
+        try await options.run { client in
+            let count = try await client.sessions.unsetAll(names, of: subject)
+            options.show(Report([("sessions", .number(Int64(count)))]))
         }
     }
 }

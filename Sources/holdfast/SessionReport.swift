@@ -25,7 +25,13 @@ struct Report {
     init(_ rows: [(name: String, value: Value)]) { self.rows = rows }
 
     init(_ session: Session) {
-        self.init([("id", .text(session.token.rawValue))] + Self.rows(session.state))
+        var rows = [("id", .text(session.token.rawValue))] + Self.rows(session.state)
+        if let token = session.refreshToken {
+            rows.append(("refresh-token", .text(token.rawValue)))
+        }
+        if let end = session.tokenExpiresAt { rows.append(("id-expires-at", .time(end))) }
+        if let guest = session.guest { rows.append(("guest", .text(guest.rawValue))) }
+        self.init(rows)
     }
 
     init(_ state: SessionState) { self.init(Self.rows(state)) }
@@ -37,6 +43,8 @@ struct Report {
             ("issued-at", .time(session.issuedAt)), ("logged-in-at", .time(session.loggedInAt)),
             ("aal", .number(Int64(session.assurance))),
         ]
+        if !session.methods.isEmpty { rows.append(("amr", .text(session.methods))) }
+        if let end = session.tokenExpiresAt { rows.append(("id-expires-at", .time(end))) }
         if session.mustRotate { rows.append(("rotate", .number(1))) }
         if !session.differences.isEmpty {
             rows.append(("mismatch", .text(Self.names(session.differences))))
@@ -46,7 +54,7 @@ struct Report {
     }
 
     init(_ session: SessionInfo) {
-        self.init([
+        let rows: [(name: String, value: Value)] = [
             ("handle", .text(session.handle.rawValue)), ("version", .number(session.version)),
             ("created-at", .time(session.createdAt)), ("issued-at", .time(session.issuedAt)),
             ("logged-in-at", .time(session.loggedInAt)),
@@ -56,7 +64,8 @@ struct Report {
             ("agent", .text(session.agent)), ("device", .text(session.device)),
             ("aal", .number(Int64(session.assurance))),
             ("policy", .text(session.policy.isEmpty ? "default" : session.policy)),
-        ])
+        ]
+        self.init(session.methods.isEmpty ? rows : rows + [("amr", .text(session.methods))])
     }
 
     static func names(_ parts: Set<Mismatch.Part>) -> String {

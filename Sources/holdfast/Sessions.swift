@@ -1,12 +1,11 @@
 // Implements `holdfast session`: the client library's session calls, on the command line. If an id
 // is given as `-`, it is read from standard input, which does not appear in process lists.
 //
-// It must never print an id, except a new one from `create` or `rotate`.
+// It must never print an id, except a new one from `create`, `rotate` or `refresh`.
 //
 // A session's handle is the non-secret part of its id; its subject is the user that it belongs to.
 
 import ArgumentParser
-import Glibc
 import HoldfastAdmin
 import HoldfastClient
 import Logging
@@ -14,7 +13,7 @@ import Logging
 struct SessionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "session",
-        abstract: "Creates, validates, renews, rotates, lists and ends sessions.",
+        abstract: "Creates, validates, renews, rotates, refreshes, lists and ends sessions.",
         discussion: """
             ID is a session's id, or - to read it from standard input, which does not appear in \
             process lists. Exit codes: 0 done, 1 the session is not valid or the call was refused, \
@@ -23,8 +22,10 @@ struct SessionCommand: AsyncParsableCommand {
             """,
         subcommands: [
             SessionCreate.self, SessionValidate.self, SessionRenew.self, SessionRotate.self,
+            SessionRefresh.self,
             SessionRevoke.self, SessionRevokeAll.self, SessionList.self, SessionGet.self,
-            SessionSet.self, SessionUnset.self, SessionTake.self, SessionEventsCommand.self,
+            SessionSet.self, SessionUnset.self, SessionTake.self, SessionSetAll.self,
+            SessionUnsetAll.self, SessionEventsCommand.self,
         ]
     )
 }
@@ -95,39 +96,6 @@ extension HoldfastError {
     }
 }
 
-/// Reads a line from standard input, with a prompt if it is a terminal.
-private func readID() -> String {
-    if isatty(STDIN_FILENO) == 1 { reportError("type the session's id, and press Enter") }
-    return readLine(strippingNewline: true) ?? ""
-}
-
-/// Options of commands that create an id.
-struct NewIDOptions: ParsableArguments {
-    @Flag(name: .shortAndLong, help: "Print only the session's new id, for scripts.")
-    var quiet = false
-
-    func show(_ session: Session, _ options: SessionOptionsGroup) {
-        if quiet { printOutput(session.token.rawValue) } else { options.show(Report(session)) }
-    }
-}
-
-/// A session's id on the command line.
-struct TokenArgument: ExpressibleByArgument {
-    private let text: String
-
-    init?(argument: String) { text = argument }
-
-    func token() throws -> SessionToken {
-        let input = text == "-" ? readID() : text
-        guard let token = SessionToken(rawValue: input) else {
-            throw ValidationError(
-                "not a session id, which has 69 characters with a dot after the 22nd"
-            )
-        }
-        return token
-    }
-}
-
 // MARK: Logging in and out
 
 struct SessionCreate: AsyncParsableCommand {
@@ -152,17 +120,26 @@ struct SessionCreate: AsyncParsableCommand {
     @Option(help: "The session's policy.")
     var policy: String?
 
-    @Option(help: "The holder's address.")
-    var ip: String?
-
-    @Option(help: "The holder's user agent.")
-    var agent: String?
+    @OptionGroup var origin: OriginOptions
 
     @Option(help: "A label of the device, for lists.")
     var device: String?
 
-    @Option(help: "Assurance level, 1 to 3.")
-    var aal: Int?
+    @OptionGroup var login: AssuranceOptions
+
+    @Flag(help: "Issue a short-lived id and a refresh token.")
+    var refresh = false
+
+    @Option(help: "The device's public key, in base64url.")
+    var key: Base64Argument?
+
+    @Option(help: "The id of a guest's session, or -. It ends, and passes on its fields.")
+    var guest: TokenArgument?
+
+    @Option(
+        help: "A random text with which the same command gets the same session for ten minutes."
+    )
+    var requestKey: String?
 
     @Option(name: .customLong("field"), help: "NAME=VALUE; can be repeated.")
     var fields: [NameAndValue] = []
@@ -173,10 +150,11 @@ struct SessionCreate: AsyncParsableCommand {
             lifetime: ttl.map { .seconds($0) }
         )
         session.policy = policy
-        session.ip = ip
-        session.agent = agent
+        (session.ip, session.agent) = (origin.ip, origin.agent)
         session.device = device
-        session.assurance = aal
+        (session.assurance, session.methods) = (login.aal, login.amr)
+        (session.issuesRefreshToken, session.publicKey) = (refresh, key?.bytes)
+        (session.guest, session.requestKey) = (try guest?.token(), requestKey)
         for field in fields { session.fields[field.name] = Array(field.value.utf8) }
         try await options.run { client in
             let created = try await client.sessions.create(for: subject, session)
@@ -201,14 +179,18 @@ struct SessionRotate: AsyncParsableCommand {
     @Option(help: "Seconds for which the old id remains valid.")
     var grace: Int?
 
-    @Option(help: "The new assurance level, 1 to 3.")
-    var aal: Int?
+    @OptionGroup var login: AssuranceOptions
 
     func run() async throws {
         let token = try id.token()
         try await options.run { client in
             let grace = grace.map { Duration.seconds($0) }
-            switch try await client.sessions.rotate(token, grace: grace, assurance: aal) {
+            switch try await client.sessions.rotate(
+                token,
+                grace: grace,
+                assurance: login.aal,
+                methods: login.amr
+            ) {
             case .rotated(let session): output.show(session, options)
             case .expired: throw reportInvalid("expired", options)
             case .revoked: throw reportInvalid("revoked", options)
@@ -221,13 +203,16 @@ struct SessionRotate: AsyncParsableCommand {
 struct SessionRevoke: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke",
-        abstract: "Permanently ends a session, by its id or handle."
+        abstract: "Permanently ends a session, by its id, refresh token or handle."
     )
 
     @OptionGroup var options: SessionOptionsGroup
 
-    @Argument(help: "The session's id, its handle, or - to read one of them.")
+    @Argument(help: "The session's id, refresh token or handle, or - to read one of them.")
     var name: String
+
+    @Option(help: "End it only if it is this subject's.")
+    var subject: String?
 
     @Option(help: "The reason, for lists and events.")
     var reason: String?
@@ -236,14 +221,20 @@ struct SessionRevoke: AsyncParsableCommand {
     var by: String?
 
     func run() async throws {
-        let input = name == "-" ? readID() : name
-        let token = SessionToken(rawValue: input)
-        guard let handle = token?.handle ?? SessionHandle(rawValue: input) else {
-            throw ValidationError("neither a session id nor a handle")
+        let input = readSecret(name)
+        let token =
+            SessionToken(rawValue: input)?.handle ?? Session.RefreshToken(rawValue: input)?.handle
+        guard let handle = token ?? SessionHandle(rawValue: input) else {
+            throw ValidationError("neither a session id, a refresh token nor a handle")
         }
         try await options.run { client in
             // Uses only the handle: the secret part of the id need not be sent.
-            let isEnded = try await client.sessions.revoke(handle, reason: reason, by: by)
+            let isEnded =
+                if let subject {
+                    try await client.sessions.revoke(handle, of: subject, reason: reason, by: by)
+                } else {
+                    try await client.sessions.revoke(handle, reason: reason, by: by)
+                }
             options.show(Report([("ended", .number(isEnded ? 1 : 0))]))
         }
     }
@@ -302,11 +293,7 @@ struct SessionValidate: AsyncParsableCommand {
     @Argument(help: "The session's id, or -.")
     var id: TokenArgument
 
-    @Option(help: "The address that presented the id.")
-    var ip: String?
-
-    @Option(help: "The user agent that presented the id.")
-    var agent: String?
+    @OptionGroup var origin: OriginOptions
 
     @Flag(help: "Do not restart the idle timeout, and do not report or act on signs of theft.")
     var noTouch = false
@@ -314,12 +301,16 @@ struct SessionValidate: AsyncParsableCommand {
     func run() async throws {
         let token = try id.token()
         try await options.run { client in
-            let answer = try await client.sessions.validate(
+            let (answer, canRefresh) = try await client.sessions.check(
                 token,
-                from: Origin(ip: ip, agent: agent),
+                from: Origin(ip: origin.ip, agent: origin.agent),
                 touch: !noTouch,
                 fields: .all
             )
+            if canRefresh {
+                options.show(Report([("status", .text("expired")), ("refresh", .number(1))]))
+                throw ExitCode(1)
+            }
             guard case .valid(let session) = answer else { throw reportInvalid(answer, options) }
             options.show(Report(session))
         }
@@ -372,9 +363,32 @@ struct SessionList: AsyncParsableCommand {
     @Argument(help: "The subject.")
     var subject: String
 
+    @Option(help: "Print a page of at most so many, and the cursor of the next page.")
+    var count: Int?
+
+    @Option(help: "The cursor of the previous page.")
+    var after: String?
+
     func run() async throws {
         try await options.run { client in
-            options.show(try await client.sessions.sessions(of: subject).map { Report($0) })
+            guard count != nil || after != nil else {
+                return options.show(
+                    try await client.sessions.sessions(of: subject).map { Report($0) }
+                )
+            }
+            let page = try await client.sessions.page(
+                of: subject,
+                after: after,
+                count: count ?? 100
+            )
+            let reports = page.sessions.map { Report($0) }
+            guard options.json else {
+                return options.show(
+                    reports + (page.cursor.map { [Report([("cursor", .text($0))])] } ?? [])
+                )
+            }
+            let sessions = reports.map(\.json).joined(separator: ",")
+            printOutput(#"{"cursor":\#(page.cursor?.quoted ?? "null"),"sessions":[\#(sessions)]}"#)
         }
     }
 }

@@ -112,6 +112,14 @@ struct ProxyTests {
             #expect(try await verdict(proxy, "/admin?aal=0", [cookie]).status == 403, name)
             let strong = try await logIn(level: 2).cookie
             #expect(try await verdict(proxy, "/admin", [strong]).text.hasSuffix(" 2"), name)
+            let bearer = "Authorization: Bearer \(login.token.rawValue)"
+            #expect(try await verdict(proxy, "/", [bearer]).text.hasSuffix(page), name)
+            #expect(try await verdict(proxy, "/admin", [bearer]).status == 403, name)
+            let refused = try await verdict(proxy, "/", [bearer + "x"])
+            #expect(
+                refused.status == 401 && refused.text.contains(#"error="invalid_token""#),
+                "\(proxy.name): \(refused)"
+            )
         }
 
         func checkNewID(_ proxy: Proxy) async throws {

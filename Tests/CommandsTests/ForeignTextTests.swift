@@ -140,10 +140,10 @@ struct GreetingTests {
                 return pairs.first { $0.hasKey(name) }?.value
             }
         }
-        let subject = RESPValue.map([
-            .init("name", .text("subject")), .init("type", .text("string")),
+        let id = RESPValue.map([
+            .init("name", .text("id")), .init("type", .text("string")),
         ])
-        #expect(find("session", "subcommands", "session|list", "arguments") == .array([subject]))
+        #expect(find("session", "subcommands", "session|challenge", "arguments") == .array([id]))
         let list = try #require(find("session", "subcommands", "session|list"))
         #expect(
             CommandQuery.docs(["SESSION|list", "none"]).reply == .map([.init("session|list", list)])

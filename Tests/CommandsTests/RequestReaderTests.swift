@@ -20,6 +20,8 @@ struct PlainSecrets: SessionSecrets {
         return SessionID.mint(randomBytes: bytes, slot: slot)
     }
 
+    func mintSeed() -> Seed { Seed(high: 0, low: UInt64(minted)) }
+
     func mintRequest() -> RequestID {
         guard let request = RequestID(rawValue: 1 + UInt64(minted)) else {
             preconditionFailure("above 0")

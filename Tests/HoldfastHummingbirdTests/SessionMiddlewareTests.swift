@@ -27,12 +27,31 @@ struct SessionMiddlewareTests {
     private func ask(
         _ path: String,
         cookie: String? = nil,
-        agent: String = "a browser"
+        agent: String = "a browser",
+        bearer: String? = nil
     ) async throws -> Response {
         let router = Router(context: Context.self)
-        router.add(middleware: HoldfastSessionMiddleware(client: store.client))
+        if bearer == nil {
+            router.add(middleware: HoldfastSessionMiddleware(client: store.client))
+        } else {
+            var configuration = HoldfastSessionMiddleware<Context>.Configuration()
+            configuration.acceptsBearerTokens = true
+            router.add(
+                middleware: HoldfastSessionMiddleware(
+                    client: store.client,
+                    configuration: configuration
+                )
+            )
+        }
         router.get("login") { _, context in
             try await context.session.logIn(as: "alice")
+            return "in"
+        }
+        router.get("adopt") { _, context in
+            var options = SessionOptions()
+            options.guest = context.session.token
+            try await context.session.logIn(as: "alice", options)
+            #expect(context.session.current?.fields == ["cart": [1]])
             return "in"
         }
         router.get("fail") { _, context -> String in
@@ -63,6 +82,7 @@ struct SessionMiddlewareTests {
         }
         var head = HTTPRequest(method: .get, scheme: "https", authority: "host", path: "/" + path)
         head.headerFields[.userAgent] = agent
+        head.headerFields[.authorization] = bearer.map { "bEarer  " + $0 }
         if let cookie { head.headerFields.append(HTTPField(name: .cookie, value: cookie)) }
         let source = ApplicationRequestContextSource(
             channel: EmbeddedChannel(),
@@ -78,6 +98,34 @@ struct SessionMiddlewareTests {
     private func cookie(_ response: Response) throws -> String {
         let given = try #require(response.headers[.setCookie])
         return String(given.prefix { $0 != ";" })
+    }
+
+    @Test("a guest's fields survive the login, and its token does not")
+    func guest() async throws {
+        let guest = try await store.client.sessions.create(
+            for: "guest",
+            SessionOptions(fields: ["cart": [1]])
+        )
+        let cookie = "__Host-session=" + guest.token.rawValue
+        #expect(try await ask("adopt", cookie: cookie).headers[.setCookie] != nil)
+        #expect(try await ask("who", cookie: cookie).status == .unauthorized)
+    }
+
+    @Test("a bearer token gets a challenge and no cookie; a foreign one leaves the cookie alone")
+    func bearer() async throws {
+        var options = SessionOptions(idle: .seconds(86_400))
+        let cookie =
+            "__Host-session="
+            + (try await store.client.sessions.create(for: "bob", options).token.rawValue)
+        options.issuesRefreshToken = true
+        let token = try await store.client.sessions.create(for: "alice", options).token.rawValue
+        #expect(try await ask("who", bearer: token).status == .ok)
+        #expect(try await ask("who", cookie: cookie, bearer: "a.jwt").status == .ok)
+        store.advance(by: .seconds(900))
+        let expired = try await ask("who", cookie: cookie, bearer: token)
+        #expect(expired.headers[.wwwAuthenticate]?.contains("refresh it") == true)
+        #expect(try await ask("out", bearer: token).headers[.setCookie] == nil)
+        #expect(try await store.client.sessions.sessions(of: "alice") == [])
     }
 
     @Test("another cookie can neither pose as the session's cookie nor hide it")

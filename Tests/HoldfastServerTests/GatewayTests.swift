@@ -26,6 +26,19 @@ struct GatewayTests {
         #expect(try values("a=\u{600}; s=x") == ["x"] && values("a=\u{d4e}; s=x") == ["x"])
     }
 
+    @Test("finds a bearer token, in another header if the proxy logs in")
+    func bearerTokens() throws {
+        func tokens(_ headers: String...) throws -> [String] {
+            try HttpRequest.get("/", headers.joined(separator: "\r\n")).bearerTokens.map {
+                String(decoding: $0, as: UTF8.self)
+            }
+        }
+        let forwarded = "X-Forwarded-Authorization: Bearer b"
+        #expect(try tokens("authorization: bEaReR  a", forwarded) == ["a"])
+        #expect(try tokens("Authorization: Basic eDp5", forwarded) == ["b"])
+        #expect(try tokens(forwarded) == [] && tokens("Authorization: Bearer") == [])
+    }
+
     @Test("the highest level in the query counts, and an empty or invalid one admits no login")
     func levels() throws {
         func level(_ query: String) throws -> UInt64 {

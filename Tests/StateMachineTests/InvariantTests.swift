@@ -223,12 +223,12 @@ struct InvariantTests {
         let another = Self.violations { machine in
             let sequence = SessionView(payload: machine.records.payload(Self.second)).sequence
             let create = login(2, "carol")
-            let payload = SessionLayout.payload(
+            let payload = SessionLayout.session(
                 of: create,
                 under: .builtIn,
                 at: machine.time,
                 sequence: sequence
-            )
+            ).payload
             let deadline = machine.records.deadline(Self.second)
             machine.records.replace(Self.second, with: payload, deadline: deadline)
         }

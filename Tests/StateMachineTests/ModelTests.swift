@@ -117,6 +117,8 @@ private struct Histories {
         case .prove(let proof): check(proof.handle)
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
         case .time, .attest, .raiseLevel, .user, .audited, .report: break
+        case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
+            Issue.record("the model is of level 1")
         }
         check(handle(random.below(source.names)))
         check(key("key-\(random.below(source.names))"))
@@ -231,10 +233,12 @@ private struct Histories {
             case .user: "user"
             case .audited: "audited"
             case .report: "report"
+            case .refresh, .firstUse, .handOver, .adopt, .changeSubject: "level 3"
             }
         let word =
             switch outcome {
             case .ok, .renewed, .version, .rotated, .locked, .challenged: "done"
+            case .refreshed, .notRefreshed, .tokenReused, .handedOver: "level 3"
             case .lockHeld: "held"
             case .conflict: "conflict"
             case .created(_, let evicted): evicted == 0 ? "done" : "evicting"
@@ -308,7 +312,7 @@ struct ModelTests {
             machine.beginEntry(at: now, commandCount: 1, index: 1)
             let command: Command =
                 switch first.followUp {
-                case .answer, .logTime: .time
+                case .answer, .logTime, .logFirstUse: .time
                 case .logTouch: .touch([handle(number)])
                 case .logMisuse(let misuse): .misuse([misuse])
                 }

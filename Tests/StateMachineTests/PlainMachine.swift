@@ -159,6 +159,8 @@ struct PlainMachine {
             for handle in sessions(under: end.name) { _ = self.end(handle, end.note) }
             return .ok
         case .time, .attest, .raiseLevel, .user, .audited, .report: return .ok
+        case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
+            preconditionFailure("the model is of level 1")
         }
     }
 }

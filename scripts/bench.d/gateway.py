@@ -28,9 +28,10 @@ LABELS = {
 }
 
 
-def wrk(url: str, connections: int, session: str) -> tuple[float, int]:
-    """Returns the requests a second, and the number of errors of any kind."""
-    command = ["wrk", "-t1", f"-c{connections}", f"-d{SECONDS}s", "-H", f"Cookie: __Host-session={session}", url]
+def wrk(url: str, connections: int, session: str = "", script: pathlib.Path | None = None) -> tuple[float, int]:
+    """Returns the requests a second, and the number of errors of any kind. `script` replaces the session's cookie."""
+    request = ["-s", str(script)] if script else ["-H", f"Cookie: __Host-session={session}"]
+    command = ["wrk", "-t1", f"-c{connections}", f"-d{SECONDS}s", *request, url]
     text = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
     rate = re.search(r"Requests/sec:\s+([\d.]+)", text)
     if not rate or float(rate[1]) == 0:

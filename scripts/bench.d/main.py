@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(1, str(pathlib.Path(__file__).parent.parent))
 
+import api  # noqa: E402
 import failover  # noqa: E402
 import gateway  # noqa: E402
 import latency  # noqa: E402
@@ -44,7 +45,7 @@ def parse():
     for name in ("--all", "--clear", "--etcd", "--json"):
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
-    for module in (snapshots, validates, pipelines, tls, memory, failover, latency, gateway):
+    for module in (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api):
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     parser.set_defaults(module=throughput)
     options = parser.parse_args()

@@ -65,10 +65,28 @@ def old_fence(history):
     return (grants[-1][0], grants[0][1]["reply"]) if len(grants) > 2 else None
 
 
+def forked_refresh(history):
+    """A repeat of a refresh gets another pair, though it comes at once."""
+    seen = {}
+    for place, line in history:
+        if line["call"][0] == "refresh" and line.get("reply", [""])[0] == "pair":
+            first = seen.setdefault(line["reply"][1], line)
+            if first is not line and line["returned"] - first["called"] < 100_000_000:
+                return place, ["pair", 1_000_000]
+    return None
+
+
+def unnoticed_theft(history):
+    """A stolen refresh token is taken for one that never existed."""
+    return next(((place, ["unknown"]) for place, line in history if line.get("reply") == ["reused"]), None)
+
+
 WAYS = [
     ("a stale read", "register", stale_read),
     ("a lost append", "list", lost_append),
     ("a revived session", "subject", revived_session),
     ("a login above the limit", "subject", login_above_limit),
     ("an old fencing number", "lock", old_fence),
+    ("a forked refresh", "phone", forked_refresh),
+    ("an unnoticed theft", "phone", unnoticed_theft),
 ]

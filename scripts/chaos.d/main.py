@@ -16,17 +16,18 @@ import time
 sys.path.insert(1, str(pathlib.Path(__file__).parent.parent))
 
 from cluster import SETTINGS, Cluster, settings  # noqa: E402
-from common import Skipped, Unfit, say  # noqa: E402
+from common import CLUSTER_PORT, Skipped, Unfit, say  # noqa: E402
 from falsify import falsified  # noqa: E402
 from library import Library, LibraryClient  # noqa: E402
+from phones import Phone, set_policies  # noqa: E402
 from workloads import Client, History, List, Lock, Register, Subject  # noqa: E402
 
 SCENARIOS = sorted(path.stem for path in (pathlib.Path(__file__).parent / "scenarios").glob("*.py"))
 APART = pathlib.Path(__file__).parent / "apart"
 SHORT = ("crash_leader", "partition")
 SHORT_SECONDS = 10
-# Clients of each kind, and how many objects they share. Every other client uses HoldfastClient.
-CLIENTS = {Register: (4, 3), List: (3, 2), Lock: (2, 1), Subject: (4, 3)}
+# Clients of each kind, and how many objects they share. Every other client uses HoldfastClient, except for phones.
+CLIENTS = {Register: (4, 3), List: (3, 2), Lock: (2, 1), Subject: (4, 3), Phone: (2, 2)}
 # Completed operations in each second below which a run shows nothing.
 FLOOR = 10
 # Seconds by which the checkers let correct clocks of nodes and clients differ.
@@ -80,14 +81,19 @@ class Run:
             self.story.prepare(cluster)
         with cluster, Library(cluster) as library:
             cluster.library = library
+            kinds = dict(CLIENTS)
+            if getattr(self.story, "LEVEL", 3) < 3:
+                del kinds[Phone]
+            else:
+                cluster.wait(lambda: set_policies(cluster.members[0].host, CLUSTER_PORT), "no policy can be set")
             history = History(self.folder / "history.jsonl")
-            objects = {kind: [kind() for _ in range(shared)] for kind, (_, shared) in CLIENTS.items()}
+            objects = {kind: [kind() for _ in range(shared)] for kind, (_, shared) in kinds.items()}
             objects["all"] = [each for some in list(objects.values()) for each in some]
             clients = []
-            for kind, (number, _) in CLIENTS.items():
+            for kind, (number, _) in kinds.items():
                 for each in range(number):
                     details = (len(clients), kind, objects, cluster, history)
-                    clients.append(LibraryClient(library, *details) if each % 2 else Client(*details))
+                    clients.append(LibraryClient(library, *details) if each % 2 and kind is not Phone else Client(*details))
             problem = None
             try:
                 for client in clients:

@@ -36,7 +36,7 @@ class Proof:
     mutation: str
     scenario: str
     # Must occur in the reason of the verdict, since a run can fail for other reasons. By default, a wrong reply.
-    reason: str = r"(register|list|lock|subject)-\d+: "
+    reason: str = r"(register|list|lock|subject|phone)-\d+: "
     seconds: int = 20
     folder: pathlib.Path = mutations.SERVER_FOLDER
 
@@ -50,6 +50,7 @@ PROOFS = [
     Proof("6-leader-with-a-hung-disk", "disk_hang", "still leads"),
     Proof("7-expiry-by-the-local-clock", "clock_jump"),
     Proof("63-any-round-confirms", "stale_leader", folder=mutations.FOLDER),
+    Proof("201-repeated-refresh-forks", "crash_leader", folder=mutations.FOLDER),
 ]
 
 

@@ -73,15 +73,13 @@ extension RequestReader {
     ) throws(ErrorReply) -> Operation {
         let (slot, end) = try trailingSlot(frame)
         var cursorText = "0"
-        var count = RequestBounds.eventsDefault
+        var count = RequestBounds.pageDefault
         for index in stride(from: first, to: end, by: 2) {
             guard index + 1 < end else { throw .syntax }
             if frame.equals(index, "AFTER") {
                 cursorText = frame.string(index + 1)
             } else if frame.equals(index, "COUNT") {
-                let requested = try integer(frame, index + 1)
-                guard requested > 0 else { throw ErrorReply("ERR COUNT must be above 0") }
-                count = min(Int(clamping: requested), Limits.eventsPerRead)
+                count = min(try pageSize(frame, index + 1), Limits.eventsPerRead)
             } else {
                 throw .syntax
             }

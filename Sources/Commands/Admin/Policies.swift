@@ -8,6 +8,7 @@
 //     IDLE, TTL   the maximum idle and absolute timeouts, also the defaults for new sessions
 //     MAX         the limit of live sessions per subject (user), and the action at the limit
 //     ROTATE      the age at which a session's id should be replaced
+//     REFRESH     the lifetime of an id that comes with a refresh token; logins then need one
 //     GRACE       the longest time for which a replaced id stays valid; values above 600 act as 600
 //     REUSE       the action if a replaced id is presented after its grace period
 //     REMEMBER    the minimum time for which a revoked session is reported as revoked; values below
@@ -86,9 +87,9 @@ extension CommandTable {
         .init(
             """
             HOLDFAST POLICY SET name [IDLE seconds] [TTL seconds] [MAX count <EVICT|REJECT>] \
-            [ROTATE seconds] [GRACE seconds] [REUSE <REPORT|END>] [REMEMBER seconds] \
-            [IP <OFF|EXACT|bits4/bits6>] [AGENT <OFF|FAMILY|EXACT>] [PROOF seconds] \
-            [MISMATCH <REFUSE|STEP-UP|WARN>] [REVISION number] [SLOT slot]
+            [ROTATE seconds] [REFRESH seconds] [GRACE seconds] [REUSE <REPORT|END>] \
+            [REMEMBER seconds] [IP <OFF|EXACT|bits4/bits6>] [AGENT <OFF|FAMILY|EXACT>] \
+            [PROOF seconds] [MISMATCH <REFUSE|STEP-UP|WARN>] [REVISION number] [SLOT slot]
             """,
             "Creates or replaces a policy.",
             .admin,
@@ -198,6 +199,13 @@ extension RequestReader {
             policy.lifetime = try seconds(frame, index + 1, minimum: 1)
         } else if frame.equals(index, "ROTATE") {
             policy.rotateAfter = try seconds(frame, index + 1, minimum: 1)
+        } else if frame.equals(index, "REFRESH") {
+            policy.idLifetime = try seconds(
+                frame,
+                index + 1,
+                minimum: 1,
+                maximum: Int64(Limits.idLifetime.count / 1_000)
+            )
         } else if frame.equals(index, "GRACE") {
             policy.grace = try seconds(frame, index + 1, minimum: 0)
         } else if frame.equals(index, "REMEMBER") {
@@ -278,7 +286,7 @@ extension SessionPolicy {
             case .rejectAbove(let limit): .text("\(limit) reject")
             case .evictAbove(let limit): .text("\(limit) evict")
             }
-        return .map([
+        let pairs: [RESPPair] = [
             .init("name", .bulk(name)), .init("revision", .number(revision)),
             .init("idle", seconds(idle)), .init("ttl", seconds(lifetime)), .init("max", max),
             .init("rotate", seconds(rotateAfter)), .init("grace", seconds(grace)),
@@ -288,9 +296,11 @@ extension SessionPolicy {
             .init("agent", .text(binding.agent.wireName)),
             .init("proof", seconds(binding.proofEvery)),
             .init("mismatch", .text(binding.action.wireName)),
-            // `PolicyCommand.joined` fills in the cluster's counts.
-            .init("groups", .integer(1)), .init("of", .integer(1)),
-        ])
+        ]
+        // Only if it is set: `PolicyCommand.joined` compares the lists of older nodes too.
+        let refresh: [RESPPair] = idLifetime.map { [.init("refresh", seconds($0))] } ?? []
+        // `PolicyCommand.joined` fills in the cluster's counts.
+        return .map(pairs + refresh + [.init("groups", .integer(1)), .init("of", .integer(1))])
     }
 }
 

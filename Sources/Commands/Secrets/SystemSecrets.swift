@@ -23,6 +23,8 @@ package protocol SessionSecrets: Sendable {
     func digest(ofSecret bytes: [UInt8]) -> SecretDigest
     /// Returns a new random id in this slot.
     func mint(slot: UInt16) -> SessionID
+    /// Returns an unpredictable seed for `Derivation`.
+    func mintSeed() -> Seed
     /// Returns a random id for a request without `REQ`.
     func mintRequest() -> RequestID
     /// Returns an unpredictable number for a device to sign.
@@ -49,6 +51,15 @@ package struct SystemSecrets: SessionSecrets {
                 UInt64(littleEndian: hash.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
             }
             return SecretDigest(word(0), word(8), word(16), word(24))
+        }
+    }
+
+    package func mintSeed() -> Seed {
+        SystemRandom.bytes(16).withUnsafeBytes {
+            Seed(
+                high: $0.loadUnaligned(as: UInt64.self),
+                low: $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self)
+            )
         }
     }
 

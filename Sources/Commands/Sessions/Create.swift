@@ -10,9 +10,9 @@ extension CommandTable {
     static let create: [CommandRow] = [
         .init(
             """
-            SESSION CREATE subject [ID id] [IDLE seconds] [TTL seconds] [POLICY name] [IP address] \
-            [AGENT agent] [DEVICE label] [AAL level] [AMR methods] [KEY public-key] \
-            [MAX count <REJECT|EVICT>] [SET <field value>...]
+            SESSION CREATE subject [ID id|REQ text] [REFRESH] [FROM guest-id] [IDLE seconds] \
+            [TTL seconds] [POLICY name] [IP address] [AGENT agent] [DEVICE label] [AAL level] \
+            [AMR methods] [KEY public-key] [MAX count <REJECT|EVICT>] [SET <field value>...]
             """,
             "Creates a session, and returns its id.",
             .app,
@@ -21,25 +21,93 @@ extension CommandTable {
     ]
 }
 
+/// The options of a login that decide about its secrets and its steps.
+private struct LoginOptions {
+    var id: SessionID?
+    var key: ArraySlice<UInt8>?
+    var refreshes = false
+    /// The guest's id; `nil` if the presented text is none. `create.awaitsGuest` is set either way.
+    var guest: SessionID?
+}
+
 extension RequestReader {
     func create(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        var (step, guest) = try login(frame)
+        guard case .write(.create(let create), _) = step.action, create.awaitsGuest else {
+            return .keyed(step)
+        }
+        let name = [Array("HOLDFAST".utf8), Array("LOGIN".utf8)]
+        step.frame = RequestFrame(arguments: name + (2..<frame.count).map(frame.bytes))
+        return .multiGroup(.login(GuestLogin(first: step, guest: guest, reader: self)))
+    }
+
+    /// Returns the request that creates the session, and the id after `FROM`.
+    func login(_ frame: RequestFrame) throws(ErrorReply) -> (
+        step: KeyedOperation, guest: SessionID?
+    ) {
         let subject = try subject(frame)
         let slot = frame.slot(2)
-        var requestedID: SessionID?
         // The handle and the digest are placeholders until the options are read.
         var create = CreateSession(
             handle: SessionHandle(high: 0, low: 0),
             digest: SecretDigest(0, 0, 0, 0),
             subject: subject[...]
         )
+        let options = try loginOptions(frame, &create)
+        try checkSize(create)
+        let issue = issue(
+            frame,
+            id: options.id,
+            key: options.key,
+            scope: subject,
+            slot: slot,
+            refreshes: options.refreshes
+        )
+        (create.handle, create.digest, create.seed) = (issue.id.handle, issue.digest, issue.seed)
+        create.refresh = issue.token.map {
+            FirstToken(family: shortDigest($0.family), token: shortDigest($0.secret))
+        }
+        guard options.guest?.handle != create.handle else {
+            throw ErrorReply(
+                "ERR FROM names the session that this login creates; use a new ID or REQ"
+            )
+        }
+        let action = Action.write(.create(create)) { outcome in
+            switch outcome {
+            case .created(let session, evicted: _): issue.reply(session, self.secrets)
+            case .ended(let end) where issue.seed != nil:
+                .error("CONFLICT the session of this request's key is \(end.status); use a new key")
+            case .ended(let end):
+                .error("CONFLICT the session with this id is \(end.status); create a new id")
+            default: outcome.reply
+            }
+        }
+        return (KeyedOperation(slot: slot, action: action), options.guest)
+    }
+
+    private func loginOptions(_ frame: RequestFrame, _ create: inout CreateSession)
+        throws(ErrorReply) -> LoginOptions
+    {
+        var options = LoginOptions()
         var index = 3
         while index < frame.count {
+            if frame.equals(index, "REFRESH") {
+                options.refreshes = true
+                index += 1
+                continue
+            }
             guard index + 1 < frame.count else { throw .syntax }
             if frame.equals(index, "ID") {
-                requestedID = try id(frame, index + 1)
-                guard requestedID?.handle.slot == slot else {
+                options.id = try id(frame, index + 1)
+                guard options.id?.handle.slot == frame.slot(2) else {
                     throw ErrorReply("ERR the id was not created for this subject")
                 }
+            } else if frame.equals(index, "REQ") {
+                options.key = try requestKey(frame, index + 1)
+            } else if frame.equals(index, "FROM") {
+                // It may be any text that a browser sent.
+                options.guest = frame.withBytes(index + 1) { SessionID(parsing: $0) }
+                create.awaitsGuest = true
             } else if frame.equals(index, "SET") {
                 create.fields = try fields(frame, from: index + 1)
                 break
@@ -48,23 +116,10 @@ extension RequestReader {
             }
             index += 2
         }
-        let id = requestedID ?? secrets.mint(slot: slot)
-        create.handle = id.handle
-        create.digest = secrets.digest(ofSecret: id.secret)
-        try checkSize(create)
-        return .keyed(
-            slot: slot,
-            action: .write(.create(create)) { Self.reply(to: $0, creating: id) }
-        )
-    }
-
-    private static func reply(to outcome: Outcome, creating id: SessionID) -> RESPValue {
-        switch outcome {
-        case .created(let session, evicted: _): session.reply(id: id)
-        case .ended(let end):
-            .error("CONFLICT the session with this id is \(end.status); create a new id")
-        default: outcome.reply
+        guard options.id == nil || (options.key == nil && !options.refreshes) else {
+            throw ErrorReply("ERR ID goes with neither REQ nor REFRESH; leave it out, and give REQ")
         }
+        return options
     }
 
     /// Reads an option and its value. Returns the number of extra arguments consumed: 1 for MAX,

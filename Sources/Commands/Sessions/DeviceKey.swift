@@ -57,21 +57,27 @@ extension RequestReader {
         guard let challenge = Challenge(frame.string(3)) else {
             throw ErrorReply("ERR the challenge is not from SESSION CHALLENGE")
         }
-        let key = try publicKey(frame, 4)
-        guard let signature = Base64URL.decode(frame.bytes(5)) else {
-            throw ErrorReply("ERR the signature is not base64url")
-        }
-        let text = Array(challenge.text.utf8)
-        guard secrets.isSigned(text, signature, by: key) else {
-            throw ErrorReply("ERR the signature does not match the challenge and the key")
-        }
         let proof = ProveSession(
             handle: id.handle,
             digest: secrets.digest(ofSecret: id.secret),
             challenge: challenge,
-            key: secrets.digest(ofSecret: key)
+            key: try signer(of: Array(challenge.text.utf8), named: "challenge", frame, 4)
         )
         return .keyed(slot: id.handle.slot, action: .write(.prove(proof)) { $0.reply })
+    }
+
+    /// Reads a public key and its signature of `text`, and returns the key's digest.
+    func signer(of text: [UInt8], named name: String, _ frame: RequestFrame, _ index: Int)
+        throws(ErrorReply) -> SecretDigest
+    {
+        let key = try publicKey(frame, index)
+        guard let signature = Base64URL.decode(frame.bytes(index + 1)) else {
+            throw ErrorReply("ERR the signature is not base64url")
+        }
+        guard secrets.isSigned(text, signature, by: key) else {
+            throw ErrorReply("ERR the signature does not match the \(name) and the key")
+        }
+        return secrets.digest(ofSecret: key)
     }
 
     /// Reads a P-256 public key: a point of 65 bytes (SEC 1, uncompressed) in base64url.

@@ -64,11 +64,8 @@ extension RequestReader {
         let id = try presentedID(frame)
         var index = 3
         let options = try fieldOptions(frame, &index, takesVersion: true)
-        let fields = try fields(frame, from: index)
+        let fields = try storableFields(frame, from: index)
         guard !fields.isEmpty else { throw .arity("session|set") }
-        var bytes = 0
-        for field in fields { bytes += field.name.count + field.value.count }
-        guard bytes <= RequestBounds.sessionBytesMax else { throw .largeSession }
         var set = SetFields(
             handle: id.handle,
             digest: secrets.digest(ofSecret: id.secret),
@@ -109,13 +106,13 @@ extension RequestReader {
         return .keyed(slot: id.handle.slot, action: .write(.takeField(take)) { $0.reply })
     }
 
-    private struct FieldOptions {
+    struct FieldOptions {
         var version: UInt64?
         var request: RequestID?
     }
 
     /// Reads the leading options, and advances `index` to the first field.
-    private func fieldOptions(
+    func fieldOptions(
         _ frame: RequestFrame,
         _ index: inout Int,
         takesVersion: Bool
@@ -159,6 +156,15 @@ extension RequestReader {
         return fields
     }
 
+    /// Like `fields`, but also refuses more than a session can hold.
+    func storableFields(_ frame: RequestFrame, from start: Int) throws(ErrorReply) -> [SessionField]
+    {
+        let fields = try fields(frame, from: start)
+        let bytes = fields.reduce(0) { $0 + $1.name.count + $1.value.count }
+        guard bytes <= RequestBounds.sessionBytesMax else { throw .largeSession }
+        return fields
+    }
+
     /// Reads field names, from `start` to the end of the request.
     func fieldNames(
         _ frame: RequestFrame,
@@ -191,6 +197,6 @@ enum FieldSelection: Sendable {
         if case .none = self { return nil }
         var fields = session.fields
         if case .named(let names) = self { fields.removeAll { !names.contains(Array($0.name)) } }
-        return .map(fields.map { RESPPair(key: .bulk($0.name), value: .bulk($0.value)) })
+        return .fields(fields)
     }
 }

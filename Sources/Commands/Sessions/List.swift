@@ -1,4 +1,7 @@
 // SESSION LIST. The reply has one map for each session.
+//
+// A page ends with a cursor, the sequence number of its last session. A rotation gives a session a
+// higher number, so the pages may have it twice, but never miss it.
 
 import Bytes
 import HoldfastWire
@@ -8,7 +11,7 @@ import StateMachine
 extension CommandTable {
     static let list: [CommandRow] = [
         .init(
-            "SESSION LIST subject",
+            "SESSION LIST subject [AFTER cursor] [COUNT count]",
             "Lists the live sessions of a subject.",
             .app,
             RequestReader.list
@@ -19,22 +22,57 @@ extension CommandTable {
 extension RequestReader {
     func list(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let subject = try subject(frame)
-        return .keyed(
-            slot: frame.slot(2),
-            action: .read { .array($0.list(subject[...]).map(\.listed)) }
-        )
+        guard frame.count > 3 else {
+            return .keyed(
+                slot: frame.slot(2),
+                action: .read { .array($0.list(subject[...]).map(\.listed)) }
+            )
+        }
+        var after: UInt64 = 0
+        var count = RequestBounds.pageDefault
+        for index in stride(from: 3, to: frame.count, by: 2) {
+            guard index + 1 < frame.count else { throw .arity("session|list") }
+            if frame.equals(index, "AFTER") {
+                guard let cursor = frame.integer(index + 1).flatMap(UInt64.init(exactly:)) else {
+                    throw ErrorReply("ERR invalid cursor; start with 0")
+                }
+                after = cursor
+            } else if frame.equals(index, "COUNT") {
+                count = try pageSize(frame, index + 1)
+            } else {
+                throw .syntax
+            }
+        }
+        let action = Action.read { [after, count] machine in
+            let rest = machine.list(subject[...]).drop { $0.sequence <= after }
+            let page = rest.prefix(count)
+            let last = rest.count > count ? page.last : nil
+            return .map([
+                .init("cursor", last.map { .text("\($0.sequence)") } ?? .null),
+                .init("sessions", .array(page.map(\.listed))),
+            ])
+        }
+        return .keyed(slot: frame.slot(2), action: action)
+    }
+
+    /// Reads the number after `COUNT`.
+    func pageSize(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> Int {
+        let requested = try integer(frame, index)
+        guard requested > 0 else { throw ErrorReply("ERR COUNT must be above 0") }
+        return Int(clamping: requested)
     }
 }
 
 extension SessionView {
     fileprivate var listed: RESPValue {
-        .map([
+        let pairs: [RESPPair] = [
             .init("handle", .handle(handle)), .init("version", .number(version)),
             .init("created-at", .time(createdAt)), .init("idle-expires-at", .time(idleExpiresAt)),
             .init("expires-at", .time(expiresAt)), .init("issued-at", .time(issuedAt)),
             .init("logged-in-at", .time(loggedInAt)), .init("last-used-at", .time(lastTouch)),
             .init("ip", .bulk(ip)), .init("agent", .bulk(agent)), .init("device", .bulk(device)),
             .init("aal", .number(assurance)), .init("policy", .bulk(policy)),
-        ])
+        ]
+        return .map(methods.isEmpty ? pairs : pairs + [.init("amr", .bulk(methods))])
     }
 }

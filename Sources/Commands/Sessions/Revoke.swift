@@ -8,14 +8,14 @@ import StateMachine
 extension CommandTable {
     static let revoke: [CommandRow] = [
         .init(
-            "SESSION REVOKE <id|handle> [REASON text] [BY actor]",
+            "SESSION REVOKE <id|handle|token> [SUBJECT subject] [REASON text] [BY actor]",
             "Ends a session.",
             .app,
             RequestReader.revoke,
             absent: .integer(0)
         ),
         .init(
-            "SESSION REVOKEALL subject [EXCEPT <id|handle>] [REASON text] [BY actor]",
+            "SESSION REVOKEALL subject [EXCEPT <id|handle|token>] [REASON text] [BY actor]",
             "Ends all sessions of a subject.",
             .app,
             RequestReader.revokeAll
@@ -27,8 +27,11 @@ extension RequestReader {
     func revoke(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let handle: SessionHandle
         var digest: SecretDigest?
+        var family: ShortDigest?
         if let parsedHandle = frame.withBytes(2, { SessionHandle($0) }) {
             handle = parsedHandle
+        } else if let token = frame.withBytes(2, { RefreshSecret(parsing: $0) }) {
+            (handle, family) = (token.handle, shortDigest(token.family))
         } else {
             let id = try presentedID(frame)
             handle = id.handle
@@ -36,9 +39,14 @@ extension RequestReader {
             digest = secrets.digest(ofSecret: id.secret)
         }
         var revoke = RevokeSession(handle: handle, digest: digest)
+        revoke.family = family
         for index in stride(from: 3, to: frame.count, by: 2) {
             guard index + 1 < frame.count else { throw .syntax }
-            guard try readNoteOption(&revoke.note, frame, index) else { throw .syntax }
+            if frame.equals(index, "SUBJECT") {
+                revoke.subject = try subject(frame, index + 1)[...]
+            } else if try !readNoteOption(&revoke.note, frame, index) {
+                throw .syntax
+            }
         }
         return .keyed(slot: handle.slot, action: .write(.revoke(revoke)) { $0.reply })
     }
@@ -48,7 +56,7 @@ extension RequestReader {
         for index in stride(from: 3, to: frame.count, by: 2) {
             guard index + 1 < frame.count else { throw .syntax }
             if frame.equals(index, "EXCEPT") {
-                revoke.except = try handleOrID(frame, index + 1)
+                revoke.except = try handle(frame, index + 1)
             } else if try !readNoteOption(&revoke.note, frame, index) {
                 throw .syntax
             }
@@ -56,12 +64,15 @@ extension RequestReader {
         return .keyed(slot: frame.slot(2), action: .write(.revokeAll(revoke)) { $0.reply })
     }
 
-    /// Reads a handle, or an id, of which only the handle is used.
-    private func handleOrID(
+    /// Reads a handle, or an id or a refresh token, of which only the handle is used.
+    func handle(
         _ frame: RequestFrame,
         _ index: Int
     ) throws(ErrorReply) -> SessionHandle {
         if let handle = frame.withBytes(index, { SessionHandle($0) }) { return handle }
+        if let token = frame.withBytes(index, { RefreshSecret(parsing: $0) }) {
+            return token.handle
+        }
         return try id(frame, index).handle
     }
 

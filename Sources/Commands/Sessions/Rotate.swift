@@ -9,7 +9,10 @@ import StateMachine
 extension CommandTable {
     static let rotate: [CommandRow] = [
         .init(
-            "SESSION ROTATE id [ID new-id] [GRACE seconds] [AAL level] [IP address AGENT agent]",
+            """
+            SESSION ROTATE id [ID new-id|REQ text] [GRACE seconds] [AAL level] [AMR methods] \
+            [IP address AGENT agent]
+            """,
             "Gives a session a new id.",
             .app,
             RequestReader.rotate,
@@ -22,6 +25,8 @@ extension RequestReader {
     func rotate(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let old = try presentedID(frame)
         var requestedID: SessionID?
+        var key: ArraySlice<UInt8>?
+        var methods: ArraySlice<UInt8>?
         var grace = RequestBounds.defaultGraceSeconds
         var assurance: UInt8?
         var ip: ArraySlice<UInt8>?
@@ -35,6 +40,10 @@ extension RequestReader {
                         "ERR the new id is in another slot; create it for the session's subject"
                     )
                 }
+            } else if frame.equals(index, "REQ") {
+                key = try requestKey(frame, index + 1)
+            } else if frame.equals(index, "AMR") {
+                methods = try label(frame, index + 1)
             } else if frame.equals(index, "GRACE") {
                 grace = try integer(frame, index + 1)
                 guard 0...RequestBounds.graceSecondsMax ~= grace else {
@@ -52,16 +61,19 @@ extension RequestReader {
                 throw .syntax
             }
         }
-        let new = requestedID ?? secrets.mint(slot: old.handle.slot)
+        guard requestedID == nil || key == nil else {
+            throw ErrorReply("ERR give ID or REQ, not both")
+        }
+        let new = issue(frame, id: requestedID, key: key, scope: old.secret, slot: old.handle.slot)
         var rotate = RotateSession(
             handle: old.handle,
             digest: secrets.digest(ofSecret: old.secret),
-            successor: new.handle,
-            successorDigest: secrets.digest(ofSecret: new.secret),
-            sealedSecret: secrets.seal(new, for: old)[...],
+            successor: new.id.handle,
+            successorDigest: new.digest,
+            sealedSecret: secrets.seal(new.id, for: old)[...],
             grace: .seconds(UInt64(grace))
         )
-        rotate.assurance = assurance
+        (rotate.assurance, rotate.methods, rotate.seed) = (assurance, methods, new.seed)
         switch (ip, agent) {
         case (nil, nil): break
         case (let ip?, let agent?): rotate.client = ClientInfo(ip: ip, agent: agent)
@@ -72,10 +84,16 @@ extension RequestReader {
         return .keyed(slot: old.handle.slot, action: action)
     }
 
-    private func reply(to outcome: Outcome, rotating old: SessionID, to new: SessionID) -> RESPValue
+    private func reply(to outcome: Outcome, rotating old: SessionID, to new: IssuedID) -> RESPValue
     {
         guard case .rotated(let result) = outcome else { return outcome.replyOrStatus }
-        if result.successor == new.handle { return result.info.reply(id: new) }
+        if result.successor == new.id.handle {
+            // With a key, a successor that was rotated too has no seed; its secret is sealed.
+            let isLatest = result.info.handle == result.successor
+            if new.seed == nil || isLatest && result.info.origin != nil {
+                return new.reply(result.info, secrets)
+            }
+        }
         // An earlier request has rotated the session, so return the id that it chose. That fails
         // only if the stored data is damaged.
         guard let id = secrets.open(Array(result.sealedSecret), of: result.successor, for: old)

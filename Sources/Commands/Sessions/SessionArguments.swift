@@ -20,8 +20,8 @@ extension RequestReader {
     }
 
     /// Reads the subject: the id of the user that a session belongs to.
-    func subject(_ frame: RequestFrame) throws(ErrorReply) -> [UInt8] {
-        let subject = frame.bytes(2)
+    func subject(_ frame: RequestFrame, _ index: Int = 2) throws(ErrorReply) -> [UInt8] {
+        let subject = frame.bytes(index)
         guard 1...RequestBounds.subjectBytesMax ~= subject.count else {
             throw ErrorReply(
                 "ERR a subject has 1 to \(RequestBounds.subjectBytesMax) bytes"
@@ -76,13 +76,14 @@ extension RequestReader {
     func seconds(
         _ frame: RequestFrame,
         _ index: Int,
-        minimum: Int64
+        minimum: Int64,
+        maximum: Int64 = RequestBounds.secondsMax
     ) throws(ErrorReply) -> Milliseconds {
         let seconds = try integer(frame, index)
-        guard minimum...RequestBounds.secondsMax ~= seconds else {
+        guard minimum...maximum ~= seconds else {
             throw ErrorReply(
                 "ERR \(Self.excerpt(frame, index - 1, 16)) must be \(minimum) to "
-                    + "\(RequestBounds.secondsMax) seconds"
+                    + "\(maximum) seconds"
             )
         }
         return .seconds(UInt64(seconds))

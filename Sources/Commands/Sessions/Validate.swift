@@ -55,8 +55,44 @@ extension RequestReader {
 extension Validation {
     /// `now` is the leader's clock.
     fileprivate func reply(with fields: FieldSelection, now: MachineTime) -> RESPValue {
-        switch status {
-        case .valid(let session): return reply(valid: session, fields, now: now)
+        if case .valid(let session) = status { return reply(valid: session, fields, now: now) }
+        guard canRefresh else { return status.reply }
+        return .map([.init("status", .text("expired")), .init("refresh", .integer(1))])
+    }
+
+    private func reply(valid session: SessionView, _ fields: FieldSelection, now: MachineTime)
+        -> RESPValue
+    {
+        // An old id works for a grace period. If the user has logged in again since its rotation,
+        // it must not benefit: it gets the lower assurance level and the earlier time.
+        let login = oldIDLogin.map(session.login.limited) ?? session.login
+        let methods = login.methods ?? session.methods
+        var pairs: [RESPPair] = [
+            .init("status", .text("valid")), .init("subject", .bulk(session.subject)),
+            .init("handle", .handle(session.handle)), .init("version", .number(session.version)),
+            .init("created-at", .time(session.createdAt)),
+            .init("idle-expires-at", .time(session.idleExpiresAt)),
+            .init("expires-at", .time(session.expiresAt)),
+            .init("issued-at", .time(session.issuedAt)),
+            .init("logged-in-at", .time(login.at)), .init("aal", .integer(Int64(login.assurance))),
+        ]
+        if !methods.isEmpty { pairs.append(.init("amr", .bulk(methods))) }
+        if let idExpiresAt { pairs.append(.init("id-expires-at", .time(idExpiresAt))) }
+        // `rotate` asks the client to call SESSION ROTATE.
+        if oldIDLogin != nil || rotatesAt.map({ $0 <= now }) == true {
+            pairs.append(.init("rotate", .integer(1)))
+        }
+        if let toleratedMismatch { pairs.append(.init("mismatch", .text(toleratedMismatch.names))) }
+        if let fields = fields.reply(from: session) { pairs.append(.init("fields", fields)) }
+        return .map(pairs)
+    }
+}
+
+extension SessionStatus {
+    /// The reply for a session that cannot be used.
+    var reply: RESPValue {
+        switch self {
+        case .valid: return .sessionStatus("valid")
         case .expired: return .sessionStatus("expired")
         case .unknown: return .unknownSession
         case .revoked(let tombstone):
@@ -82,29 +118,5 @@ extension Validation {
                 ]
             )
         }
-    }
-
-    private func reply(valid session: SessionView, _ fields: FieldSelection, now: MachineTime)
-        -> RESPValue
-    {
-        // An old id works for a grace period. If the user has logged in again since its rotation,
-        // it must not benefit: it gets the lower assurance level and the earlier time.
-        let login = oldIDLogin.map(session.login.limited) ?? session.login
-        var pairs: [RESPPair] = [
-            .init("status", .text("valid")), .init("subject", .bulk(session.subject)),
-            .init("handle", .handle(session.handle)), .init("version", .number(session.version)),
-            .init("created-at", .time(session.createdAt)),
-            .init("idle-expires-at", .time(session.idleExpiresAt)),
-            .init("expires-at", .time(session.expiresAt)),
-            .init("issued-at", .time(session.issuedAt)),
-            .init("logged-in-at", .time(login.at)), .init("aal", .integer(Int64(login.assurance))),
-        ]
-        // `rotate` asks the client to call SESSION ROTATE.
-        if oldIDLogin != nil || rotatesAt.map({ $0 <= now }) == true {
-            pairs.append(.init("rotate", .integer(1)))
-        }
-        if let toleratedMismatch { pairs.append(.init("mismatch", .text(toleratedMismatch.names))) }
-        if let fields = fields.reply(from: session) { pairs.append(.init("fields", fields)) }
-        return .map(pairs)
     }
 }

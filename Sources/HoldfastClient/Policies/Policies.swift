@@ -156,9 +156,14 @@ public struct Policy: Hashable, Sendable {
     public var cap: SessionOptions.Cap?
     /// The age at which a token should be rotated; `nil` for never.
     public var rotateAfter: Duration?
-    /// The maximum grace period of a rotated token; `nil` for ten minutes.
+    /// The lifetime of a token that comes with a refresh token, at most 30 days; `nil` for 15
+    /// minutes. If it is set, logins need ``SessionOptions/issuesRefreshToken``.
+    public var tokenLifetime: Duration?
+    /// The maximum grace period of a rotated token; `nil` for ten minutes. Also the grace period of
+    /// a refresh, for which `nil` means 30 seconds.
     public var grace: Duration?
-    /// The action when a rotated token is presented after its grace period.
+    /// The action when a rotated token is presented after its grace period, or an old refresh
+    /// token.
     public var reuse = ReuseRule.report
     /// How long the cluster remembers a session that was ended; at least ten minutes.
     public var remember: Duration?
@@ -199,6 +204,7 @@ extension Policy {
         try arguments.addSeconds("TTL", lifetime, minimum: 1)
         try arguments.addCap(cap)
         try arguments.addSeconds("ROTATE", rotateAfter, minimum: 1)
+        try arguments.addSeconds("REFRESH", tokenLifetime, minimum: 1)
         try arguments.addSeconds("GRACE", grace, minimum: 0)
         arguments.addOption("REUSE", reuse.rawValue)
         try arguments.addSeconds("REMEMBER", remember, minimum: 0)
@@ -220,6 +226,7 @@ extension ListedPolicy {
             try Self.cap(text)
         }
         policy.rotateAfter = try map.optionalSeconds("rotate")
+        if map.has("refresh") { policy.tokenLifetime = try map.optionalSeconds("refresh") }
         policy.grace = try map.optionalSeconds("grace")
         policy.reuse = try map.choice("reuse")
         policy.remember = try map.optionalSeconds("remember")

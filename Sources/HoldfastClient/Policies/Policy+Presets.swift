@@ -45,6 +45,18 @@ extension Policy {
         }
     }
 
+    /// Returns the preset for phones: tokens of 15 minutes with refresh tokens, and a new login
+    /// after 90 days without a refresh, or after two years. An old refresh token ends the session.
+    ///
+    /// - Parameter name: 1 to 64 visible ASCII characters.
+    /// - Returns: The policy.
+    public static func mobile(name: String = "mobile") -> Policy {
+        var policy = Policy(name: name)
+        (policy.idle, policy.lifetime) = (.seconds(90 * 86_400), .seconds(730 * 86_400))
+        (policy.tokenLifetime, policy.reuse) = (.seconds(900), .end)
+        return policy
+    }
+
     /// The highest NIST level whose session limits the policy meets, 1 to 3; `nil` for none.
     public var assuranceLevel: Int? {
         guard let lifetime, lifetime <= .seconds(30 * 86_400) else { return nil }

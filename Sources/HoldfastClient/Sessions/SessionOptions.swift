@@ -44,6 +44,15 @@ public struct SessionOptions: Sendable {
     /// The session's fields: at most 256, with names of at most 256 bytes. The whole session has at
     /// most 65,536 bytes.
     public var fields: [String: [UInt8]] = [:]
+    /// Whether the session gets a short-lived token and a refresh token; see
+    /// ``Sessions/refresh(_:from:assurance:methods:proof:deadline:)``.
+    public var issuesRefreshToken = false
+    /// The token of a guest's session, which the login ends. The new session gets its fields,
+    /// except those in ``fields``. A session with an assurance level passes on no fields.
+    public var guest: SessionToken?
+    /// A random text of at most 256 bytes, such as a UUID. For ten minutes, another call with the
+    /// same key, subject and options returns the same session.
+    public var requestKey: String?
 
     /// Creates options with the server's defaults.
     public init() {}
@@ -75,16 +84,15 @@ extension SessionOptions {
         arguments.addOption("IP", ip)
         arguments.addOption("AGENT", agent)
         arguments.addOption("DEVICE", device)
-        if let assurance {
-            guard 1...3 ~= assurance else { throw .invalid("assurance must be 1, 2 or 3") }
-            arguments.addOption("AAL", String(assurance))
-        }
-        arguments.addOption("AMR", methods)
+        try arguments.addLogin(assurance, methods)
+        if issuesRefreshToken { arguments.add("REFRESH") }
+        arguments.addOption("FROM", guest?.rawValue)
         arguments.addOption("KEY", publicKey.map { Base64URL.encode($0) })
         try arguments.addCap(cap)
         if !fields.isEmpty {
             arguments.add("SET")
-            for (name, value) in fields {
+            // In a fixed order: with `requestKey`, the server compares the arguments of two calls.
+            for (name, value) in fields.sorted(by: { $0.key < $1.key }) {
                 arguments.add(name)
                 arguments.list.append(value)
             }
@@ -106,6 +114,13 @@ struct Arguments {
         guard let value else { return }
         add(name)
         add(value)
+    }
+
+    /// Adds the level and the methods of a login, unless they are `nil`.
+    mutating func addLogin(_ assurance: Int?, _ methods: String?) throws(HoldfastError) {
+        guard 1...3 ~= assurance ?? 1 else { throw .invalid("assurance must be 1, 2 or 3") }
+        addOption("AAL", assurance.map { String($0) })
+        addOption("AMR", methods)
     }
 
     /// Adds a duration option, rounded up to seconds: half a second must not become `IDLE 0`, which

@@ -44,10 +44,14 @@ struct ReplyMap {
     }
 
     func handle(_ name: String = "handle") throws(HoldfastError) -> SessionHandle {
-        guard let handle = SessionHandle(rawValue: try text(name)) else {
+        try parsed(name, SessionHandle.init)
+    }
+
+    func parsed<Value>(_ name: String, _ parse: (String) -> Value?) throws(HoldfastError) -> Value {
+        guard let value = parse(try text(name)) else {
             throw .malformedReply("\(command): \(name)")
         }
-        return handle
+        return value
     }
 
     func optionalText(_ name: String) throws(HoldfastError) -> String? {
@@ -63,10 +67,7 @@ struct ReplyMap {
     func choice<Choice: RawRepresentable<String>>(
         _ name: String
     ) throws(HoldfastError) -> Choice {
-        guard let choice = Choice(rawValue: try text(name)) else {
-            throw .malformedReply("\(command): \(name)")
-        }
-        return choice
+        try parsed(name, Choice.init)
     }
 
     func items(_ name: String) throws(HoldfastError) -> [RESPValue] {
@@ -121,9 +122,18 @@ extension SessionState {
     }
 }
 
+extension Session {
+    init(_ map: ReplyMap) throws(HoldfastError) {
+        self.init(token: try map.parsed("id", SessionToken.init), state: try SessionState(map))
+        if map.has("guest") { guest = Guest(rawValue: try map.text("guest")) }
+        guard map.has("refresh-token") else { return }
+        refreshToken = try map.parsed("refresh-token", RefreshToken.init)
+        tokenExpiresAt = try map.time("id-expires-at")
+    }
+}
+
 extension Validation {
-    init(_ reply: RESPValue) throws(HoldfastError) {
-        let map = try ReplyMap(reply, "SESSION VALIDATE")
+    init(_ map: ReplyMap) throws(HoldfastError) {
         switch try map.text("status") {
         case "valid":
             self = .valid(
@@ -135,7 +145,9 @@ extension Validation {
                     exactFields: try map.fields(),
                     mustRotate: map.has("rotate"),
                     differences: map.has("mismatch")
-                        ? Mismatch.parts(try map.text("mismatch")) : []
+                        ? Mismatch.parts(try map.text("mismatch")) : [],
+                    methods: map.has("amr") ? try map.text("amr") : "",
+                    tokenExpiresAt: map.has("id-expires-at") ? try map.time("id-expires-at") : nil
                 )
             )
         case "expired": self = .expired
@@ -194,7 +206,8 @@ extension SessionInfo {
             agent: try map.text("agent"),
             device: try map.text("device"),
             assurance: Int(clamping: try map.number("aal")),
-            policy: try map.text("policy")
+            policy: try map.text("policy"),
+            methods: map.has("amr") ? try map.text("amr") : ""
         )
     }
 }

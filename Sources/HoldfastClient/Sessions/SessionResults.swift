@@ -10,6 +10,29 @@ public struct Session: Equatable, Sendable {
     public var token: SessionToken
     /// The session's properties and timeouts.
     public var state: SessionState
+    /// The secret that gets the next token, if ``SessionOptions/issuesRefreshToken`` was set.
+    public var refreshToken: RefreshToken?
+    /// When ``token`` expires, if there is a refresh token.
+    public var tokenExpiresAt: Timestamp?
+    /// What has become of ``SessionOptions/guest``; `nil` without one.
+    public var guest: Guest?
+
+    /// The result for a guest's session. In every case its token has ended.
+    public struct Guest: RawRepresentable, Hashable, Sendable {
+        /// The result's name as the server sent it. Other than those below, it is the status that
+        /// the guest's session had: `expired`, `revoked` or `unknown`.
+        public var rawValue: String
+
+        /// Creates a result from its name.
+        ///
+        /// - Parameter rawValue: The name as the server sends it.
+        public init(rawValue: String) { self.rawValue = rawValue }
+
+        /// The new session has the guest's fields.
+        public static let adopted = Guest(rawValue: "adopted")
+        /// The guest's fields did not fit beside those of the login, and are lost.
+        public static let tooLarge = Guest(rawValue: "too-large")
+    }
 }
 
 /// The properties of a live session.
@@ -32,7 +55,8 @@ public struct SessionState: Hashable, Sendable {
 public enum Validation: Hashable, Sendable {
     /// The token is valid.
     case valid(ValidSession)
-    /// The session reached its idle or absolute timeout.
+    /// The session reached its idle or absolute timeout, or a token that came with a refresh token
+    /// reached its end; see ``Sessions/check(_:from:touch:fields:deadline:)``.
     case expired
     /// The session was ended.
     case revoked(Revocation)
@@ -61,6 +85,10 @@ public struct ValidSession: Hashable, Sendable {
     public var mustRotate: Bool
     /// The parts of the origin that do not match, if the policy's mismatch rule is `warn`.
     public var differences: Set<Mismatch.Part> = []
+    /// The methods of the latest login that named any, such as `pwd otp`; empty if none did.
+    public var methods = ""
+    /// When the token expires, if the session has a refresh token.
+    public var tokenExpiresAt: Timestamp?
 }
 
 extension ValidSession {
@@ -79,7 +107,9 @@ extension ValidSession {
             loggedInAt: session.state.createdAt,
             assurance: options.assurance ?? 0,
             exactFields: SessionFields(options.fields),
-            mustRotate: false
+            mustRotate: false,
+            methods: options.methods ?? "",
+            tokenExpiresAt: session.tokenExpiresAt
         )
     }
 }
@@ -134,6 +164,8 @@ public struct SessionInfo: Hashable, Sendable {
     public var assurance: Int
     /// The name of the session's policy; empty for `default`.
     public var policy: String
+    /// The methods of the latest login that named any; empty if none did.
+    public var methods = ""
 }
 
 /// The fields of a session to return.

@@ -35,12 +35,43 @@ extension Sessions {
         boundTo origin: Origin? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Rotation {
+        try await rotate(
+            token,
+            grace: grace,
+            assurance: assurance,
+            methods: nil,
+            boundTo: origin,
+            deadline: deadline
+        )
+    }
+
+    /// Gives a session a new token after a login with these methods; see
+    /// ``rotate(_:grace:assurance:boundTo:deadline:)``.
+    ///
+    /// - Parameters:
+    ///   - token: The session's token.
+    ///   - grace: How long the old token remains valid, with its old methods.
+    ///   - assurance: The new assurance level, 1 to 3; `nil` to keep it.
+    ///   - methods: The methods of the login, such as `pwd otp`; `nil` to keep them.
+    ///   - origin: The origin that the session is bound to from now on; `nil` to keep it.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The session with its new token, or how the session ended.
+    /// - Throws: ``HoldfastError``.
+    public func rotate(
+        _ token: SessionToken,
+        grace: Duration? = nil,
+        assurance: Int? = nil,
+        methods: String?,
+        boundTo origin: Origin? = nil,
+        deadline: Duration? = nil
+    ) async throws(HoldfastError) -> Rotation {
         let new = SessionToken(Self.mint(slot: token.id.handle.slot))
         return try await rotate(
             token,
             to: new,
             grace: grace,
             assurance: assurance,
+            methods: methods,
             boundTo: origin,
             deadline: deadline
         )
@@ -52,6 +83,7 @@ extension Sessions {
         to new: SessionToken,
         grace: Duration? = nil,
         assurance: Int? = nil,
+        methods: String? = nil,
         boundTo origin: Origin? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Rotation {
@@ -60,10 +92,7 @@ extension Sessions {
             throw .invalid("grace is at most ten minutes")
         }
         try arguments.addSeconds("GRACE", grace, minimum: 0)
-        if let assurance {
-            guard 1...3 ~= assurance else { throw .invalid("assurance must be 1, 2 or 3") }
-            arguments.addOption("AAL", String(assurance))
-        }
+        try arguments.addLogin(assurance, methods)
         if let origin {
             arguments.addOption("IP", origin.ip ?? "")
             arguments.addOption("AGENT", origin.agent ?? "")
@@ -88,10 +117,7 @@ extension Rotation {
     init(_ reply: RESPValue) throws(HoldfastError) {
         let map = try ReplyMap(reply, "SESSION ROTATE")
         guard map.has("status") else {
-            guard let token = SessionToken(rawValue: try map.text("id")) else {
-                throw .malformedReply("SESSION ROTATE: id")
-            }
-            self = .rotated(Session(token: token, state: try SessionState(map)))
+            self = .rotated(try Session(map))
             return
         }
         switch try map.text("status") {

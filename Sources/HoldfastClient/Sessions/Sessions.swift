@@ -18,8 +18,8 @@ import HoldfastWire
 public struct Sessions: Sendable {
     let client: HoldfastClient
 
-    /// Creates a session. The client generates the token, so a retry finds the session that the
-    /// first attempt created and never creates another.
+    /// Creates a session. A retry finds the session that the first attempt created, and never
+    /// creates another.
     ///
     /// - Parameters:
     ///   - subject: The session's owner, 1 to 1,024 bytes of UTF-8.
@@ -34,6 +34,15 @@ public struct Sessions: Sendable {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Session {
         let slot = HashSlot.of(Array(try validatedSubject(subject).utf8))
+        if options.issuesRefreshToken || options.guest != nil || options.requestKey != nil {
+            let key = options.requestKey ?? Self.requestID() + "." + Self.requestID()
+            var arguments = Arguments("SESSION", "CREATE", subject, "REQ", key)
+            arguments.list += try options.arguments()
+            return try Session(
+                ReplyMap(try await send(arguments, slot, .idempotent, deadline), "SESSION CREATE")
+            )
+        }
+        // With its own token the client needs no cluster level 3.
         let token = SessionToken(Self.mint(slot: slot))
         return try await create(token, for: subject, options, deadline: deadline)
     }
@@ -71,6 +80,29 @@ public struct Sessions: Sendable {
         fields: FieldSelection = .none,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Validation {
+        try await check(token, from: origin, touch: touch, fields: fields, deadline: deadline)
+            .validation
+    }
+
+    /// Like ``validate(_:from:touch:fields:deadline:)``, but also returns whether a refresh would
+    /// help.
+    ///
+    /// - Parameters:
+    ///   - token: The token that the session's holder presented.
+    ///   - origin: The origin of the request. A policy may bind sessions to it.
+    ///   - touch: Whether this counts as a use of the token.
+    ///   - fields: The fields of the session to return.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The validation. `canRefresh` is `true` if the token has expired while its session
+    ///   lives.
+    /// - Throws: ``HoldfastError``.
+    public func check(
+        _ token: SessionToken,
+        from origin: Origin = Origin(),
+        touch: Bool = true,
+        fields: FieldSelection = .none,
+        deadline: Duration? = nil
+    ) async throws(HoldfastError) -> (validation: Validation, canRefresh: Bool) {
         var arguments = Arguments("SESSION", "VALIDATE", token.rawValue)
         arguments.addOption("IP", origin.ip)
         arguments.addOption("AGENT", origin.agent)
@@ -84,7 +116,11 @@ public struct Sessions: Sendable {
             for name in names { arguments.add(name) }
         }
         let effect: CallEffect = touch ? .idempotent : .read
-        return try Validation(try await send(arguments, token.id.handle.slot, effect, deadline))
+        let map = try ReplyMap(
+            try await send(arguments, token.id.handle.slot, effect, deadline),
+            "SESSION VALIDATE"
+        )
+        return (try Validation(map), map.has("refresh"))
     }
 
     /// Renews a session: restarts its idle timeout and, if `lifetime` is given, its absolute
@@ -200,14 +236,16 @@ public struct Sessions: Sendable {
 
     // MARK: Helpers
 
-    private func revoke(
+    func revoke(
         _ tokenOrHandle: String,
         _ slot: UInt16,
         _ reason: String?,
         _ actor: String?,
-        _ deadline: Duration?
+        _ deadline: Duration?,
+        of subject: String? = nil
     ) async throws(HoldfastError) -> Bool {
         var arguments = Arguments("SESSION", "REVOKE", tokenOrHandle)
+        arguments.addOption("SUBJECT", subject)
         arguments.addOption("REASON", reason)
         arguments.addOption("BY", actor)
         let reply = try await send(arguments, slot, .idempotent, deadline)
@@ -224,7 +262,7 @@ public struct Sessions: Sendable {
         try await client.command(arguments.list, slot: slot, effect: effect, deadline: deadline)
     }
 
-    private func validatedSubject(_ subject: String) throws(HoldfastError) -> String {
+    func validatedSubject(_ subject: String) throws(HoldfastError) -> String {
         guard 1...1_024 ~= subject.utf8.count else {
             throw .invalid("a subject must have 1 to 1,024 bytes")
         }

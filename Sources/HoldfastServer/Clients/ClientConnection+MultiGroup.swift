@@ -75,7 +75,9 @@ extension ClientConnection {
     /// Records the reply to one part, and answers the client after the last.
     func complete(part index: Int, with reply: RESPValue) {
         // Changed in place: a copy of the join would copy all replies for each part.
+        let count = join?.parts.count ?? 0
         join?.record(reply, ofPart: index)
+        if join?.parts.count == count + 1 { return submit(target(of: pipeline.front, part: count)) }
         guard let whole = join?.reply else { return }
         join = nil
         answerFront(whole)

@@ -18,6 +18,7 @@ import HoldfastWire
 import NIOCore
 import RaftCore
 import Routing
+import StateMachine
 
 /// The result of a forwarded request.
 enum ForwardResult {
@@ -68,6 +69,8 @@ extension ClientConnection {
         case .count: .refuse
         // There is no key for a MOVED reply.
         case .policy, .events, .raiseLevel, .users: .forward
+        // Its steps have different leaders.
+        case .login: .forward
         case .keys, .scan, nil: port == .standalone ? .forward : .redirect
         }
     }
@@ -123,7 +126,9 @@ extension ClientConnection {
                     target,
                     isBusy: !request.wasPostponed && isOverdue(target) && error.code == "MOVED"
                 )
-            } else if error.isUnknownCommand {
+            } else if error.isUnknownCommand
+                || error.code == "ERR" && needsHigherLevel(target, of: request)
+            {
                 // The leader runs an earlier release.
                 fail(target, .oldLevel(needing: .latest))
             } else {
@@ -134,6 +139,19 @@ extension ClientConnection {
             fail(target, .unknown("the connection to the leader was lost"))
         case .notDone, .lost: retry(target)
         case .busy: retry(target, isBusy: true)
+        }
+    }
+
+    /// Whether a write is above its group's level, so that its leader may not know its options.
+    private func needsHigherLevel(_ target: ReplyTarget, of request: Received) -> Bool {
+        guard let part = part(target, of: request), case .write(let command, _) = part.action else {
+            return false
+        }
+        switch command {
+        case .create, .rotate, .revoke, .refresh, .changeSubject, .setPolicy:
+            let group = Int(reactor.directory.group(ofSlot: part.slot).rawValue)
+            return command.level > reactor.node.board.snapshot()[group].level
+        default: return false
         }
     }
 

@@ -60,7 +60,7 @@ struct NodeInfo {
         case "Memory":
             return [
                 "used_memory:\(report.memoryBytes)", "maxmemory:\(report.memoryBytesMax)",
-                "maxmemory_policy:noeviction",
+                "maxmemory_policy:noeviction", "used_memory_dataset:\(report.datasetBytes)",
             ] + (report.residentBytes.map { ["used_memory_rss:\($0)"] } ?? [])
         case "Persistence":
             let status = report.disk == .stalled || report.disk == .full ? "err" : "ok"

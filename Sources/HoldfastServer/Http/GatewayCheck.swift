@@ -9,6 +9,9 @@
 // A proxy passes the reply's `X-Session-*` headers to the application. Every reply created here
 // sets all of them, so that they overwrite any that a browser has forged. Their values are
 // percent-encoded.
+//
+// The id is a cookie or a bearer token. A refusal has the challenge of RFC 6750, with an error only
+// if a bearer token was checked.
 
 import ClusterConfig
 import ClusterStatus
@@ -40,11 +43,23 @@ struct GatewayCheck {
 
     /// Answers a trusted or authenticated proxy, relying on its headers for the browser's address.
     func reply() -> EventLoopFuture<HttpReply> {
-        let ids = request.cookies(named: settings.cookie)
+        let cookies = request.cookies(named: settings.cookie)
+        // An application may use bearer tokens of its own beside the cookie.
+        let bearers = request.bearerTokens.filter {
+            cookies.isEmpty || SessionID(parsing: $0) != nil
+        }
+        let isBearer = !bearers.isEmpty
+        let ids = isBearer ? bearers : cookies
         // With different cookies of one name, there is no way to tell which is the application's.
         guard let id = ids.first, ids.allSatisfy({ $0 == id }) else {
             let reason = ids.isEmpty ? "no session" : "several sessions"
-            return loop.makeSucceededFuture(Self.reply(.unauthorized, reason))
+            return loop.makeSucceededFuture(
+                Self.refusal(.unauthorized, reason, isBearer ? "invalid_request" : nil)
+            )
+        }
+        if isBearer, RefreshSecret(parsing: id) != nil {
+            let reason = "this is a refresh token; present the id"
+            return loop.makeSucceededFuture(Self.refusal(.unauthorized, reason, "invalid_token"))
         }
         let wait = request.wait ?? settings.wait
         var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
@@ -57,7 +72,7 @@ struct GatewayCheck {
         }
         return observed.client.call(arguments, within: .milliseconds(wait), on: loop)
             .flatMap { result in
-                let (reply, isRotationDue) = judge(result)
+                let (reply, isRotationDue) = judge(result, isBearer: isBearer)
                 let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
                 // Rotate only if at least half of the time for the check is left. Otherwise a later
                 // request does it.
@@ -69,7 +84,8 @@ struct GatewayCheck {
     }
 
     /// Returns the reply for the result of a validation, and whether a new id is due.
-    private func judge(_ result: Result<RESPValue, ProbeError>) -> (HttpReply, Bool) {
+    private func judge(_ result: Result<RESPValue, ProbeError>, isBearer: Bool) -> (HttpReply, Bool)
+    {
         let session: ReplyFields
         switch result {
         case .failure(let error): return (Self.unavailable("\(error)"), false)
@@ -77,11 +93,40 @@ struct GatewayCheck {
         case .success(let value): session = ReplyFields(value)
         }
         let status = session.text("status") ?? "unknown"
-        guard status == "valid" else { return (Self.reply(.unauthorized, status), false) }
-        guard session.number("aal") ?? 0 >= request.requiredLevel else {
-            return (Self.reply(.forbidden, "another login is needed"), false)
+        guard status == "valid" else {
+            let reason = isBearer && session["refresh"] != nil ? "expired; refresh it" : status
+            return (Self.refusal(.unauthorized, reason, isBearer ? "invalid_token" : nil), false)
         }
-        return (Self.reply(.ok, status, session), session["rotate"] != nil)
+        guard session.number("aal") ?? 0 >= request.requiredLevel else {
+            return (
+                Self.refusal(
+                    .forbidden,
+                    "another login is needed",
+                    isBearer ? "insufficient_scope" : nil
+                ), false
+            )
+        }
+        // Only a cookie can be replaced from here.
+        return (Self.reply(.ok, status, session), !isBearer && session["rotate"] != nil)
+    }
+
+    /// `reason` must be one of our own texts, because it is quoted in the challenge.
+    private static func refusal(_ status: HttpStatus, _ reason: String, _ error: String?)
+        -> HttpReply
+    {
+        var reply = reply(status, reason)
+        let challenge = #"Bearer realm="session""#
+        if let error {
+            reply.headers.append(
+                (
+                    "WWW-Authenticate",
+                    #"\#(challenge), error="\#(error)", error_description="\#(reason)""#
+                )
+            )
+        } else if status == .unauthorized {
+            reply.headers.append(("WWW-Authenticate", challenge))
+        }
+        return reply
     }
 
     /// Adds a cookie with a new id to `reply`. If that is lost, the browser keeps its old id: that

@@ -4,6 +4,7 @@
 
 import ClusterConfig
 import NIOCore
+import SessionAPI
 
 final class HttpHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
@@ -97,6 +98,12 @@ final class HttpHandler: ChannelInboundHandler {
         guard server.connections.hold(parser.bufferedBytes, for: connection) else {
             return refuse(HttpReply(.serviceUnavailable, "too many large requests are arriving\n"))
         }
+        if parser.takeExpectation() {
+            channel.writeAndFlush(
+                ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n"),
+                promise: nil
+            )
+        }
         // After a failure the connection keeps the time limit of a request.
         if !hasFailed { connection.enter(parser.bufferedBytes > 0 ? .reading : .idle) }
         readIfNeeded()
@@ -118,7 +125,9 @@ final class HttpHandler: ChannelInboundHandler {
 
     /// Sends the reply to a request that cannot be read, and closes the sending side. Closing both
     /// sides while the client still sends would reset the connection and could destroy the reply.
-    private func refuse(_ reply: HttpReply) {
+    private func refuse(_ refusal: HttpReply) {
+        let reply =
+            ApiRoutes.serves(parser.path) ? HttpReply(Problem(refusal), at: parser.path) : refusal
         server.connections.countUnreadable()
         hasFailed = true
         parser = HttpParser()

@@ -14,6 +14,7 @@ import Commands
 import HoldfastWire
 import NIOCore
 import NIOPosix
+import SessionAPI
 import StateMachine
 
 struct HttpLogin {
@@ -25,6 +26,16 @@ struct HttpLogin {
 
     /// One way to split credentials into a name and a password.
     typealias Reading = (name: [UInt8], password: [UInt8])
+
+    /// Where a request has its credentials.
+    enum Source {
+        case basic
+        /// OAuth clients encode both parts as in a form first (RFC 6749 2.3.1), though not all do.
+        case formEncodedBasic
+        case given(Reading)
+    }
+
+    static let challengeHeader = ("WWW-Authenticate", "Basic realm=\"Holdfast\", charset=\"UTF-8\"")
 
     private let node: NodeContext
 
@@ -40,6 +51,7 @@ struct HttpLogin {
     func check(
         _ request: HttpRequest,
         _ access: Access,
+        from source: Source = .basic,
         on loop: any EventLoop
     ) -> EventLoopFuture<Decision> {
         let error = Self.outdatedUsersError(
@@ -53,7 +65,15 @@ struct HttpLogin {
         guard node.users.isLoginRequired else {
             return loop.makeSucceededFuture(checkWithoutUsers(request, access))
         }
-        let readings = Self.credentials(request.headers) { node.users.user(named: $0) != nil }
+        var readings = Self.credentials(request.headers) { node.users.user(named: $0) != nil }
+        switch source {
+        case .basic: break
+        case .given(let reading): readings = [reading]
+        case .formEncodedBasic:
+            guard let raw = readings.first else { break }
+            let decoded = (Form.decode(raw.name[...]), Form.decode(raw.password[...]))
+            if decoded != raw { readings.insert(decoded, at: 0) }
+        }
         guard !readings.isEmpty else { return loop.makeSucceededFuture(Self.challenge) }
         return check(readings[...], request.address, access, on: loop)
     }
@@ -139,7 +159,7 @@ struct HttpLogin {
 
     private static var challenge: Decision {
         var reply = HttpReply(.unauthorized, "log in as a user of the cluster\n")
-        reply.headers = [("WWW-Authenticate", "Basic realm=\"Holdfast\", charset=\"UTF-8\"")]
+        reply.headers = [challengeHeader]
         return .refused(reply)
     }
 
@@ -149,15 +169,7 @@ struct HttpLogin {
         guard let (scheme, encoded) = headers["Authorization"].first?.cut(at: " "),
             scheme.equals(ignoringCase: "Basic"), encoded.count <= Limits.httpSmallRequestBytes
         else { return [] }
-        // Convert standard Base64 (RFC 4648 section 4) to the unpadded URL alphabet.
-        let digits = encoded.trimmed.filter { $0 != UInt8(ascii: "=") }.map { digit in
-            switch digit {
-            case UInt8(ascii: "+"): UInt8(ascii: "-")
-            case UInt8(ascii: "/"): UInt8(ascii: "_")
-            default: digit
-            }
-        }
-        guard let bytes = Base64URL.decode(digits) else { return [] }
+        guard let bytes = Base64URL.decodeStandard(encoded.trimmed) else { return [] }
         let colons = bytes.indices.filter { bytes[$0] == UInt8(ascii: ":") }
         let known = colons.filter { isUser(Array(bytes[..<$0])) }
         // An unknown name is checked too, so that the time does not reveal which names exist.

@@ -43,14 +43,16 @@ struct HttpHeaders: Sendable {
     }
 }
 
-enum HttpStatus: Int, Sendable {
+enum HttpStatus: Int, CaseIterable, Sendable {
     case ok = 200
     case badRequest = 400
     case unauthorized = 401
     case forbidden = 403
     case notFound = 404
     case methodNotAllowed = 405
+    case conflict = 409
     case payloadTooLarge = 413
+    case unsupportedType = 415
     case headersTooLarge = 431
     case serviceUnavailable = 503
 
@@ -62,6 +64,8 @@ enum HttpStatus: Int, Sendable {
         case .forbidden: "HTTP/1.1 403 Forbidden"
         case .notFound: "HTTP/1.1 404 Not Found"
         case .methodNotAllowed: "HTTP/1.1 405 Method Not Allowed"
+        case .conflict: "HTTP/1.1 409 Conflict"
+        case .unsupportedType: "HTTP/1.1 415 Unsupported Media Type"
         case .payloadTooLarge: "HTTP/1.1 413 Payload Too Large"
         case .headersTooLarge: "HTTP/1.1 431 Request Header Fields Too Large"
         case .serviceUnavailable: "HTTP/1.1 503 Service Unavailable"
@@ -77,9 +81,10 @@ struct HttpReply: Sendable {
     var body: ByteBuffer
 
     init(_ text: String, type: String = "text/plain; charset=utf-8") {
-        self.type = type
-        body = ByteBuffer(string: text)
+        self.init(type: type, body: ByteBuffer(string: text))
     }
+
+    init(type: String, body: ByteBuffer) { (self.type, self.body) = (type, body) }
 
     init(_ status: HttpStatus, _ text: String) {
         self.init(text)

@@ -8,6 +8,7 @@
 // because proxies pass on what browsers send. After an error the connection must close.
 
 import NIOCore
+import SessionAPI
 
 struct HttpParser {
     /// The reply to a request that cannot be read.
@@ -39,6 +40,18 @@ struct HttpParser {
     private var isVersion11 = true
     /// The parsed bytes of all lines of the unfinished request.
     private var lineBytes = 0
+
+    /// Whether the client waits for `100 Continue` before it sends the body.
+    private var expectsContinue = false
+
+    /// The path of the unfinished request; empty before its first line.
+    var path: String { request.path }
+
+    /// Returns `true` once if the client waits for permission to send its body.
+    mutating func takeExpectation() -> Bool {
+        defer { expectsContinue = false }
+        return expectsContinue
+    }
 
     /// The memory held for an unfinished request and those behind it. A field costs about 128 bytes
     /// beyond its text.
@@ -90,7 +103,9 @@ struct HttpParser {
 
     private mutating func finish() -> HttpRequest {
         let complete = request
-        (stage, request, lineBytes) = (.requestLine, HttpRequest(path: ""), 0)
+        (stage, request, lineBytes, expectsContinue) = (
+            .requestLine, HttpRequest(path: ""), 0, false
+        )
         // An idle connection holds no buffer.
         if start == input.count { (input, start, searched) = ([], 0, 0) }
         return complete
@@ -150,6 +165,9 @@ struct HttpParser {
         request.keepsAlive =
             !options.contains { $0.equals(ignoringCase: "close") }
             && (isVersion11 || options.contains { $0.equals(ignoringCase: "keep-alive") })
+        expectsContinue =
+            isVersion11
+            && request.headers["Expect"].contains { $0.equals(ignoringCase: "100-continue") }
         let lengths = request.headers["Content-Length"]
         let codings = request.headers["Transfer-Encoding"]
         guard lengths.count + codings.count <= 1 else {
@@ -168,8 +186,12 @@ struct HttpParser {
         guard let length = digits.number(radix: radix) else {
             throw Failure(reason: "the length of the body is not a number")
         }
-        guard length <= Limits.httpBodyBytesMax - request.body.count else {
-            throw Failure(status: .payloadTooLarge, reason: "too large")
+        let limit = ApiRoutes.serves(request.path) ? APILimits.bodyBytes : Limits.httpBodyBytesMax
+        guard length <= limit - request.body.count else {
+            throw Failure(
+                status: .payloadTooLarge,
+                reason: "too large: a body has at most \(limit / 1_024) KiB"
+            )
         }
         return length
     }

@@ -1,5 +1,5 @@
-// Reads what a reverse proxy sends with a session check: the browser's cookies and address, and the
-// page's requirements in the query.
+// Reads what a reverse proxy sends with a session check: the client's cookies, token and address,
+// and the page's requirements in the query.
 
 import Bytes
 import ClusterConfig
@@ -16,6 +16,20 @@ extension HttpRequest {
                 value = value.dropFirst().dropLast()
             }
             return value.isEmpty ? nil : value
+        }
+    }
+
+    /// The bearer tokens. A proxy that logs in needs `Authorization` for itself, and passes the
+    /// client's as `X-Forwarded-Authorization`.
+    var bearerTokens: [ArraySlice<UInt8>] {
+        var fields = headers["Authorization"]
+        if fields.first?.cut(at: " ")?.before.equals(ignoringCase: "Basic") == true {
+            fields = headers["X-Forwarded-Authorization"]
+        }
+        return fields.compactMap { field in
+            guard let (scheme, token) = field.cut(at: " "), scheme.equals(ignoringCase: "Bearer")
+            else { return nil }
+            return token.trimmed
         }
     }
 

@@ -3,6 +3,7 @@
 //     path                             required access, if the cluster has users
 //     /livez, /readyz, /auth/ready     none
 //     /auth/...                        checker; none for a trusted proxy
+//     /v1/...                          that of the command; see `ApiRoutes`
 //     all others                       see `DashboardRoutes`
 
 import Commands
@@ -15,7 +16,14 @@ struct HttpRoutes {
 
     /// Returns the reply; the future never fails.
     func reply(to request: HttpRequest, on loop: any EventLoop) -> EventLoopFuture<HttpReply> {
-        // A check precedes every page, so it stays on the event loop instead of starting a task.
+        // A check or a call of the API precedes every page, so both stay on the event loop instead
+        // of starting a task.
+        if ApiRoutes.serves(request.path) {
+            return ApiRoutes(server, request, on: loop).reply().map { reply in
+                server.countApiReply(reply.status)
+                return reply
+            }
+        }
         guard Self.isCheck(request.path) else {
             return loop.makeFutureWithTask { await reply(to: request) }
         }

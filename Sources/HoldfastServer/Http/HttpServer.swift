@@ -1,7 +1,7 @@
-// Serves the HTTP port of a node: health, metrics, the dashboard, and session checks for reverse
-// proxies. It answers as soon as the ports are bound, even while the node reads its data or has no
-// quorum. It does not use the event loops that run Raft and serve RESP clients, so it also answers
-// while they are busy.
+// Serves the HTTP port of a node: health, metrics, the dashboard, the API, and session checks for
+// reverse proxies. It answers as soon as the ports are bound, even while the node reads its data or
+// has no quorum. It does not use the event loops that run Raft and serve RESP clients, so it also
+// answers while they are busy.
 
 import ClusterConfig
 import Logging
@@ -28,6 +28,7 @@ final class HttpServer: Sendable {
         var sweep: RepeatedTask?
         /// The replies to session checks, by status.
         var checks: [HttpStatus: Int] = [:]
+        var apiReplies: [HttpStatus: Int] = [:]
     }
 
     let connections = HttpConnections()
@@ -109,6 +110,12 @@ final class HttpServer: Sendable {
 
     func countCheck(_ status: HttpStatus) {
         state.withLockedValue { $0.checks[status, default: 0] += 1 }
+    }
+
+    var apiReplies: [HttpStatus: Int] { state.withLockedValue { $0.apiReplies } }
+
+    func countApiReply(_ status: HttpStatus) {
+        state.withLockedValue { $0.apiReplies[status, default: 0] += 1 }
     }
 
     // MARK: Connections

@@ -182,6 +182,14 @@ struct Metrics {
                 family.sample(["status": "\(status.rawValue)"], checks[status] ?? 0)
             }
         }
+        let replies = http.apiReplies
+        output.family("holdfast_api_replies_total", .counter, "Replies of the HTTP API, by status.")
+        { family in
+            for status in HttpStatus.allCases
+            where status != .headersTooLarge && status != .payloadTooLarge {
+                family.sample(["status": "\(status.rawValue)"], replies[status] ?? 0)
+            }
+        }
     }
 
     private mutating func writeSessions() {

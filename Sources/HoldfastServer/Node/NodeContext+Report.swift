@@ -67,6 +67,7 @@ extension NodeContext {
         report.clients.refused = counts.refused
         report.memoryBytes = board.memoryBytes
         report.residentBytes = ProcessStatistics.residentBytes
+        report.datasetBytes = board.snapshot().reduce(0) { $0 + $1.datasetBytes }
         report.memoryBytesMax = limits.memoryBytesMax
         report.diskFreeBytes = space.free
         report.disk = counts.isDiskStalled ? .stalled : space.level.condition

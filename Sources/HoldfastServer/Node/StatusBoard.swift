@@ -26,6 +26,8 @@ struct GroupStatus: Sendable {
     var values = 0
     var sessions = 0
     var memoryBytes = 0
+    /// The part of `memoryBytes` that is the content of records.
+    var datasetBytes = 0
     /// Counted since the group was created; the same on every node.
     var counters = Counters()
 }

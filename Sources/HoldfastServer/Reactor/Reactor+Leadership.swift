@@ -66,7 +66,7 @@ extension Reactor {
         status.level = group.replica.machine.level
         status.values = gauges.values
         status.sessions = gauges.sessions
-        status.memoryBytes = gauges.memoryBytes
+        (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.counters = group.replica.machine.counters
         // Users first: `holdfast users` concludes from the board that logins use the new list.
         publishUsers(of: group)

@@ -36,7 +36,8 @@ package struct SessionEvent: Equatable, Sendable {
     package enum Kind: UInt8, Sendable, CaseIterable {
         case created = 1
         /// A deadline moved by `Limits.reportInterval` or more. Smaller changes cause no event:
-        /// clients that renew at every request would displace all other events.
+        /// clients that renew at every request would displace all other events. For a
+        /// refresh, `reason` is `refresh` or `login`.
         case renewed = 2
         /// `successor` is the new handle.
         case rotated = 3

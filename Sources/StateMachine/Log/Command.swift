@@ -19,6 +19,12 @@ package enum Command: Equatable, Sendable {
     indirect case unsetFields(UnsetFields)
     indirect case takeField(TakeField)
     indirect case rotate(RotateSession)
+    /// This and the next four cases require level 3.
+    indirect case refresh(RefreshSession)
+    case firstUse([FirstUse])
+    indirect case handOver(HandOver)
+    indirect case adopt(AdoptFields)
+    indirect case changeSubject(ChangeSubject)
     indirect case lock(LockSession)
     indirect case unlock(UnlockSession)
     /// Records that ids were misused.
@@ -56,6 +62,10 @@ extension Command {
         switch self {
         case .call(let call): call.command.flags.contains(.grows)
         case .create, .oldCall(.set), .setFields, .rotate: true
+        case .changeSubject(let change): !change.fields.isEmpty
+        // A phone that cannot refresh is logged out, and a login that has begun must not stop
+        // halfway.
+        case .refresh, .firstUse, .handOver, .adopt: false
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
             .challenge, .prove, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
             .raiseLevel,
@@ -67,7 +77,11 @@ extension Command {
     /// How many ordinary commands this one counts as, in the limits of an entry and of a turn.
     /// Copying and hashing the largest value takes about a millisecond.
     package var weight: Int {
-        if case .call(let call) = self, call.command.flags.contains(.copiesValue) { 256 } else { 1 }
+        switch self {
+        case .call(let call) where call.command.flags.contains(.copiesValue): 256
+        case .changeSubject: 256
+        default: 1
+        }
     }
 
     /// The lowest level at which the command can be logged.
@@ -76,11 +90,14 @@ extension Command {
         case .raiseLevel(let level): level
         case .audited(let command, by: _): command.level
         case .call(let call): call.command.level
-        case .user(.password): .third
+        case .create(let create): create.level
+        case .rotate(let rotate): rotate.level
+        case .revoke(let revoke): revoke.level
+        case .setPolicy(let policy): policy.idLifetime == nil ? .first : .third
+        case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject: .third
         case .user, .report: .second
-        case .create, .touch, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
-            .rotate, .lock, .unlock, .misuse, .challenge, .prove, .setPolicy, .endPolicy, .oldCall,
-            .time, .attest:
+        case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
+            .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
             .first
         }
     }
@@ -106,6 +123,15 @@ enum CommandTag: UInt8 {
     case setPolicy = 15
     case endPolicy = 16
     case user = 17
+    /// The same commands, followed by their options of level 3.
+    case create3 = 18
+    case rotate3 = 19
+    case revoke3 = 20
+    case refresh = 21
+    case firstUse = 22
+    case handOver = 23
+    case adopt = 24
+    case changeSubject = 25
     case call = 38
     case time = 64
     case attest = 65
@@ -118,14 +144,21 @@ extension Command {
     /// Appends this command's bytes.
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .create(let fields): writer.write(.create, fields.encode)
+        case .create(let fields):
+            writer.write(fields.level == .first ? .create : .create3, fields.encode)
         case .renew(let fields): writer.write(.renew, fields.encode)
-        case .revoke(let fields): writer.write(.revoke, fields.encode)
+        case .revoke(let fields):
+            writer.write(fields.level == .first ? .revoke : .revoke3, fields.encode)
         case .revokeAll(let fields): writer.write(.revokeAll, fields.encode)
         case .setFields(let fields): writer.write(.setFields, fields.encode)
         case .unsetFields(let fields): writer.write(.unsetFields, fields.encode)
         case .takeField(let fields): writer.write(.takeField, fields.encode)
-        case .rotate(let fields): writer.write(.rotate, fields.encode)
+        case .rotate(let fields):
+            writer.write(fields.level == .first ? .rotate : .rotate3, fields.encode)
+        case .refresh(let fields): writer.write(.refresh, fields.encode)
+        case .handOver(let fields): writer.write(.handOver, fields.encode)
+        case .adopt(let fields): writer.write(.adopt, fields.encode)
+        case .changeSubject(let fields): writer.write(.changeSubject, fields.encode)
         case .lock(let fields): writer.write(.lock, fields.encode)
         case .unlock(let fields): writer.write(.unlock, fields.encode)
         case .challenge(let fields): writer.write(.challenge, fields.encode)
@@ -138,6 +171,7 @@ extension Command {
         case .oldCall(let call): call.encode(into: &writer)
         case .touch(let handles): writer.write(.touch, handles) { $0.write($1) }
         case .misuse(let misuses): writer.write(.misuse, misuses) { $1.encode(into: &$0) }
+        case .firstUse(let uses): writer.write(.firstUse, uses) { $1.encode(into: &$0) }
         case .report(let events): writer.write(.report, events) { $1.encode(into: &$0, after: 0) }
         case .time: writer.write(.time) { _ in }
         case .raiseLevel(let level): writer.write(.raiseLevel) { $0.write(level.rawValue) }
@@ -151,14 +185,21 @@ extension Command {
     package init(from reader: inout ByteReader) throws(DecodeError) {
         let byte = try reader.readUInt8()
         switch CommandTag(rawValue: byte) {
-        case .create: self = .create(try .init(from: &reader))
+        case .create: self = .create(try .init(from: &reader, at: .first))
+        case .create3: self = .create(try .init(from: &reader, at: .third))
         case .renew: self = .renew(try .init(from: &reader))
-        case .revoke: self = .revoke(try .init(from: &reader))
+        case .revoke: self = .revoke(try .init(from: &reader, at: .first))
+        case .revoke3: self = .revoke(try .init(from: &reader, at: .third))
         case .revokeAll: self = .revokeAll(try .init(from: &reader))
         case .setFields: self = .setFields(try .init(from: &reader))
         case .unsetFields: self = .unsetFields(try .init(from: &reader))
         case .takeField: self = .takeField(try .init(from: &reader))
-        case .rotate: self = .rotate(try .init(from: &reader))
+        case .rotate: self = .rotate(try .init(from: &reader, at: .first))
+        case .rotate3: self = .rotate(try .init(from: &reader, at: .third))
+        case .refresh: self = .refresh(try .init(from: &reader))
+        case .handOver: self = .handOver(try .init(from: &reader))
+        case .adopt: self = .adopt(try .init(from: &reader))
+        case .changeSubject: self = .changeSubject(try .init(from: &reader))
         case .lock: self = .lock(try .init(from: &reader))
         case .unlock: self = .unlock(try .init(from: &reader))
         case .challenge: self = .challenge(try .init(from: &reader))
@@ -177,6 +218,10 @@ extension Command {
         case .misuse:
             self = .misuse(
                 try reader.readList(limit: Limits.misusesPerCommand, bytesMin: 18, Misuse.init)
+            )
+        case .firstUse:
+            self = .firstUse(
+                try reader.readList(limit: Limits.handlesPerTouch, bytesMin: 32, FirstUse.init)
             )
         case .report: self = .report(try reader.readReport())
         case .time: self = .time

@@ -18,6 +18,26 @@ extension ByteWriter {
         write(digest.word3)
     }
 
+    mutating func write(_ digest: ShortDigest) {
+        write(digest.word0)
+        write(digest.word1)
+    }
+
+    mutating func write(_ seed: Seed) {
+        write(seed.high)
+        write(seed.low)
+    }
+
+    mutating func write(_ client: ClientInfo) {
+        writeLengthPrefixed(client.ip)
+        writeLengthPrefixed(client.agent)
+    }
+
+    mutating func write(names: [ArraySlice<UInt8>]) {
+        writeCount(names.count)
+        for name in names { writeLengthPrefixed(name) }
+    }
+
     mutating func write(_ request: RequestID?) { write(request?.rawValue ?? 0) }
 
     mutating func write(_ fields: [SessionField]) {
@@ -85,6 +105,29 @@ extension ByteReader {
         let word1 = try readUInt64()
         let word2 = try readUInt64()
         return SecretDigest(word0, word1, word2, try readUInt64())
+    }
+
+    mutating func readShortDigest() throws(DecodeError) -> ShortDigest {
+        ShortDigest(SecretDigest(try readUInt64(), try readUInt64(), 0, 0))
+    }
+
+    mutating func readSeed() throws(DecodeError) -> Seed {
+        Seed(high: try readUInt64(), low: try readUInt64())
+    }
+
+    mutating func readClient() throws(DecodeError) -> ClientInfo {
+        let ip = try readLengthPrefixed(limit: Limits.labelBytes)
+        return ClientInfo(ip: ip, agent: try readLengthPrefixed(limit: Limits.agentBytes))
+    }
+
+    mutating func readOptionalLabel() throws(DecodeError) -> ArraySlice<UInt8>? {
+        try readFlag() ? try readLengthPrefixed(limit: Limits.labelBytes) : nil
+    }
+
+    mutating func readNames() throws(DecodeError) -> [ArraySlice<UInt8>] {
+        try readList(limit: Limits.fields, bytesMin: 1) { reader throws(DecodeError) in
+            try reader.readLengthPrefixed(limit: Limits.fieldNameBytes)
+        }
     }
 
     mutating func readFields() throws(DecodeError) -> [SessionField] {

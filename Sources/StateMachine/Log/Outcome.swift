@@ -25,6 +25,14 @@ package enum Outcome: Equatable, Sendable {
     /// The result of a rotation or its retry. In the grace period, a concurrent rotation of the
     /// same id may get it too (see `outcomeForEndedID`).
     indirect case rotated(Rotated)
+    /// The result of a refresh or its repeat.
+    indirect case refreshed(SessionInfo)
+    /// The refresh token is genuine, but its session has ended or is bound to another client.
+    indirect case notRefreshed(SessionStatus)
+    /// The refresh token is an old one of a session that was alive.
+    case tokenReused
+    /// The last fields of a guest's session, which has ended.
+    case handedOver([SessionField])
     /// How many handles named a live session.
     case touched(Int)
     /// How many live sessions were revoked.
@@ -65,7 +73,7 @@ package enum Refusal: Equatable, Sendable {
     case recordLimitReached
     /// The request id was already used for another kind of request.
     case requestReused
-    /// `Limits.rotations` is reached.
+    /// `Limits.rotations` is reached, below cluster level 3.
     case rotationLimitReached
     /// The command names a policy that does not exist.
     case unknownPolicy
@@ -83,6 +91,14 @@ package enum Refusal: Equatable, Sendable {
     case bindingMismatch
     /// The session was created without a device key.
     case noDeviceKey
+    /// The policy allows only logins with a refresh token.
+    case refreshTokenRequired
+    /// The id of a session with refresh tokens cannot extend it, or get another id.
+    case hasRefreshToken
+    /// A refresh with a login and one without have met in the grace period.
+    case tokenJustReplaced
+    /// `Limits.subjectChangeBytes` is reached.
+    case tooManyToChange
 }
 
 /// How a session ended.
@@ -104,4 +120,14 @@ package struct SessionInfo: Equatable, Sendable {
     package var idleExpiresAt: MachineTime?
     /// When the absolute timeout ends the session.
     package var expiresAt: MachineTime
+    /// When the id ends, if the session has refresh tokens.
+    package var idExpiresAt: MachineTime?
+    package var origin: IDOrigin?
+}
+
+/// The seed from which a session's id was derived, and the digest by which a node checks that it
+/// has derived the same id again.
+package struct IDOrigin: Equatable, Sendable {
+    package var seed: Seed
+    package var digest: SecretDigest
 }

@@ -101,8 +101,9 @@ extension PolicyRecord {
         let idle = policy.idle(for: session.idle ?? .zero)
         let end = policy.lifetime.map { max(session.createdAt.advanced(by: $0), changedAt) }
         let isTooLong = end.map { $0 < session.expiresAt } ?? false
-        guard idle != session.idle ?? .zero || isTooLong else { return nil }
-        var payload = session.payload
+        let shortened = withShorterID(session)
+        guard idle != session.idle ?? .zero || isTooLong else { return shortened?.payload }
+        var payload = (shortened ?? session).payload
         if let end, isTooLong {
             payload.setWord(end.millisecondsSince1970, at: SessionLayout.expiresAt)
         }
@@ -117,6 +118,17 @@ extension PolicyRecord {
             payload.setWord(lastUse.millisecondsSince1970, at: SessionLayout.lastTouch)
         }
         return payload
+    }
+
+    /// Returns the session with its ids limited to the policy's lifetime; `nil` if nothing changes.
+    private func withShorterID(_ session: SessionView) -> SessionView? {
+        guard let lifetime = policy.idLifetime, var tokens = session.tokens else { return nil }
+        let end = session.issuedAt.advanced(by: lifetime)
+        guard end < tokens.idEndsAt else { return nil }
+        (tokens.idEndsAt, tokens.previousIDEndsAt) = (end, min(end, tokens.previousIDEndsAt))
+        var tail = session.tail
+        tail.tokens = tokens
+        return session.with(tail)
     }
 
     /// Returns the latest time before the change at which the session may have been used. Not every

@@ -20,7 +20,10 @@ package struct SessionPolicy: Equatable, Sendable {
     package var cap = SubjectCap.unlimited
     /// The age at which an id should be rotated.
     package var rotateAfter: Milliseconds?
-    /// Maximum grace period of a rotated id; `nil` for `Limits.rotationGrace`.
+    /// The lifetime of an id that comes with a refresh token. If it is set, logins need one.
+    package var idLifetime: Milliseconds?
+    /// Maximum grace period of a rotated id; `nil` for `Limits.rotationGrace`. Also the grace
+    /// period of a refresh.
     package var grace: Milliseconds?
     package var reuse = Reuse.report
     /// Minimum time to keep a revoked session's tombstone. Values below `Limits.tombstoneFloor`
@@ -28,7 +31,7 @@ package struct SessionPolicy: Equatable, Sendable {
     package var tombstoneRetention = Milliseconds.zero
     package var binding = Binding()
 
-    /// The action when a rotated id is used after its grace period: either somebody copied it, or
+    /// The action when a rotated id or an old refresh token is used: either somebody copied it, or
     /// its holder never received the new one.
     package enum Reuse: UInt8, Sendable {
         /// Log an event.
@@ -89,6 +92,15 @@ extension SessionPolicy {
         return min(requested, idle)
     }
 
+    /// Returns the lifetime of an id that comes with a refresh token. It is at most half the idle
+    /// timeout: a phone that refreshes only when its id has expired must still find the session.
+    func idLifetime(idle: Milliseconds?) -> Milliseconds {
+        let limit = idle.map { Milliseconds($0.count / 2) } ?? Limits.idLifetime
+        return min(idLifetime ?? Limits.defaultIDLifetime, limit, Limits.idLifetime)
+    }
+
+    var refreshGrace: Milliseconds { min(grace ?? Limits.defaultGrace, Limits.rotationGrace) }
+
     /// Returns the absolute deadline of a session that asks for `requested` from `now`.
     func end(for requested: Milliseconds, from now: MachineTime, created: MachineTime)
         -> MachineTime
@@ -138,7 +150,9 @@ extension SessionPolicy {
         writer.write(cap)
         writer.write(rotateAfter)
         writer.write(grace)
-        writer.write(reuse.rawValue)
+        // The second bit announces the lifetime of ids, which needs cluster level 3.
+        writer.write(reuse.rawValue | (idLifetime == nil ? 0 : 2))
+        if let idLifetime { writer.writeVarint(idLifetime.count) }
         writer.writeVarint(tombstoneRetention.count)
         writer.write(binding.ipv4Bits)
         writer.write(binding.ipv6Bits)
@@ -157,7 +171,10 @@ extension SessionPolicy {
         cap = try reader.readCap()
         rotateAfter = try reader.readOptionalDuration()
         grace = try reader.readOptionalDuration()
-        reuse = try reader.readEnum(Reuse.self)
+        let flags = try reader.readUInt8()
+        guard flags < 4 else { throw .unknownTag(flags) }
+        reuse = flags & 1 == 0 ? .report : .end
+        if flags & 2 != 0 { idLifetime = Milliseconds(try reader.readVarint()) }
         tombstoneRetention = Milliseconds(try reader.readVarint())
         binding.ipv4Bits = try reader.readUInt8()
         binding.ipv6Bits = try reader.readUInt8()

@@ -1,6 +1,7 @@
 // Sets policies, ends all sessions of a policy, and runs the sweep: an incremental pass over all
 // records that applies such a change to existing sessions (see `PolicyTable`).
 
+import Bytes
 import Keyspace
 
 extension StateMachine {
@@ -49,7 +50,7 @@ extension StateMachine {
     }
 
     /// Starts a sweep. In a small group it completes immediately.
-    private mutating func beginSweep() {
+    mutating func beginSweep() {
         sweep = 0
         continueSweep()
     }
@@ -58,8 +59,11 @@ extension StateMachine {
     mutating func continueSweep() {
         guard let first = sweep else { return }
         let end = min(Int(first) + Limits.sweepStepsPerEntry, records.slots)
+        // Rotations below level 3 have left their secrets; the step to that level starts a sweep.
+        let isErasing = level >= .third
         for slot in Int(first)..<max(end, Int(first)) {
             applyPolicy(to: RecordID(slot))
+            if isErasing { scheduleErasure(in: RecordID(slot)) }
             sweep = RecordID(slot + 1)
         }
         if end == records.slots { sweep = nil }
@@ -75,9 +79,7 @@ extension StateMachine {
     mutating func applyPolicy(to record: RecordID) {
         switch pendingVerdict(on: record) {
         case .unchanged: break
-        case .clamped(let payload):
-            let deadline = SessionView(payload: payload).deadline
-            records.replace(record, with: payload, deadline: deadline)
+        case .clamped(let payload): store(SessionView(payload: payload), in: record)
         case .ended(let note, let time): revoke(record, note, at: time)
         }
     }

@@ -26,6 +26,12 @@ package struct CreateSession: Equatable, Sendable {
     package var policy: ArraySlice<UInt8> = []
     /// SHA-256 of the public key of the holder's device.
     package var key: SecretDigest?
+    /// The seed of the id, if the handle follows from a request's key. A retry then has the same
+    /// handle and another digest, and gets the first seed.
+    package var seed: Seed?
+    package var refresh: FirstToken?
+    /// Whether a guest's fields will follow (`Guest.swift`).
+    package var awaitsGuest = false
 
     package init(
         handle: SessionHandle,
@@ -42,6 +48,16 @@ package struct CreateSession: Equatable, Sendable {
     }
 }
 
+/// The two parts of a session's first refresh token.
+package struct FirstToken: Equatable, Sendable {
+    package var family: ShortDigest
+    package var token: ShortDigest
+
+    package init(family: ShortDigest, token: ShortDigest) {
+        (self.family, self.token) = (family, token)
+    }
+}
+
 /// The maximum number of live sessions of a subject, and what a login does at that limit.
 package enum SubjectCap: Equatable, Sendable {
     /// Only `Limits.sessionsPerSubject` applies.
@@ -53,6 +69,8 @@ package enum SubjectCap: Equatable, Sendable {
 }
 
 extension CreateSession {
+    var level: ClusterLevel { seed == nil && refresh == nil && !awaitsGuest ? .first : .third }
+
     func encode(into writer: inout ByteWriter) {
         writer.write(handle)
         writer.write(digest)
@@ -68,9 +86,16 @@ extension CreateSession {
         writer.writeLengthPrefixed(policy)
         writer.writeOptional(key) { $0.write($1) }
         writer.write(fields)
+        guard level == .third else { return }
+        writer.writeOptional(seed) { $0.write($1) }
+        writer.writeOptional(refresh) {
+            $0.write($1.family)
+            $0.write($1.token)
+        }
+        writer.write(awaitsGuest)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
         let handle = try reader.readHandle()
         let digest = try reader.readDigest()
         let subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
@@ -92,6 +117,15 @@ extension CreateSession {
         policy = try reader.readLengthPrefixed(limit: Limits.policyNameBytes)
         key = try reader.readFlag() ? try reader.readDigest() : nil
         fields = try reader.readFields()
+        guard level == .third else { return }
+        seed = try reader.readFlag() ? try reader.readSeed() : nil
+        if try reader.readFlag() {
+            refresh = FirstToken(
+                family: try reader.readShortDigest(),
+                token: try reader.readShortDigest()
+            )
+        }
+        awaitsGuest = try reader.readFlag()
     }
 }
 
@@ -110,39 +144,52 @@ extension StateMachine {
         }
         let missing = policy.missing(in: create)
         guard missing.isEmpty else { return .refused(.bindingValueMissing(missing)) }
+        guard policy.idLifetime == nil || create.refresh != nil else {
+            return .refused(.refreshTokenRequired)
+        }
         guard !records.isFull else { return .refused(.recordLimitReached) }
         let subjectHash = hash(create.subject)
         guard let evicted = enforceCap(for: create, under: policy, subjectHash: subjectHash) else {
             recordEvent(.limitReached, create)
             return .limitReached
         }
-        let payload = SessionLayout.payload(
+        let view = SessionLayout.session(
             of: create,
             under: policy,
             at: time,
             sequence: nextSequence
         )
-        let view = SessionView(payload: payload)
-        let record = records.insert(payload, deadline: view.deadline)
+        let record = records.insert(view.payload, deadline: view.timer)
         sessions.insert(record, hash: handleHash)
         subjects.append(record, subject: create.subject, hash: subjectHash, in: records)
         nextSequence += 1
         counters.created &+= 1
         recordEvent(.created, create)
-        return .created(view.info, evicted: evicted)
+        return .created(info(of: view), evicted: evicted)
     }
 
     /// Returns the result of a create whose handle is in use: by the first attempt of the same
     /// request, or by another session.
     private func outcomeForExistingHandle(_ create: CreateSession, _ record: RecordID) -> Outcome {
         let payload = records.payload(record)
-        guard SessionLayout.digest(of: payload) == create.digest else { return .handleTaken }
+        guard create.seed != nil || SessionLayout.digest(of: payload) == create.digest else {
+            return .handleTaken
+        }
         guard records.kind(record) == .session else {
             return .ended(TombstoneView(payload: payload).end)
         }
         let view = SessionView(payload: payload)
         guard view.subject == create.subject else { return .handleTaken }
-        return .created(view.info, evicted: 0)
+        return .created(info(of: view), evicted: 0)
+    }
+
+    /// Describes a session to the request that has issued its id, or to a retry. The seed is
+    /// `seed`, or else the stored one while it lasts.
+    func info(of session: SessionView, seed: Seed? = nil) -> SessionInfo {
+        var info = session.info
+        let kept = session.seed.flatMap { $0.until > time ? $0.seed : nil }
+        info.origin = (seed ?? kept).map { IDOrigin(seed: $0, digest: session.digest) }
+        return info
     }
 
     private func isStorable(_ create: CreateSession) -> Bool {

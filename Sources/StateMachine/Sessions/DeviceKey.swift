@@ -179,7 +179,7 @@ extension StateMachine {
         let outcome = change(&binding, time)
         guard binding != before else { return outcome }
         let payload = SessionLayout.payload(of: view, with: binding)
-        records.replace(record, with: payload, deadline: view.deadline)
+        store(SessionView(payload: payload), in: record)
         return outcome
     }
 }

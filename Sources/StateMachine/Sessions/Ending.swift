@@ -5,6 +5,7 @@
 // After a revocation or rotation, the tombstone stays at least until the session's absolute
 // timeout, after which the id would be invalid anyway.
 
+import Bytes
 import Keyspace
 
 extension StateMachine {
@@ -13,6 +14,8 @@ extension StateMachine {
         case expired
         case revoked(RevocationNote, at: MachineTime)
         case rotated(SuccessorLink)
+        /// Revoked, because the guest has logged in.
+        case handedOver(to: SessionHandle)
     }
 
     /// Turns a session's record into a tombstone, or removes it if the tombstone would have expired
@@ -32,7 +35,7 @@ extension StateMachine {
         case .revoked(_, let at):
             endedAt = at
             deadline = tombstoneDeadline(of: view, endedAt: at)
-        case .rotated:
+        case .rotated, .handedOver:
             endedAt = time
             deadline = tombstoneDeadline(of: view, endedAt: time)
         }
@@ -40,6 +43,10 @@ extension StateMachine {
         guard deadline > time else { return removeTombstone(record) }
         let tombstone = SessionLayout.tombstone(of: payload, ending, at: endedAt)
         records.replace(record, with: tombstone, deadline: deadline)
+        switch ending {
+        case .rotated, .handedOver: if level >= .third { scheduleErasure(in: record) }
+        case .expired, .revoked: break
+        }
     }
 
     mutating func removeTombstone(_ record: RecordID) {
@@ -68,7 +75,7 @@ extension StateMachine {
         let kind: SessionEvent.Kind =
             switch ending {
             case .expired: .expired
-            case .revoked: .revoked
+            case .revoked, .handedOver: .revoked
             case .rotated: .rotated
             }
         var event = SessionEvent(kind, session.handle, at: endedAt)
@@ -81,6 +88,8 @@ extension StateMachine {
             event.reason = note.reason
             event.actor = note.actor
         case .rotated(let link): event.successor = link.handle
+        case .handedOver(let login):
+            (event.reason, event.successor) = (RevocationNote.handedOver.reason, login)
         }
         events.append(event)
     }

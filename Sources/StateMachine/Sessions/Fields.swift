@@ -75,19 +75,14 @@ extension UnsetFields {
         writer.write(handle)
         writer.write(digest)
         writer.write(request)
-        writer.writeCount(names.count)
-        for name in names { writer.writeLengthPrefixed(name) }
+        writer.write(names: names)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         let handle = try reader.readHandle()
         let digest = try reader.readDigest()
         let request = try reader.readRequest()
-        let names = try reader.readList(limit: Limits.fields, bytesMin: 1) {
-            reader throws(DecodeError) in
-            try reader.readLengthPrefixed(limit: Limits.fieldNameBytes)
-        }
-        self.init(handle: handle, digest: digest, names: names)
+        self.init(handle: handle, digest: digest, names: try reader.readNames())
         self.request = request
     }
 }
@@ -136,14 +131,7 @@ extension StateMachine {
             return .version(version)
         }
         if let expected = set.ifVersion, expected != view.version { return .conflict(view.version) }
-        var fields = view.fields
-        for field in set.fields {
-            if let index = fields.firstIndex(where: { $0.name == field.name }) {
-                fields[index].value = field.value
-            } else {
-                fields.append(field)
-            }
-        }
+        let fields = view.fields.setting(set.fields)
         let version = view.version + 1
         var change = FieldChange(fields: fields, version: version)
         change.remember(.version(version), to: set.request, after: view.requests)
@@ -192,20 +180,24 @@ extension StateMachine {
         in record: RecordID,
         _ view: SessionView
     ) -> Outcome? {
-        var change = change
-        // If the fields need the space, drop the answers to earlier requests, oldest first.
-        let availableBytes = Limits.sessionBytes - view.stringBytes - change.fieldBytes
-        while change.rememberedBytes > availableBytes,
-            change.requests.count > change.newRequestCount
-        {
-            change.requests.removeFirst()
-        }
-        guard change.fields.count <= Limits.fields, change.rememberedBytes <= availableBytes else {
-            return .refused(.tooLarge)
-        }
-        let payload = SessionLayout.payload(of: view, with: change)
-        records.replace(record, with: payload, deadline: view.deadline)
+        guard let changed = view.with(change) else { return .refused(.tooLarge) }
+        store(changed, in: record)
         return nil
+    }
+}
+
+extension [SessionField] {
+    /// Returns the fields with `new` set; those that did not exist come last.
+    func setting(_ new: [SessionField]) -> [SessionField] {
+        var fields = self
+        for field in new {
+            if let index = fields.firstIndex(where: { $0.name == field.name }) {
+                fields[index].value = field.value
+            } else {
+                fields.append(field)
+            }
+        }
+        return fields
     }
 }
 
@@ -250,6 +242,22 @@ struct FieldChange {
 }
 
 extension SessionView {
+    /// Returns the changed session; `nil` if it would be too large.
+    func with(_ change: FieldChange) -> SessionView? {
+        var change = change
+        // If the fields need the space, drop the answers to earlier requests, oldest first.
+        let availableBytes = Limits.sessionBytes - stringBytes - change.fieldBytes
+        while change.rememberedBytes > availableBytes,
+            change.requests.count > change.newRequestCount
+        {
+            change.requests.removeFirst()
+        }
+        guard change.fields.count <= Limits.fields, change.rememberedBytes <= availableBytes else {
+            return nil
+        }
+        return SessionView(payload: SessionLayout.payload(of: self, with: change))
+    }
+
     /// Returns the answer to `request` if it was applied before and is remembered.
     func answer(to request: RequestID?) -> RememberedRequest.Answer? {
         guard let request else { return nil }

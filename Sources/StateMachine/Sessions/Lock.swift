@@ -180,7 +180,7 @@ extension StateMachine {
 
     private mutating func store(_ lock: SessionLock, in record: RecordID, _ view: SessionView) {
         let payload = SessionLayout.payload(of: view, with: lock)
-        records.replace(record, with: payload, deadline: view.deadline)
+        store(SessionView(payload: payload), in: record)
     }
 }
 

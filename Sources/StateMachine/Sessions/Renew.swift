@@ -56,6 +56,7 @@ extension StateMachine {
         guard renew.lifetime != .zero else { return .refused(.zeroLifetime) }
         var payload = records.payload(record)
         let old = SessionView(payload: payload)
+        guard !old.hasRefreshTokens else { return .refused(.hasRefreshToken) }
         let policy = policy(of: old)
         payload.setWord(time.millisecondsSince1970, at: SessionLayout.lastTouch)
         if let idle = renew.idle {
@@ -66,7 +67,7 @@ extension StateMachine {
             payload.setWord(end.millisecondsSince1970, at: SessionLayout.expiresAt)
         }
         let view = SessionView(payload: payload)
-        records.replace(record, with: payload, deadline: view.deadline)
+        store(view, in: record)
         if renew.lifetime != nil { extendPredecessors(of: view) }
         if view.hasMovedDeadline(from: old) {
             var event = SessionEvent(.renewed, view.handle, at: time)
@@ -91,13 +92,14 @@ extension StateMachine {
     /// Restarts the idle timeout of a session, up to its absolute deadline.
     mutating func touch(_ record: RecordID) {
         let view = SessionView(payload: records.payload(record))
+        guard !view.hasRefreshTokens else { return }
         let deadline: MachineTime
         if let idle = view.idle {
             deadline = min(TouchRule.deadline(lastTouch: time, idle: idle), view.expiresAt)
         } else {
             deadline = view.expiresAt
         }
-        setLastTouch(record, deadline: deadline)
+        setLastTouch(record, deadline: min(deadline, view.seed?.until ?? .latest))
     }
 
     private mutating func setLastTouch(_ record: RecordID, deadline: MachineTime) {

@@ -25,6 +25,10 @@ package struct RevokeSession: Equatable, Sendable {
     /// Digest of the presented secret; a wrong digest ends no session. `nil` if a trusted caller
     /// revokes by handle alone.
     package var digest: SecretDigest?
+    /// The family of a presented refresh token; any token of the session ends it.
+    package var family: ShortDigest?
+    /// If set, ends the session only if it is this subject's.
+    package var subject: ArraySlice<UInt8>?
     package var note: RevocationNote
 
     package init(
@@ -39,16 +43,25 @@ package struct RevokeSession: Equatable, Sendable {
 }
 
 extension RevokeSession {
+    var level: ClusterLevel { family == nil && subject == nil ? .first : .third }
+
     func encode(into writer: inout ByteWriter) {
         writer.write(handle)
         writer.writeOptional(digest) { $0.write($1) }
         writer.write(note)
+        guard level == .third else { return }
+        writer.writeOptional(family) { $0.write($1) }
+        writer.writeOptional(subject) { $0.writeLengthPrefixed($1) }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
         handle = try reader.readHandle()
         digest = try reader.readFlag() ? try reader.readDigest() : nil
         note = try reader.readNote()
+        guard level == .third else { return }
+        family = try reader.readFlag() ? try reader.readShortDigest() : nil
+        subject =
+            try reader.readFlag() ? try reader.readLengthPrefixed(limit: Limits.subjectBytes) : nil
     }
 }
 
@@ -89,8 +102,16 @@ extension StateMachine {
         if let digest = revoke.digest, unexpiredRecord(revoke.handle, digest) == nil {
             return .revoked(0)
         }
+        if let family = revoke.family, unexpiredRecord(revoke.handle, family: family) == nil {
+            return .revoked(0)
+        }
         // A logout with a rotated id ends the current session.
         guard let record = liveSession(of: revoke.handle) else { return .revoked(0) }
+        if let subject = revoke.subject,
+            subject != SessionView(payload: records.payload(record)).subject
+        {
+            return .revoked(0)
+        }
         self.revoke(record, revoke.note, at: time)
         return .revoked(1)
     }

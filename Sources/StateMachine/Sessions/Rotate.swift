@@ -8,9 +8,7 @@
 // Another request to rotate A gets the same successor. Afterwards A counts as ended, but a logout
 // with A and a retry of the rotation still work.
 //
-// Chains. Repeated rotations form a chain of links. The group numbers all ids in the order of
-// issue, and a link names its successor by handle and by this sequence number. The numbers grow
-// along a chain, so a chain cannot loop.
+// Repeated rotations form a chain of links (`Chain.swift`).
 //
 // Logins. A rotation that follows reauthentication counts as a login. A may have been stolen
 // before it, so other requests with A do not receive the secret of B.
@@ -42,9 +40,13 @@ package struct RotateSession: Equatable, Sendable {
     /// The new binding of the session after a new login; `nil` to keep the old one. Requires the
     /// current id.
     package var client: ClientInfo?
+    /// The methods of a new login; `nil` to keep the old ones. Requires the current id.
+    package var methods: ArraySlice<UInt8>?
+    /// The seed of the successor, if its handle follows from a request's key; see `CreateSession`.
+    package var seed: Seed?
 
     /// Whether the holder has logged in again.
-    var isLogin: Bool { assurance != nil || client != nil }
+    var isLogin: Bool { assurance != nil || client != nil || methods != nil }
 
     package init(
         handle: SessionHandle,
@@ -64,6 +66,8 @@ package struct RotateSession: Equatable, Sendable {
 }
 
 extension RotateSession {
+    var level: ClusterLevel { methods == nil && seed == nil ? .first : .third }
+
     func encode(into writer: inout ByteWriter) {
         writer.write(handle)
         writer.write(digest)
@@ -72,13 +76,13 @@ extension RotateSession {
         writer.writeLengthPrefixed(sealedSecret)
         writer.writeVarint(grace.count)
         writer.writeOptional(assurance) { $0.write($1) }
-        writer.writeOptional(client) {
-            $0.writeLengthPrefixed($1.ip)
-            $0.writeLengthPrefixed($1.agent)
-        }
+        writer.writeOptional(client) { $0.write($1) }
+        guard level == .third else { return }
+        writer.writeOptional(methods) { $0.writeLengthPrefixed($1) }
+        writer.writeOptional(seed) { $0.write($1) }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
         let handle = try reader.readHandle()
         let digest = try reader.readDigest()
         let successor = try reader.readHandle()
@@ -93,9 +97,10 @@ extension RotateSession {
             grace: Milliseconds(try reader.readVarint())
         )
         assurance = try reader.readFlag() ? try reader.readUInt8() : nil
-        guard try reader.readFlag() else { return }
-        let ip = try reader.readLengthPrefixed(limit: Limits.labelBytes)
-        client = ClientInfo(ip: ip, agent: try reader.readLengthPrefixed(limit: Limits.agentBytes))
+        client = try reader.readFlag() ? try reader.readClient() : nil
+        guard level == .third else { return }
+        methods = try reader.readOptionalLabel()
+        seed = try reader.readFlag() ? try reader.readSeed() : nil
     }
 }
 
@@ -113,11 +118,17 @@ package struct Login: Equatable, Sendable {
     /// The assurance level achieved.
     package var assurance: UInt8
     package var at: MachineTime
+    /// The authentication methods; `nil` if they are the session's.
+    package var methods: ArraySlice<UInt8>?
 
     /// Returns the lower level and the earlier time of the two logins, to cap the rights of a
-    /// rotated id.
+    /// rotated id. The methods are those of this login, if it has its own.
     package func limited(to other: Login) -> Login {
-        Login(assurance: min(assurance, other.assurance), at: min(at, other.at))
+        Login(
+            assurance: min(assurance, other.assurance),
+            at: min(at, other.at),
+            methods: methods ?? other.methods
+        )
     }
 }
 
@@ -135,7 +146,8 @@ struct SuccessorLink: Equatable, Sendable {
     var login: Login
     /// The handle of the id before the rotated one.
     var predecessor: SessionHandle?
-    /// The successor's encrypted secret; empty if it must not be returned to later callers.
+    /// The successor's encrypted secret; empty if it must not be returned to later callers, or no
+    /// longer.
     var sealedSecret: ArraySlice<UInt8>
 }
 
@@ -156,27 +168,57 @@ extension StateMachine {
         }
         guard !records.isFull else { return .refused(.recordLimitReached) }
         let old = SessionView(payload: payload)
+        guard !old.hasRefreshTokens else { return .refused(.hasRefreshToken) }
         if let client = rotate.client, let refusal = refusal(of: old, boundTo: client) {
             return .refused(refusal)
         }
-        guard old.rotations < Limits.rotations else { return .refused(.rotationLimitReached) }
-        let successor = SessionLayout.successor(of: old, by: rotate, time, nextSequence)
-        let view = SessionView(payload: successor)
-        // The new address and user agent may push the session over its size limit.
+        let isChainFull = old.rotations == Limits.rotations
+        guard !isChainFull || level >= .third else { return .refused(.rotationLimitReached) }
+        var view = successor(of: old, by: rotate)
+        // A new address, user agent or list of methods may push the session over its size limit.
         guard view.bytes <= Limits.sessionBytes else { return .refused(.tooLarge) }
+        if isChainFull {
+            var tail = view.tail
+            tail.oldest = dropOldestLink(of: old)
+            view = view.with(tail)
+        }
         let link = link(from: old, by: rotate)
         end(record, .rotated(link))
-        let new = records.insert(successor, deadline: view.deadline)
+        let new = records.insert(view.payload, deadline: view.timer)
         sessions.insert(new, hash: successorHash)
         subjects.append(new, subject: view.subject, hash: hash(view.subject), in: records)
         nextSequence += 1
         counters.rotated &+= 1
         return .rotated(
             Rotated(
-                info: view.info,
+                info: info(of: view),
                 successor: rotate.successor,
                 sealedSecret: link.sealedSecret
             )
+        )
+    }
+
+    private func successor(of old: SessionView, by rotate: RotateSession) -> SessionView {
+        let id = NewID(
+            handle: rotate.successor,
+            digest: rotate.successorDigest,
+            sequence: nextSequence
+        )
+        let login = Login(
+            assurance: rotate.assurance ?? old.assurance,
+            at: rotate.isLogin ? time : old.loggedInAt,
+            methods: rotate.methods
+        )
+        let seed = rotate.seed.map {
+            KeptSeed(seed: $0, until: time.advanced(by: Limits.retryWindow))
+        }
+        return SessionLayout.reissued(
+            old,
+            as: id,
+            at: time,
+            login,
+            rotate.client,
+            SessionTail(seed: seed)
         )
     }
 
@@ -196,12 +238,14 @@ extension StateMachine {
         let graceMax = policy(of: old).grace ?? Limits.rotationGrace
         let grace = min(rotate.grace, graceMax, Limits.rotationGrace)
         let canRevealSecret = grace > .zero && !rotate.isLogin
+        var login = old.login
+        if rotate.methods != nil { login.methods = old.methods }
         return SuccessorLink(
             rotatedSequence: old.sequence,
             handle: rotate.successor,
             sequence: nextSequence,
             graceEndsAt: time.advanced(by: grace),
-            login: old.login,
+            login: login,
             predecessor: old.predecessor,
             sealedSecret: canRevealSecret ? rotate.sealedSecret : []
         )
@@ -215,11 +259,17 @@ extension StateMachine {
         let tombstone = TombstoneView(payload: payload)
         guard let link = tombstone.link else { return .ended(tombstone.end) }
         guard let next = record(of: link) else { return .ended(.rotated) }
-        // A retry presents the successor's own secret, so it is answered even after the grace
-        // period.
+        // A retry presents the successor's own secret, or the key from which its handle follows. So
+        // it is answered even after the grace period.
         let digest = SessionLayout.digest(of: records.payload(next))
-        let isRetry = link.handle == rotate.successor && digest == rotate.successorDigest
-        guard isRetry || link.handle != rotate.successor else { return .handleTaken }
+        let isSeeded =
+            rotate.seed != nil && isSession(next)
+            && info(of: SessionView(payload: records.payload(next))).origin != nil
+        let isRetry =
+            link.handle == rotate.successor && (digest == rotate.successorDigest || isSeeded)
+        guard isRetry || rotate.seed != nil || link.handle != rotate.successor else {
+            return .handleTaken
+        }
         guard isRetry || link.graceEndsAt > time, let live = liveSuccessor(of: link) else {
             return .ended(.rotated)
         }
@@ -230,114 +280,10 @@ extension StateMachine {
         guard isRetry || !rotate.isLogin && isSameLogin else { return .ended(.rotated) }
         return .rotated(
             Rotated(
-                info: view.info,
+                info: info(of: view),
                 successor: link.handle,
                 sealedSecret: link.sealedSecret
             )
         )
-    }
-
-    // MARK: Chains
-
-    /// Returns the record that the link leads to: a session, even if expired, or an unexpired
-    /// tombstone.
-    private func record(of link: SuccessorLink) -> RecordID? {
-        guard let record = storedRecord(link.handle, hash: hash(link.handle)) else { return nil }
-        let payload = records.payload(record)
-        switch records.kind(record) {
-        case .session:
-            // The successor may be gone, and an unrelated session may have taken its handle.
-            return SessionView(payload: payload).sequence == link.sequence ? record : nil
-        case .tombstone:
-            let next = TombstoneView(payload: payload).link
-            return next?.rotatedSequence == link.sequence && !isExpired(record) ? record : nil
-        case .value: return nil
-        }
-    }
-
-    /// Extends the tombstones of the session's previous ids after its absolute timeout was
-    /// extended, so that a logout by any of them still finds the session.
-    mutating func extendPredecessors(of session: SessionView) {
-        // Walks the chain backward. Each tombstone must link to the id visited before it.
-        var next = session.sequence
-        var predecessor = session.predecessor
-        while let handle = predecessor, let record = storedRecord(handle, hash: hash(handle)),
-            records.kind(record) == .tombstone,
-            let link = TombstoneView(payload: records.payload(record)).link, link.sequence == next
-        {
-            guard let deadline = records.deadline(record), !isExpired(record) else { return }
-            records.setDeadline(record, max(deadline, session.expiresAt))
-            next = link.rotatedSequence
-            predecessor = link.predecessor
-        }
-    }
-
-    /// The last record of a chain, and the limits that the links on the way impose.
-    struct ChainEnd {
-        var record: RecordID
-        /// The earliest grace period deadline in the chain.
-        var graceEndsAt: MachineTime
-        /// The lowest rights among all ids of the chain.
-        var login: Login
-    }
-
-    /// Follows successor links to the last record. If `inGrace` is set, returns `nil` on reaching a
-    /// link whose grace period has expired; the first link is not checked.
-    private func chainEnd(from link: SuccessorLink, inGrace: Bool) -> ChainEnd? {
-        var link = link
-        var graceEndsAt = link.graceEndsAt
-        var login = link.login
-        while let record = record(of: link) {
-            guard records.kind(record) == .tombstone,
-                let next = TombstoneView(payload: records.payload(record)).link
-            else {
-                return ChainEnd(record: record, graceEndsAt: graceEndsAt, login: login)
-            }
-            guard !inGrace || next.graceEndsAt > time, next.sequence > link.sequence else {
-                return nil
-            }
-            graceEndsAt = min(graceEndsAt, next.graceEndsAt)
-            login = login.limited(to: next.login)
-            link = next
-        }
-        return nil
-    }
-
-    /// Returns the session at the end of the chain, even if expired; `nil` if the grace period of a
-    /// later link is over. The caller has checked the grace period of `link` itself.
-    func successor(of link: SuccessorLink) -> ChainEnd? {
-        guard let end = chainEnd(from: link, inGrace: true), records.kind(end.record) == .session
-        else { return nil }
-        return end
-    }
-
-    /// Like `successor(of:)`, but returns the session only if it is live.
-    mutating func liveSuccessor(of link: SuccessorLink) -> RecordID? {
-        successor(of: link).flatMap { recordIfLive($0.record) }
-    }
-
-    /// Returns the record if its session is live. If the session has expired, or a pending policy
-    /// change revokes it, ends the session and returns `nil`.
-    mutating func recordIfLive(_ record: RecordID) -> RecordID? {
-        applyPolicy(to: record)
-        guard !isExpired(record) else {
-            expireIfDue(record)
-            return nil
-        }
-        return isSession(record) ? record : nil
-    }
-
-    /// Resolves a handle to its live session across any number of rotations, ignoring grace
-    /// periods. Used by commands that end the session.
-    mutating func liveSession(of handle: SessionHandle) -> RecordID? {
-        guard var record = unexpiredRecord(handle, hash: hash(handle)) else { return nil }
-        if records.kind(record) == .tombstone {
-            guard let link = TombstoneView(payload: records.payload(record)).link,
-                let last = chainEnd(from: link, inGrace: false)
-            else { return nil }
-            record = last.record
-        }
-        guard records.kind(record) == .session else { return nil }
-        return recordIfLive(record)
     }
 }

@@ -48,7 +48,7 @@ extension StateMachine {
     package func validate(_ request: ValidateSession, now: MachineTime) -> Validation {
         guard let record = storedRecord(request.handle, hash: hash(request.handle)),
             let payload = visiblePayload(record),
-            SessionLayout.digest(of: payload) == request.digest
+            Self.isID(request.digest, of: payload)
         else { return .unknown }
         // The leader's clock may be behind machine time, which a previous leader may have set. The
         // follow-up entry would be applied at the later of the two.
@@ -59,7 +59,7 @@ extension StateMachine {
         let tombstone = TombstoneView(payload: payload)
         if let validation = validate(successorOf: tombstone, request, now) { return validation }
         return Validation(
-            status: tombstone.end == .expired ? .expired : .revoked(tombstone),
+            status: tombstone.status,
             followUp: followUp(tombstone, request, now)
         )
     }
@@ -69,6 +69,12 @@ extension StateMachine {
         -> FollowUp
     {
         guard view.deadline > now else { return .logTime }
+        if let tokens = view.tokens {
+            // Only a refresh restarts the idle timeout of such a session.
+            guard view.end(ofID: request.digest) ?? .zero > now else { return .logTime }
+            let isFirst = !tokens.isUsed && request.digest == view.digest
+            return isFirst && request.purpose == .use ? .logFirstUse : .answer
+        }
         guard request.purpose == .use, let idle = view.idle else { return .answer }
         let isDue = TouchRule.isTouchDue(lastTouch: view.lastTouch, idle: idle, now: now)
         return isDue ? .logTouch : .answer
@@ -98,13 +104,26 @@ extension StateMachine {
             let isForgotten = view.deadline.advanced(by: Limits.expiredGrace) <= time
             return isForgotten ? .unknown : Validation(status: .expired, followUp: request.afterEnd)
         }
+        let idEnd = view.end(ofID: request.digest)
+        if let idEnd, idEnd <= time {
+            // A refresh helps only if the session has not expired by the leader's clock too.
+            let isAlive = view.deadline > now
+            return Validation(
+                status: .expired,
+                followUp: isAlive ? .answer : .logTime,
+                canRefresh: isAlive
+            )
+        }
         let requiredFollowUp = followUp(view, request, now)
         var validation = Validation(status: .valid(view), followUp: requiredFollowUp)
         validation.mustBeLogged = requiredFollowUp != .answer
+        validation.idExpiresAt = idEnd.map { min($0, view.deadline) }
         guard request.purpose != .read, let policy = policies.record(for: view)?.policy else {
             return validation
         }
-        validation.rotatesAt = policy.rotateAfter.map { view.issuedAt.advanced(by: $0) }
+        if idEnd == nil {
+            validation.rotatesAt = policy.rotateAfter.map { view.issuedAt.advanced(by: $0) }
+        }
         let binding = policy.binding
         // The proof of the device key has expired by the leader's clock, but not by machine time.
         if let end = binding.proofEnd(of: view), end > time, end <= now {
@@ -120,7 +139,11 @@ extension StateMachine {
         if binding.action == .warn {
             validation.toleratedMismatch = mismatch
             // The report may replace a touch, because applying it also touches the session.
-            if report != .answer, validation.followUp != .logTime { validation.followUp = report }
+            if report != .answer, validation.followUp != .logTime,
+                validation.followUp != .logFirstUse
+            {
+                validation.followUp = report
+            }
         } else {
             validation.status = .mismatch(view, mismatch, binding.action)
             validation.mustBeLogged = false
@@ -179,12 +202,16 @@ package struct Validation: Sendable {
     package var toleratedMismatch: Mismatch?
     /// When the policy requires a new id.
     package var rotatesAt: MachineTime?
+    /// When the presented id ends, if the session has refresh tokens.
+    package var idExpiresAt: MachineTime?
+    /// Whether only the id has expired, so that a refresh would help.
+    package var canRefresh = false
 
     static let unknown = Validation(status: .unknown, followUp: .answer)
 }
 
 /// The status of a presented session id.
-package enum SessionStatus: Sendable {
+package enum SessionStatus: Equatable, Sendable {
     case valid(SessionView)
     /// Ended by a timeout, up to `Limits.expiredGrace` ago.
     case expired
@@ -202,6 +229,8 @@ package enum FollowUp: Equatable, Sendable {
     case answer
     /// Log a touch of this session, then reply.
     case logTouch
+    /// Log that the id of a refresh has arrived, then reply.
+    case logFirstUse
     /// A deadline (of the session, a grace period or a key proof) has passed by the leader's clock
     /// but not by machine time: log the time and validate again.
     case logTime

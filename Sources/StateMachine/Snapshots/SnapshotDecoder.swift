@@ -291,7 +291,7 @@ extension StateMachine {
                 throw .invalid("malformed session")
             }
             let view = SessionView(payload: payload)
-            guard view.deadline == deadline else {
+            guard view.timer == deadline else {
                 throw .invalid("deadline does not match the session")
             }
             // `payload.count` is an upper bound on `view.bytes`, and cheaper to check.

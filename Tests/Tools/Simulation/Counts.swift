@@ -39,7 +39,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case divergences
     case entries, commands, expiries, sessionsExpired, evictions
     case operations, attempts, answered, redirects, noLeader, overloaded, outOfSpace, unknown
-    case created, validated, renewed, revoked, rotated, fieldWrites
+    case created, validated, renewed, revoked, rotated, fieldWrites, phoneCalls
     case keyWrites, keyReads, retriedCreates
     case leaseReads, quorumReads, lapsedLeases
     case histories

@@ -14,18 +14,25 @@ enum Work: Hashable, Sendable {
     /// An operation on the key with this number. A written value has `bytes` filler bytes.
     case key(Int, RegisterCall, bytes: Int)
     case session(subject: Int, SessionCall)
+    case phone(PhoneWork)
 
     /// Whether the operation is read-only. Unanswered reads need not be checked.
     var isRead: Bool {
         switch self {
         case .key(_, let call, _): call == .get
         case .session(_, .list), .session(_, .validate(_, isUse: false)): true
-        case .session: false
+        case .session, .phone: false
         }
     }
 
     /// Whether the operation validates a session, which at most restarts its idle timeout.
-    var isValidate: Bool { if case .session(_, .validate) = self { true } else { false } }
+    var isValidate: Bool {
+        switch self {
+        case .session(_, .validate): true
+        case .phone(let work): if case .use = work.call { true } else { false }
+        default: false
+        }
+    }
 }
 
 /// A request to a node.
@@ -45,6 +52,7 @@ struct ClientRequest {
 enum WorkReply: Hashable, Sendable {
     case key(RegisterReply)
     case session(SessionReply)
+    case phone(RefreshReply)
 }
 
 /// A node's reply to a client.
@@ -115,6 +123,9 @@ extension Work {
             let policy = SessionPolicy(name: name(ofSubject: subject), revision: 1)
             precondition(machine.apply(.setPolicy(policy)) == .ok)
         }
+        for phone in 0..<2 {
+            precondition(machine.apply(.setPolicy(PhoneWork.policy(of: phone))) == .ok)
+        }
         return machine
     }
 
@@ -134,6 +145,7 @@ extension Work {
                 )
             )
         case .session(let subject, let call): .write(Self.command(subject, call))
+        case .phone(let work): work.request
         }
     }
 
@@ -242,6 +254,7 @@ extension Work {
     /// Returns the reply for the outcome of a command; `nil` if the outcome is impossible.
     func reply(to outcome: Outcome) -> WorkReply? {
         switch (self, outcome) {
+        case (.phone(let work), _): work.reply(to: outcome).map { .phone($0) }
         case (.key(_, .set(let set), _), .reply(.null)) where !set.returnsOld: .key(.notStored)
         case (.key, .reply(.status("OK"))): .key(.ok)
         case (.key, .reply(.integer(let count))): .key(.integer(Int(count)))
@@ -278,7 +291,7 @@ extension Work {
         case .session(let subject, .list):
             let sessions = machine.list(Self.name(ofSubject: subject))
             return .session(.list(sessions.map { Int($0.handle.low) }))
-        case .session: return nil
+        case .session, .phone: return nil
         }
     }
 
@@ -290,6 +303,7 @@ extension Work {
 
     /// Returns the reply to a validate; `nil` if the result is impossible here.
     func reply(to validation: Validation) -> WorkReply? {
+        if case .phone(let work) = self { return work.reply(to: validation).map { .phone($0) } }
         guard case .session(_, .validate) = self else { return nil }
         return switch validation.status {
         case .valid: .session(.valid)

@@ -11,7 +11,7 @@ struct Workload {
         case set, setIfAbsent, setIfPresent, get, delete, take, getAndExpire, expire, persist
         /// A read or write of the key with increasing values; see `firstFloorKey`.
         case floor
-        case rotate, setField, takeField, endPolicy
+        case rotate, setField, takeField, endPolicy, phone
 
         /// Whether every run includes this kind.
         var isEssential: Bool {
@@ -27,6 +27,7 @@ struct Workload {
         var subject: Int
     }
 
+    var phones = Phones()
     private let options: ClientOptions
     private var sessions: [Session] = []
     private var lastValue: UInt64 = 0
@@ -52,6 +53,7 @@ struct Workload {
             let latestSession = sessions.last { $0.subject == subject }
             let except = random.chance(permille: 500) ? latestSession?.id : nil
             return .session(subject: subject, .revokeAll(except: except))
+        case .phone: return .phone(phones.next(&random))
         case .list: return .session(subject: random.below(options.subjects), .list)
         case .endPolicy: return .session(subject: random.below(options.subjects), .endPolicy)
         case .floor:

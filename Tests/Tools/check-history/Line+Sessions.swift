@@ -1,5 +1,5 @@
-// Converts the session calls and replies of a history (see `Line`) into those of `SessionModel`. A
-// history identifies each session by an integer.
+// Converts the session calls and replies of a history (see `Line`) into those of `SessionModel` and
+// `RefreshModel`. A history identifies each session by an integer.
 
 import Checkers
 
@@ -42,6 +42,30 @@ extension Line {
             life: try message.number(2),
             cap: cap
         )
+    }
+
+    static func refreshCall(_ message: Message) throws -> RefreshCall {
+        switch message.name {
+        case "login": .login
+        case "refresh": .refresh(try message.id(0))
+        case "use": .use(try message.id(0))
+        case "log-out": .logOut(try message.id(0))
+        default: throw Unreadable(message: message)
+        }
+    }
+
+    static func refreshReply(_ message: Message) throws -> RefreshReply {
+        switch message.name {
+        case "pair": .pair(try message.id(0))
+        case "count": .count(try message.id(0))
+        case "too-late": .tooLate
+        case "reused": .reused
+        case "valid": .valid
+        case "expired": .expired
+        case "revoked": .revoked
+        case "unknown": .unknown
+        default: throw Unreadable(message: message)
+        }
     }
 
     static func sessionReply(_ message: Message) throws -> SessionReply {

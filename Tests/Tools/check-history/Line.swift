@@ -65,6 +65,18 @@ struct Line: Decodable {
                 SessionOracle(clocks: clocks, rules: rules).check(history),
                 SessionModel(clocks: clocks, rules: rules).verdict(on: history),
             ]
+        case "phone":
+            // As in scripts/chaos.d/phones.py.
+            let isEven = lines[0].object.utf8.last?.isMultiple(of: 2) == true
+            let model = RefreshModel(
+                clocks: clocks,
+                idLifetime: 3 * second,
+                grace: second,
+                endsOnTheft: isEven
+            )
+            return [
+                model.verdict(on: try lines.map { try $0.operation(refreshCall, refreshReply) })
+            ]
         default: throw Unreadable(message: lines[0].call)
         }
     }

@@ -23,6 +23,7 @@ typed_config:
     authorization_request:
       allowed_headers:
         patterns:
+          - exact: authorization
           - exact: cookie
           - exact: user-agent
           - exact: x-forwarded-for

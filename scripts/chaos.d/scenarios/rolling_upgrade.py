@@ -1,6 +1,8 @@
 """Nodes of the last release are upgraded one by one, with a step back and crashes; then the upgrade is finalized."""
 
 SETTINGS = "snapshot: {entries: 200, trailing: 20}"
+# The cluster level until the upgrade is finalized, at most.
+LEVEL = 2
 
 
 def prepare(cluster):

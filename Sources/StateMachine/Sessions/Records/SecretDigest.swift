@@ -29,3 +29,26 @@ extension SecretDigest: CustomStringConvertible {
     /// Redacted, so that the digest cannot appear in a log line by accident.
     package var description: String { "SecretDigest(redacted)" }
 }
+
+/// The first half of a `SecretDigest`. A session with refresh tokens stores four.
+package struct ShortDigest: Equatable, Sendable, CustomStringConvertible {
+    let word0: UInt64
+    let word1: UInt64
+
+    package init(_ digest: SecretDigest) { (word0, word1) = (digest.word0, digest.word1) }
+
+    package static func == (left: ShortDigest, right: ShortDigest) -> Bool {
+        (left.word0 ^ right.word0) | (left.word1 ^ right.word1) == 0
+    }
+
+    package var description: String { "ShortDigest(redacted)" }
+}
+
+/// Random bits from which a node derives new secrets, together with a text that only the caller
+/// has: the key of its request, or its refresh token. The seed alone reveals nothing.
+package struct Seed: Equatable, Sendable {
+    package let high: UInt64
+    package let low: UInt64
+
+    package init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
+}

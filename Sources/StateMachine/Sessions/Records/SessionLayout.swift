@@ -14,10 +14,13 @@
 //     82  version          8
 //     90  sequence         8      increases with each id that the group issues; never reused
 //     98  issuedAt         8      when this id was issued: at login, or at the last rotation
-//    106  rotations        4      number of rotations
+//    106  rotations        2      number of old ids that are linked
+//    108  flags            1      the parts of the `SessionTail`
+//    109  zero             1
 //    110  loggedInAt       8      the last login
 //    118  subject | ip | agent | device | methods | policy | number of fields | name | value | ...
 //         | number of remembered requests | id | answer | ... | lock | binding | predecessor
+//         | tail
 //
 // A tombstone has its kind, handle and digest at the same offsets:
 //
@@ -27,6 +30,7 @@
 //     59  reason | actor, and after a rotation the `SuccessorLink`:
 //         own sequence 8 | successor's handle 16 | successor's sequence 8 | graceEndsAt 8
 //         | assurance level 1 | loggedInAt 8 | predecessor | successor's sealed secret
+//         and then the `TombstoneTail`
 //
 // The last parts of a session:
 //
@@ -51,6 +55,7 @@ enum SessionLayout {
     static let sequence = 90
     static let issuedAt = 98
     static let rotations = 106
+    static let flags = 108
     static let loggedInAt = 110
     static let strings = 118
 
@@ -61,12 +66,12 @@ enum SessionLayout {
     static let note = 59
 
     /// Encodes a new session under `policy`. `create.lifetime` must not be zero.
-    static func payload(
+    static func session(
         of create: CreateSession,
         under policy: SessionPolicy,
         at now: MachineTime,
         sequence: UInt64
-    ) -> [UInt8] {
+    ) -> SessionView {
         let lifetime = create.lifetime ?? policy.lifetime ?? Limits.defaultLifetime
         let end = policy.end(for: lifetime, from: now, created: now)
         var writer = ByteWriter(capacity: strings + variableBytes(of: create) + 16)
@@ -76,12 +81,13 @@ enum SessionLayout {
         writer.write(create.digest)
         writer.write(now.millisecondsSince1970)  // createdAt
         writer.write(now.millisecondsSince1970)  // lastTouch
-        writer.write(policy.idle(for: create.idle).count)
+        let idle = policy.idle(for: create.idle)
+        writer.write(idle.count)
         writer.write(end.millisecondsSince1970)
         writer.write(UInt64(1))  // version
         writer.write(sequence)
         writer.write(now.millisecondsSince1970)  // issuedAt
-        writer.write(UInt32(0))  // rotations
+        writer.write(UInt32(0))  // rotations and flags
         writer.write(now.millisecondsSince1970)  // loggedInAt
         writer.writeLengthPrefixed(create.subject)
         writer.writeLengthPrefixed(create.ip)
@@ -97,7 +103,22 @@ enum SessionLayout {
             to: &writer
         )
         write(nil as SessionHandle?, to: &writer)  // predecessor
-        return writer.bytes
+        guard create.level > .first else { return SessionView(payload: writer.bytes) }
+        var tail = SessionTail(awaitsGuest: create.awaitsGuest)
+        tail.seed = create.seed.map {
+            KeptSeed(seed: $0, until: now.advanced(by: Limits.retryWindow))
+        }
+        tail.tokens = create.refresh.map {
+            RefreshTokens(
+                family: $0.family,
+                current: $0.token,
+                previous: $0.token,
+                previousID: ShortDigest(create.digest),
+                idEndsAt: now.advanced(by: policy.idLifetime(idle: idle == .zero ? nil : idle)),
+                previousIDEndsAt: now
+            )
+        }
+        return SessionView(writer, endingIn: tail)
     }
 
     /// Encodes `session` with its fields replaced.
@@ -115,36 +136,38 @@ enum SessionLayout {
         return writer.bytes
     }
 
-    /// Encodes the session that replaces `session` after a rotation.
-    static func successor(
-        of session: SessionView,
-        by rotate: RotateSession,
-        _ now: MachineTime,
-        _ sequence: UInt64
-    ) -> [UInt8] {
+    /// Encodes `session` under a new id. A new handle makes the old one the predecessor. `client`
+    /// and the login's methods replace the session's unless they are `nil`.
+    static func reissued(
+        _ session: SessionView,
+        as id: NewID,
+        at now: MachineTime,
+        _ login: Login,
+        _ client: ClientInfo?,
+        _ tail: SessionTail
+    ) -> SessionView {
         let old = session.payload
-        var writer = ByteWriter(capacity: old.count)
+        let isRotation = id.handle != session.handle
+        var writer = ByteWriter(capacity: old.count + 64)
         writer.write(RecordKind.session.rawValue)
-        writer.write(rotate.assurance ?? session.assurance)
-        writer.write(rotate.successor)
-        writer.write(rotate.successorDigest)
+        writer.write(login.assurance)
+        writer.write(id.handle)
+        writer.write(id.digest)
         writer.write(old[createdAt..<lastTouch])
         writer.write(now.millisecondsSince1970)  // lastTouch
-        writer.write(old[idle..<Self.sequence])
-        writer.write(sequence)
+        writer.write(old[idle..<sequence])
+        writer.write(id.sequence)
         writer.write(now.millisecondsSince1970)  // issuedAt
-        writer.write(session.rotations + 1)
-        writer.write((rotate.isLogin ? now : session.loggedInAt).millisecondsSince1970)
-        if let client = rotate.client {
-            writer.writeLengthPrefixed(session.subject)
-            writer.writeLengthPrefixed(client.ip)
-            writer.writeLengthPrefixed(client.agent)
-            writer.write(old[session.deviceLabelStart..<session.predecessorStart])
-        } else {
-            writer.write(old[strings..<session.predecessorStart])
-        }
-        write(session.handle, to: &writer)
-        return writer.bytes
+        writer.write(min(session.rotations + (isRotation ? 1 : 0), Limits.rotations))  // and flags
+        writer.write(login.at.millisecondsSince1970)
+        writer.writeLengthPrefixed(session.subject)
+        writer.write(client ?? ClientInfo(ip: session.ip, agent: session.agent))
+        writer.writeLengthPrefixed(session.device)
+        writer.writeLengthPrefixed(login.methods ?? session.methods)
+        writer.writeLengthPrefixed(session.policy)
+        writer.write(old[session.fieldsStart..<session.predecessorStart])
+        write(isRotation ? session.handle : nil, to: &writer)
+        return SessionView(writer, endingIn: tail)
     }
 
     /// Encodes the tombstone that replaces an ended session.
@@ -156,8 +179,13 @@ enum SessionLayout {
         var note = RevocationNote()
         var end = SessionEnd.expired
         var link: SuccessorLink?
+        let view = SessionView(payload: session)
+        var tail = TombstoneTail()
+        tail.tokens = view.tokens.map { ($0.family, $0.previousID) }
         switch ending {
         case .expired: break
+        case .handedOver(let login):
+            (end, note, tail.guest) = (.revoked, .handedOver, (login, view.fields))
         case .revoked(let revocation, _): (end, note) = (.revoked, revocation)
         case .rotated(let successorLink): (end, link) = (.rotated, successorLink)
         }
@@ -170,6 +198,20 @@ enum SessionLayout {
         writer.writeLengthPrefixed(note.reason)
         writer.writeLengthPrefixed(note.actor)
         if let link { write(link, to: &writer) }
+        tail.methods = link?.login.methods
+        tail.encode(into: &writer)
+        return writer.bytes
+    }
+
+    /// Encodes a tombstone that only occupies the handle of another: no id matches it.
+    static func placeholder(for tombstone: TombstoneView) -> [UInt8] {
+        var writer = ByteWriter(capacity: note + 2)
+        writer.write(RecordKind.tombstone.rawValue)
+        writer.write(SessionEnd.revoked.rawValue)
+        writer.write(tombstone.handle)
+        writer.write(SecretDigest(0, 0, 0, 0))
+        writer.write(tombstone.payload[endedAt..<note])
+        writer.write(RevocationNote())
         return writer.bytes
     }
 
@@ -180,7 +222,7 @@ enum SessionLayout {
         return payload
     }
 
-    /// Encodes the last part of a rotated session's tombstone.
+    /// Encodes the link in a rotated session's tombstone.
     static func write(_ link: SuccessorLink, to writer: inout ByteWriter) {
         writer.write(link.rotatedSequence)
         writer.write(link.handle)
@@ -266,10 +308,12 @@ enum SessionLayout {
             _ = try readLock(&reader)
             _ = try readBinding(&reader)
             _ = try readPredecessor(&reader)
-            try reader.expectEnd()
             let view = SessionView(payload: payload)
+            _ = try view.readTail(&reader)
+            try reader.expectEnd()
             // Reject counters that no valid record reaches, so that incrementing cannot overflow.
             return 1...UInt64.max / 2 ~= view.version && view.rotations <= Limits.rotations
+                && payload[flags + 1] == 0
         } catch {
             return false
         }
@@ -284,6 +328,7 @@ enum SessionLayout {
         do throws(DecodeError) {
             try skipStrings(2, &reader)  // reason, actor
             if end == .rotated { _ = try readLink(&reader) }
+            _ = try TombstoneTail(from: &reader)
             try reader.expectEnd()
             return true
         } catch {
@@ -297,4 +342,11 @@ enum SessionLayout {
     ) throws(DecodeError) {
         for _ in 0..<count { _ = try reader.readLengthPrefixed(limit: reader.remaining) }
     }
+}
+
+/// The id that a rotation or a refresh gives a session.
+struct NewID {
+    var handle: SessionHandle
+    var digest: SecretDigest
+    var sequence: UInt64
 }

@@ -6,7 +6,7 @@ package import Bytes
 package import Keyspace
 
 /// A session's record at the time of the read. Later commands do not change the view.
-package struct SessionView: Sendable {
+package struct SessionView: Equatable, Sendable {
     /// The number of strings before the fields: subject, ip, agent, device, methods, policy.
     private static let stringCount = 6
 
@@ -23,12 +23,11 @@ package struct SessionView: Sendable {
     package var lastTouch: MachineTime { time(at: SessionLayout.lastTouch) }
     /// When the current id was issued.
     package var issuedAt: MachineTime { time(at: SessionLayout.issuedAt) }
-    /// The number of rotations.
+    /// The number of old ids that lead to the session.
     var rotations: UInt32 {
-        // Read the 32-bit count as the upper half of the little-endian word that ends with it.
-        let word = payload.word(at: SessionLayout.rotations - 4)
-        return UInt32(truncatingIfNeeded: word >> 32)
+        UInt32(truncatingIfNeeded: payload.word(at: SessionLayout.rotations) & 0xffff)
     }
+    var digest: SecretDigest { SessionLayout.digest(of: payload) }
     /// Starts at 1 and increases with each change to the fields.
     package var version: UInt64 { payload.word(at: SessionLayout.version) }
     /// The absolute deadline.
@@ -68,9 +67,6 @@ package struct SessionView: Sendable {
         }
         return fields
     }
-
-    /// The offset of the device label.
-    var deviceLabelStart: Int { payload.count - reader(after: 3).remaining }
 
     /// The offset of the fields.
     var fieldsStart: Int { payload.count - reader(after: Self.stringCount).remaining }
@@ -118,7 +114,7 @@ package struct SessionView: Sendable {
         return (try? SessionLayout.readBinding(&reader)) ?? BindingRecord()
     }
 
-    /// The offset of the predecessor, the last part.
+    /// The offset of the predecessor.
     var predecessorStart: Int {
         var reader = ByteReader(payload[bindingStart...])
         _ = try? SessionLayout.readBinding(&reader)
@@ -149,11 +145,13 @@ package struct SessionView: Sendable {
             version: version,
             createdAt: createdAt,
             idleExpiresAt: idleExpiresAt,
-            expiresAt: expiresAt
+            expiresAt: expiresAt,
+            idExpiresAt: idExpiresAt
         )
     }
 
-    var sequence: UInt64 { payload.word(at: SessionLayout.sequence) }
+    /// The place of the session's handle in the order of issue in its group.
+    package var sequence: UInt64 { payload.word(at: SessionLayout.sequence) }
 
     private func time(at offset: Int) -> MachineTime {
         MachineTime(millisecondsSince1970: payload.word(at: offset))
@@ -190,22 +188,14 @@ package struct SessionView: Sendable {
 }
 
 /// A read-only view of the tombstone of an ended session.
-package struct TombstoneView: Sendable {
+package struct TombstoneView: Equatable, Sendable {
     let payload: [UInt8]
-
-    /// The link to the successor; `nil` if the session was not rotated.
-    var link: SuccessorLink? {
-        guard end == .rotated else { return nil }
-        var reader = ByteReader(payload[SessionLayout.note...])
-        _ = try? reader.readLengthPrefixed(limit: payload.count)
-        _ = try? reader.readLengthPrefixed(limit: payload.count)
-        return try? SessionLayout.readLink(&reader)
-    }
 
     package var handle: SessionHandle { SessionLayout.handle(of: payload) }
     package var end: SessionEnd {
         SessionEnd(rawValue: payload[SessionLayout.end]) ?? .revoked
     }
+    var status: SessionStatus { end == .expired ? .expired : .revoked(self) }
     package var endedAt: MachineTime {
         MachineTime(millisecondsSince1970: payload.word(at: SessionLayout.endedAt))
     }

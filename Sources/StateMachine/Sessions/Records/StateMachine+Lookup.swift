@@ -44,9 +44,33 @@ extension StateMachine {
         _ digest: SecretDigest
     ) -> RecordID? {
         guard let record = unexpiredRecord(handle, hash: hash(handle)),
-            SessionLayout.digest(of: records.payload(record)) == digest
+            Self.isID(digest, of: records.payload(record))
         else { return nil }
         return record
+    }
+
+    /// Whether `digest` is that of the record's id, or of the id before its last refresh. A phone
+    /// that has missed that refresh must still be able to log out.
+    static func isID(_ digest: SecretDigest, of payload: [UInt8]) -> Bool {
+        SessionLayout.digest(of: payload) == digest
+            || tokens(of: payload)?.previousID == ShortDigest(digest)
+    }
+
+    /// Like `unexpiredRecord(_:hash:)`, but returns `nil` unless the refresh tokens' family
+    /// matches.
+    mutating func unexpiredRecord(_ handle: SessionHandle, family: ShortDigest) -> RecordID? {
+        guard let record = unexpiredRecord(handle, hash: hash(handle)),
+            Self.tokens(of: records.payload(record))?.family == family
+        else { return nil }
+        return record
+    }
+
+    private static func tokens(of payload: [UInt8]) -> (
+        family: ShortDigest, previousID: ShortDigest
+    )? {
+        payload.first == RecordKind.tombstone.rawValue
+            ? TombstoneView(payload: payload).tail.tokens
+            : SessionView(payload: payload).tokens.map { ($0.family, $0.previousID) }
     }
 
     /// Returns the live session of `handle`. A rotated handle in its grace period resolves to its
@@ -66,7 +90,10 @@ extension StateMachine {
         _ command: (inout StateMachine, RecordID) -> Outcome
     ) -> Outcome {
         guard let record = unexpiredRecord(handle, digest) else { return .sessionNotFound }
-        guard records.kind(record) == .tombstone else { return command(&self, record) }
+        guard records.kind(record) == .tombstone else {
+            let end = SessionView(payload: records.payload(record)).end(ofID: digest) ?? .latest
+            return end > time ? command(&self, record) : .ended(.expired)
+        }
         let tombstone = TombstoneView(payload: records.payload(record))
         guard let live = liveSuccessor(inGrace: tombstone) else { return .ended(tombstone.end) }
         return command(&self, live)

@@ -7,6 +7,7 @@ import Checkers
 struct History {
     private var keys: [Int: [Operation<RegisterCall, RegisterReply>]] = [:]
     private var subjects: [Int: [SessionModel.Attempt]] = [:]
+    private var phones: [Int: [RefreshModel.Attempt]] = [:]
 
     /// Adds an attempt that was answered. Returns `false` if the reply does not match it.
     mutating func recordReply(
@@ -24,6 +25,16 @@ struct History {
         case (.session(let subject, let call), .session(let reply)):
             subjects[subject, default: []].append(
                 Operation(process: client, called: called, returned: now, call: call, reply: reply)
+            )
+        case (.phone(let work), .phone(let reply)):
+            phones[work.phone, default: []].append(
+                Operation(
+                    process: client,
+                    called: called,
+                    returned: now,
+                    call: work.call,
+                    reply: reply
+                )
             )
         default: return false
         }
@@ -44,6 +55,10 @@ struct History {
         case .session(let subject, let call):
             let attempt = SessionModel.Attempt(process: client, called: called, call: call)
             subjects[subject, default: []].append(attempt)
+        case .phone(let work):
+            phones[work.phone, default: []].append(
+                Operation(process: client, called: called, call: work.call)
+            )
         }
     }
 
@@ -71,6 +86,24 @@ struct History {
             verdicts.append(named("subject \(subject)", model.verdict(on: history)))
             let oracle = SessionOracle(clocks: clocks, rules: rules)
             verdicts.append(named("subject \(subject)", oracle.check(history)))
+        }
+        for (phone, attempts) in phones.sorted(by: { $0.key < $1.key }) {
+            let history = attempts.map { attempt in
+                // The reply may be stale, but the use may still have been logged.
+                guard !checksReads, case .use = attempt.call else { return attempt }
+                return Operation(
+                    process: attempt.process,
+                    called: attempt.callTime,
+                    call: attempt.call
+                )
+            }
+            let model = RefreshModel(
+                clocks: clocks,
+                idLifetime: PhoneWork.idLifetime,
+                grace: PhoneWork.grace,
+                endsOnTheft: PhoneWork.endsOnTheft(phone)
+            )
+            verdicts.append(named("phone \(phone)", model.verdict(on: history)))
         }
         return verdicts
     }

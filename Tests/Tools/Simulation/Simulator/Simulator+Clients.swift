@@ -39,6 +39,7 @@ extension Simulator {
         guard var current = clients[number].current else { return }
         clients[number].attempt += 1
         counts[.attempts] += 1
+        workload.phones.prepare(&current.work)
         current.called = now
         current.isInFlight = true
         clients[number].current = current
@@ -190,6 +191,9 @@ extension Simulator {
             at: now
         )
         if !isValidReply { return fail("\(current.work) was answered \(reply)") }
+        if case (.phone(let work), .phone(let reply)) = (current.work, reply) {
+            workload.phones.learn(reply, to: work)
+        }
         endOperation(number)
         if number == probe { handleProbeReply() }
     }
@@ -206,6 +210,7 @@ extension Simulator {
         switch work {
         case .key(_, .get, _): counts[.keyReads] += 1
         case .key: counts[.keyWrites] += 1
+        case .phone: counts[.phoneCalls] += 1
         case .session(_, .create): counts[.created] += 1
         case .session(_, .validate), .session(_, .list): counts[.validated] += 1
         case .session(_, .renew): counts[.renewed] += 1

@@ -1,0 +1,74 @@
+// SESSION REFRESH, which exchanges a refresh token for a new id and a new token. The pair follows
+// from the presented token and a seed (`Derivation`), so a repeat can get the same pair again.
+
+import Bytes
+import HoldfastWire
+import Keyspace
+import StateMachine
+
+extension CommandTable {
+    static let refresh: [CommandRow] = [
+        .init(
+            """
+            SESSION REFRESH token [IP address] [AGENT agent] [AAL level] [AMR methods] \
+            [PROOF public-key signature]
+            """,
+            "Exchanges a refresh token for a new id and a new refresh token.",
+            .app,
+            RequestReader.refresh,
+            absent: .unknownSession
+        )
+    ]
+}
+
+extension RequestReader {
+    func refresh(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard let token = frame.withBytes(2, { RefreshSecret(parsing: $0) }) else {
+            guard frame.withBytes(2, { SessionID(parsing: $0) }) != nil else { throw .malformedID }
+            throw ErrorReply("ERR this is a session's id; REFRESH needs its refresh token")
+        }
+        let seed = secrets.mintSeed()
+        let (id, next) = Derivation.pair(after: token, seed)
+        var refresh = RefreshSession(
+            handle: token.handle,
+            family: shortDigest(token.family),
+            token: shortDigest(token.secret),
+            nextID: secrets.digest(ofSecret: id.secret),
+            nextToken: shortDigest(next.secret),
+            seed: seed
+        )
+        var index = 3
+        while index < frame.count {
+            guard index + 1 < frame.count else { throw .syntax }
+            if frame.equals(index, "IP") {
+                refresh.client.ip = try label(frame, index + 1)
+            } else if frame.equals(index, "AGENT") {
+                refresh.client.agent = agent(frame, index + 1)
+            } else if frame.equals(index, "AAL") {
+                refresh.assurance = try assurance(frame, index + 1)
+            } else if frame.equals(index, "AMR") {
+                refresh.methods = try label(frame, index + 1)
+            } else if frame.equals(index, "PROOF"), index + 2 < frame.count {
+                // Each token is new, so it serves as the challenge.
+                refresh.key = try signer(of: token.ascii, named: "token", frame, index + 1)
+                index += 1
+            } else {
+                throw .syntax
+            }
+            index += 2
+        }
+        let action = Action.write(.refresh(refresh)) { outcome in
+            guard case .refreshed(let session) = outcome else { return outcome.replyOrStatus }
+            guard let first = session.origin?.seed, first != seed else {
+                return session.reply(id: id, token: next)
+            }
+            let (id, next) = Derivation.pair(after: token, first)
+            return session.reply(id: id, token: next)
+        }
+        return .keyed(slot: token.handle.slot, action: action)
+    }
+
+    func shortDigest(_ secret: [UInt8]) -> ShortDigest {
+        ShortDigest(secrets.digest(ofSecret: secret))
+    }
+}

@@ -1,0 +1,152 @@
+// Calls on the sessions of one subject: pages of its list, the end of one of its devices, and
+// fields in all of them.
+
+import HoldfastWire
+
+extension Sessions {
+    /// A part of a subject's sessions.
+    public struct Page: Hashable, Sendable {
+        /// The sessions, oldest first.
+        public var sessions: [SessionInfo]
+        /// The cursor of the next page; `nil` after the last.
+        public var cursor: String?
+    }
+
+    /// Lists a page of a subject's live sessions. A session that is rotated between two calls may
+    /// appear in both.
+    ///
+    /// - Parameters:
+    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
+    ///   - cursor: The cursor of the previous page; `nil` for the first page.
+    ///   - count: The maximum number of sessions; above zero.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The page.
+    /// - Throws: ``HoldfastError``.
+    public func page(
+        of subject: String,
+        after cursor: String? = nil,
+        count: Int = 100,
+        deadline: Duration? = nil
+    ) async throws(HoldfastError) -> Page {
+        var arguments = Arguments(
+            "SESSION",
+            "LIST",
+            try validatedSubject(subject),
+            "COUNT",
+            "\(count)"
+        )
+        arguments.addOption("AFTER", cursor)
+        let reply = try await send(arguments, HashSlot.of(Array(subject.utf8)), .read, deadline)
+        let map = try ReplyMap(reply, "SESSION LIST")
+        return Page(
+            sessions: try map.items("sessions").map { item throws(HoldfastError) in
+                try SessionInfo(item)
+            },
+            cursor: try map.optionalText("cursor")
+        )
+    }
+
+    /// Permanently ends a session only if it is this subject's, so the handle may come from a user.
+    ///
+    /// - Parameters:
+    ///   - handle: The session's handle.
+    ///   - subject: The owner that the session must have.
+    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
+    ///   - actor: Who ends it; at most 256 bytes.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: Whether the final attempt ended the session. In either case the subject has no
+    ///   live session with this handle.
+    /// - Throws: ``HoldfastError``.
+    @discardableResult
+    public func revoke(
+        _ handle: SessionHandle,
+        of subject: String,
+        reason: String? = nil,
+        by actor: String? = nil,
+        deadline: Duration? = nil
+    ) async throws(HoldfastError) -> Bool {
+        try await revoke(
+            handle.rawValue,
+            handle.wire.slot,
+            reason,
+            actor,
+            deadline,
+            of: try validatedSubject(subject)
+        )
+    }
+
+    /// Sets fields in all live sessions of a subject at once, and keeps their other fields.
+    ///
+    /// - Parameters:
+    ///   - fields: The fields to set; at least one.
+    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The number of sessions.
+    /// - Throws: ``HoldfastError``. If one session would be too large, none is changed.
+    @discardableResult
+    public func setAll(_ fields: [String: [UInt8]], of subject: String, deadline: Duration? = nil)
+        async throws(HoldfastError) -> Int
+    {
+        try await setAll(SessionFields(fields), of: subject, deadline: deadline)
+    }
+
+    /// Sets fields by their exact names in all live sessions of a subject at once.
+    ///
+    /// - Parameters:
+    ///   - fields: The fields to set; at least one.
+    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The number of sessions.
+    /// - Throws: ``HoldfastError``. If one session would be too large, none is changed.
+    @discardableResult
+    public func setAll(_ fields: SessionFields, of subject: String, deadline: Duration? = nil)
+        async throws(HoldfastError) -> Int
+    {
+        try await changeAll(
+            "SETALL",
+            subject,
+            fields.values.flatMap { [$0.key, $0.value] },
+            deadline
+        )
+    }
+
+    /// Removes fields from all live sessions of a subject at once.
+    ///
+    /// - Parameters:
+    ///   - names: The fields to remove; at least one.
+    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The number of sessions.
+    /// - Throws: ``HoldfastError``.
+    @discardableResult
+    public func unsetAll(_ names: [String], of subject: String, deadline: Duration? = nil)
+        async throws(HoldfastError) -> Int
+    {
+        try await changeAll("UNSETALL", subject, names.map { Array($0.utf8) }, deadline)
+    }
+
+    private func changeAll(
+        _ command: String,
+        _ subject: String,
+        _ rest: [[UInt8]],
+        _ deadline: Duration?
+    ) async throws(HoldfastError) -> Int {
+        guard !rest.isEmpty else { throw .invalid("no fields given") }
+        var arguments = Arguments(
+            "SESSION",
+            command,
+            try validatedSubject(subject),
+            "REQ",
+            Self.requestID()
+        )
+        arguments.list += rest
+        let reply = try await send(
+            arguments,
+            HashSlot.of(Array(subject.utf8)),
+            .idempotent,
+            deadline
+        )
+        guard case .integer(let count) = reply else { throw .malformedReply("SESSION \(command)") }
+        return Int(clamping: count)
+    }
+}

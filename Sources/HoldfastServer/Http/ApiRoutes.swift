@@ -1,0 +1,192 @@
+// Answers the HTTP requests below /v1. `SessionAPI` turns a request into a command and its reply
+// into JSON; this file checks who asks, and runs the command.
+//
+// The API is for backends. A browser on the node's network, or one that remembers the dashboard's
+// password, must not be able to use it for a foreign page. So every operation is a POST, to which
+// browsers always add `Origin`, and a request with that header is refused.
+
+import ClusterConfig
+import ClusterStatus
+import Commands
+import HoldfastWire
+import NIOCore
+import SessionAPI
+
+struct ApiRoutes {
+    private static let document = HttpReply(
+        OpenAPI.document(release: Release.version),
+        type: "application/json"
+    )
+
+    private let server: HttpServer
+    private let request: HttpRequest
+    private let loop: any EventLoop
+
+    init(_ server: HttpServer, _ request: HttpRequest, on loop: any EventLoop) {
+        (self.server, self.request, self.loop) = (server, request, loop)
+    }
+
+    static func serves(_ path: String) -> Bool {
+        path.utf8.starts(with: "/v1/".utf8) || path == "/v1"
+    }
+
+    /// Returns the reply; the future never fails.
+    func reply() -> EventLoopFuture<HttpReply> {
+        do throws(Problem) {
+            if let endpoint = Endpoint.byPath[request.path] { return try call(endpoint) }
+            if let endpoint = OAuthEndpoint(rawValue: request.path) { return try call(endpoint) }
+            guard request.path == OpenAPI.path else {
+                throw Problem(.noSuchPath, "the API has no such path; see \(OpenAPI.path)")
+            }
+            guard request.method == "GET" || request.method == "HEAD" else {
+                throw Problem(.wrongMethod, "use GET")
+            }
+            return loop.makeSucceededFuture(Self.document)
+        } catch {
+            return refuse(error)
+        }
+    }
+
+    private func call(_ endpoint: Endpoint) throws(Problem) -> EventLoopFuture<HttpReply> {
+        let node = try check(type: "application/json")
+        let keys = request.headers["Idempotency-Key"].filter { !$0.isEmpty }
+        guard keys.count <= 1 else {
+            throw Problem(.malformedRequest, "the request has two Idempotency-Keys")
+        }
+        // The body is read only after the login.
+        return run(at: node, endpoint.access, .basic) { () throws(Problem) in
+            try endpoint.arguments(body: request.body, key: keys.first, secrets: SystemSecrets())
+        } body: { reply throws(Problem) in
+            try endpoint.body(for: reply, hasKey: !keys.isEmpty)
+        }
+    }
+
+    private func call(_ endpoint: OAuthEndpoint) throws(Problem) -> EventLoopFuture<HttpReply> {
+        let node = try check(type: "application/x-www-form-urlencoded")
+        let form = try Form(request.body)
+        var source = HttpLogin.Source.formEncodedBasic
+        if let name = try form.value("client_id"), let password = try form.value("client_secret") {
+            source = .given((name, password))
+        }
+        return run(at: node, endpoint.access, source) { () throws(Problem) in
+            try endpoint.arguments(form)
+        } body: { reply throws(Problem) in
+            try endpoint.body(for: reply)
+        }
+    }
+
+    /// Checks what all operations share, and returns the node.
+    private func check(type: StaticString) throws(Problem) -> ObservedNode {
+        let headers = request.headers
+        guard headers["Origin"].isEmpty,
+            headers["Sec-Fetch-Site"].allSatisfy({ $0.equals(ignoringCase: "none") })
+        else {
+            throw Problem(
+                .browser,
+                "this API is for backends, and refuses requests with Origin or Sec-Fetch-Site"
+            )
+        }
+        guard request.method == "POST" else { throw Problem(.wrongMethod, "use POST") }
+        guard request.query.isEmpty else {
+            throw Problem(.malformedRequest, "send everything in the body: URLs get into logs")
+        }
+        guard request.hasBody(ofType: type) else {
+            throw Problem(
+                .wrongContentType,
+                "send 'Content-Type: \(type)', in UTF-8 and not compressed"
+            )
+        }
+        guard let node = server.node else {
+            throw Problem(.unavailable, "the node is starting; nothing was done")
+        }
+        return node
+    }
+
+    private func run(
+        at node: ObservedNode,
+        _ access: Access,
+        _ source: HttpLogin.Source,
+        arguments: @escaping @Sendable () throws(Problem) -> [[UInt8]],
+        body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
+    ) -> EventLoopFuture<HttpReply> {
+        HttpLogin(node.context).check(request, access, from: source, on: loop).flatMap { decision in
+            do throws(Problem) {
+                if case .refused(let refusal) = decision { throw Problem(refusal) }
+                return node.client.call(try arguments(), within: Limits.apiTimeout, on: loop).map {
+                    result in
+                    do throws(Problem) {
+                        switch result {
+                        case .success(let reply): return HttpReply(json: try body(reply))
+                        case .failure(let error):
+                            return HttpReply(json: try body(RESPValue(.unknown("\(error)"))))
+                        }
+                    } catch {
+                        return HttpReply(error, at: request.path)
+                    }
+                }
+            } catch {
+                return refuse(error)
+            }
+        }
+    }
+
+    private func refuse(_ problem: Problem) -> EventLoopFuture<HttpReply> {
+        loop.makeSucceededFuture(HttpReply(problem, at: request.path))
+    }
+}
+
+extension Problem {
+    /// Restates a refusal that the other routes send as text.
+    init(_ refusal: HttpReply) {
+        let code: Code =
+            switch refusal.status {
+            case .unauthorized: .loginRequired
+            case .forbidden: .forbidden
+            case .payloadTooLarge: .tooLarge
+            case .serviceUnavailable: .unavailable
+            default: .malformedRequest
+            }
+        self.init(code, String(String(buffer: refusal.body).dropLast()))
+    }
+}
+
+extension HttpReply {
+    fileprivate init(json: [UInt8], type: String = "application/json") {
+        self.init(type: type, body: ByteBuffer(bytes: json))
+    }
+
+    init(_ problem: Problem, at path: String) {
+        let isOAuth = OAuthEndpoint(rawValue: path) != nil
+        self.init(
+            json: problem.body(isOAuth: isOAuth),
+            type: isOAuth ? "application/json" : "application/problem+json"
+        )
+        status = HttpStatus(rawValue: problem.code.status) ?? .badRequest
+        switch status {
+        case .unauthorized: headers = [HttpLogin.challengeHeader]
+        case .methodNotAllowed: headers = [("Allow", path == OpenAPI.path ? "GET, HEAD" : "POST")]
+        case .serviceUnavailable where problem.retry == .safe: headers = [("Retry-After", "1")]
+        default: break
+        }
+    }
+}
+
+extension HttpRequest {
+    /// Whether the body has this media type, in UTF-8 and without compression.
+    fileprivate func hasBody(ofType type: StaticString) -> Bool {
+        let types = headers["Content-Type"]
+        guard types.count == 1,
+            headers["Content-Encoding"].allSatisfy({ $0.equals(ignoringCase: "identity") })
+        else { return false }
+        let parts = types[0].split(separator: UInt8(ascii: ";")).map(\.trimmed)
+        return parts.first?.equals(ignoringCase: type) == true
+            && parts.dropFirst().allSatisfy { parameter in
+                guard let (name, value) = parameter.cut(at: "="),
+                    name.equals(ignoringCase: "charset")
+                else { return true }
+                // Old Java clients name Latin-1 for every body. ASCII is the same in both.
+                return value.equals(ignoringCase: "utf-8")
+                    || value.equals(ignoringCase: "\"utf-8\"") || body.allSatisfy { 1..<0x80 ~= $0 }
+            }
+    }
+}

@@ -1,0 +1,398 @@
+// The operations of the HTTP API. Each is a POST with a JSON object, so that no token is in a URL.
+
+import Bytes
+import Commands
+import HoldfastWire
+
+extension Endpoint {
+    static let all = life + subjects + fields + others
+
+    private static let life = [
+        Endpoint(
+            "sessions",
+            "createSession",
+            "create",
+            "Logs a user in.",
+            [
+                .subject, .key(.text),
+                Member(
+                    "refresh",
+                    as: "REFRESH",
+                    .flag,
+                    "Whether to issue a short-lived id with a refresh token."
+                ),
+                Member(
+                    "guest_id",
+                    as: "FROM",
+                    .id,
+                    "The id of a guest's session, which ends and passes on its fields."
+                ),
+                .idle, .ttl,
+                Member("policy", as: "POLICY", .text(nil), "The name of the session's policy."),
+                .ip, .agent,
+                Member("device", as: "DEVICE", .label, "A name of the device, for lists."),
+                .aal, .amr,
+                Member("key", as: "KEY", .text(nil), Member.publicKey.summary),
+                Member(
+                    "max",
+                    as: "MAX",
+                    .object([
+                        Member(
+                            "count",
+                            .integer(1...Int64(UInt32.max)),
+                            "The subject's maximum of sessions."
+                        ),
+                        Member(
+                            "action",
+                            .choice(["reject", "evict"]),
+                            "Whether to refuse this login or end the oldest."
+                        ),
+                    ]),
+                    "A limit of the subject's sessions."
+                ),
+                Member("fields", as: "SET", .fields(minimum: 0), "The first fields."),
+            ],
+            .newSession
+        ),
+        Endpoint(
+            "sessions/validate",
+            "validateSession",
+            "validate",
+            "Checks the id of a request.",
+            [
+                .id, .ip, .agent,
+                Member(
+                    "no_touch",
+                    as: "NOTOUCH",
+                    .flag,
+                    "Whether not to count this as a use, or as a sign of theft."
+                ),
+                Member("all_fields", as: "GETALL", .flag, "Whether to return all fields."),
+                Member("fields", as: "GET", .names, "The fields to return."),
+            ],
+            .validSession
+        ),
+        Endpoint(
+            "sessions/refresh",
+            "refreshSession",
+            "refresh",
+            "Exchanges a refresh token for a new id and token; with aal or amr, as a new login.",
+            [
+                Member("refresh_token", .refreshToken, "The token that the holder has presented."),
+                .ip, .agent, .aal, .amr,
+                Member(
+                    "proof",
+                    as: "PROOF",
+                    .object([.publicKey, .signature]),
+                    "The device's signature of the refresh token."
+                ),
+            ],
+            .newSession
+        ),
+        Endpoint(
+            "sessions/rotate",
+            "rotateSession",
+            "rotate",
+            "Gives a session a new id; with aal, amr, or ip and agent, as a new login.",
+            [
+                .id, .key(.text),
+                Member(
+                    "grace",
+                    as: "GRACE",
+                    .integer(0...RequestBounds.graceSecondsMax),
+                    "Seconds for which the old id stays valid."
+                ),
+                .aal, .amr, .ip, .agent,
+            ],
+            .newSession
+        ),
+        Endpoint(
+            "sessions/renew",
+            "renewSession",
+            "renew",
+            "Restarts the timeouts of a session without a refresh token.",
+            [.id, .idle, .ttl],
+            .map("Session", Member.session)
+        ),
+        Endpoint(
+            "sessions/revoke",
+            "revokeSession",
+            "revoke",
+            "Logs the holder of an id or a refresh token out.",
+            [
+                Member(
+                    "token",
+                    .idOrRefreshToken,
+                    "The id or refresh token that the holder has presented."
+                ), .reason, .by,
+            ],
+            .ended
+        ),
+    ]
+
+    private static let subjects = [
+        Endpoint(
+            "sessions/revoke-handle",
+            "revokeHandle",
+            "revoke",
+            "Ends a session of a list.",
+            [
+                Member("handle", .handle, "The session's handle."),
+                Member(
+                    "subject",
+                    as: "SUBJECT",
+                    Member.subject.kind,
+                    "Ends the session only if it is this subject's."
+                ),
+                .reason, .by,
+            ],
+            .ended
+        ),
+        Endpoint(
+            "sessions/revoke-all",
+            "revokeAllSessions",
+            "revokeall",
+            "Ends all sessions of a subject.",
+            [
+                .subject,
+                Member("except", as: "EXCEPT", .handle, "The handle of a session to keep."),
+                .reason, .by,
+            ],
+            .ended
+        ),
+        Endpoint(
+            "sessions/list",
+            "listSessions",
+            "list",
+            "Returns a page of a subject's sessions.",
+            [
+                .subject, .after,
+                Member(
+                    "count",
+                    as: "COUNT",
+                    .integer(1...Int64(Int32.max)),
+                    "Maximum size of the page; default 100."
+                ),
+            ],
+            .page
+        ),
+    ]
+
+    private static let fields = [
+        Endpoint(
+            "fields/get",
+            "getFields",
+            "get",
+            "Returns fields of a session.",
+            [.id, Member("names", as: nil, .names, "The fields to return; default: all.")],
+            .value(Member("fields", .fields(minimum: 0), "The fields that exist."))
+        ),
+        Endpoint(
+            "fields/set",
+            "setFields",
+            "set",
+            "Sets fields of a session, and keeps the others.",
+            [
+                .id,
+                Member(
+                    "if_version",
+                    as: "IFVERSION",
+                    .integer(0...Int64.max),
+                    "Sets them only if the session has this version.",
+                    fallback: "0"
+                ),
+                .key(.number), .newFields,
+            ],
+            .value(.version)
+        ),
+        Endpoint(
+            "fields/unset",
+            "unsetFields",
+            "unset",
+            "Removes fields of a session.",
+            [.id, .key(.number), .names],
+            .value(Member("removed", .integer(nil), "How many existed."))
+        ),
+        Endpoint(
+            "fields/take",
+            "takeField",
+            "take",
+            "Returns a field and removes it.",
+            [.id, .key(.number), Member("name", .bytes(nil), "The field's name.")],
+            .valueOrNull(
+                Member(
+                    "value",
+                    as: nil,
+                    .bytes(nil),
+                    "Null without such a field, or without a valid session."
+                )
+            )
+        ),
+        Endpoint(
+            "fields/set-all",
+            "setFieldsOfSubject",
+            "setall",
+            "Sets fields in all sessions of a subject.",
+            [.subject, .key(.number), .newFields],
+            .sessionCount
+        ),
+        Endpoint(
+            "fields/unset-all",
+            "unsetFieldsOfSubject",
+            "unsetall",
+            "Removes fields from all sessions of a subject.",
+            [.subject, .key(.number), .names],
+            .sessionCount
+        ),
+    ]
+
+    private static let others = [
+        Endpoint(
+            "sessions/lock",
+            "lockSession",
+            "lock",
+            "Takes a session's lock.",
+            [
+                .id,
+                Member(
+                    "lease_ms",
+                    .integer(1...RequestBounds.leaseMillisecondsMax),
+                    "Milliseconds after which the lock expires."
+                ),
+                .key(.ticket),
+                Member(
+                    "wait",
+                    as: "WAIT",
+                    .flag,
+                    "Whether to queue. Repeat the request with the same Idempotency-Key."
+                ),
+            ],
+            .positive(
+                .fence,
+                else: Problem(.locked, "another caller has the lock, or is ahead in its queue")
+            )
+        ),
+        Endpoint(
+            "sessions/unlock",
+            "unlockSession",
+            "unlock",
+            "Releases a session's lock.",
+            [.id, .fence],
+            .value(Member("released", .flag, "False if the lock had expired."))
+        ),
+        Endpoint(
+            "sessions/challenge",
+            "challengeDevice",
+            "challenge",
+            "Returns a text for the session's device to sign.",
+            [.id],
+            .value(.challenge)
+        ),
+        Endpoint(
+            "sessions/prove",
+            "proveDevice",
+            "prove",
+            "Presents the device's signature of a challenge.",
+            [.id, .challenge, .publicKey, .signature],
+            .positive(
+                Member("proven", .flag, "Always true."),
+                else: Problem(.refused, "the key or the challenge is wrong, or too old")
+            )
+        ),
+        Endpoint(
+            "events",
+            "readEvents",
+            "events *",
+            "Returns the events of sessions after a cursor.",
+            [
+                .after,
+                Member(
+                    "count",
+                    as: "COUNT",
+                    .integer(1...Int64(Int32.max)),
+                    "Maximum events of each shard group; default 100."
+                ),
+            ],
+            .events
+        ),
+    ]
+}
+
+extension Member.Kind {
+    fileprivate static let label = bytes(0...RequestBounds.labelBytesMax)
+    fileprivate static let handle = text(SessionHandle.byteCount...SessionHandle.byteCount)
+}
+
+extension Member {
+    fileprivate static func key(_ use: KeyUse) -> Member { Member("", as: nil, .key(use), "") }
+
+    fileprivate static let subject = Member(
+        "subject",
+        .bytes(1...RequestBounds.subjectBytesMax),
+        "The user."
+    )
+    fileprivate static let id = Member("id", .id, "The id that the holder has presented.")
+    fileprivate static let idle = Member(
+        "idle",
+        as: "IDLE",
+        .integer(0...RequestBounds.secondsMax),
+        "The idle timeout in seconds; 0 for none."
+    )
+    fileprivate static let ttl = Member(
+        "ttl",
+        as: "TTL",
+        .integer(1...RequestBounds.secondsMax),
+        "The absolute timeout in seconds from now."
+    )
+    fileprivate static let ip = Member("ip", as: "IP", .label, "The holder's address.")
+    fileprivate static let agent = Member(
+        "agent",
+        as: "AGENT",
+        .bytes(nil),
+        "The holder's user agent."
+    )
+    fileprivate static let aal = Member(
+        "aal",
+        as: "AAL",
+        .integer(1...3),
+        "The level of the login (NIST SP 800-63B)."
+    )
+    fileprivate static let amr = Member(
+        "amr",
+        as: "AMR",
+        .label,
+        "The methods of the login, such as 'pwd otp'."
+    )
+    fileprivate static let reason = Member(
+        "reason",
+        as: "REASON",
+        .label,
+        "The reason, for events."
+    )
+    fileprivate static let by = Member("by", as: "BY", .label, "Who ends it, for events.")
+    fileprivate static let after = Member(
+        "after",
+        as: "AFTER",
+        .text(nil),
+        "The cursor of the previous reply.",
+        fallback: "0"
+    )
+    fileprivate static let publicKey = Member(
+        "key",
+        .text(nil),
+        "The device's P-256 public key: 65 bytes, uncompressed, in base64url."
+    )
+    fileprivate static let signature = Member(
+        "signature",
+        .text(nil),
+        "The 64 bytes r and s of ECDSA with SHA-256, in base64url."
+    )
+    fileprivate static let challenge = Member("challenge", .text(nil), "The text to sign.")
+    fileprivate static let fence = Member(
+        "fence",
+        .integer(1...Int64.max),
+        "The lock's fencing number."
+    )
+    fileprivate static let newFields = Member("fields", .fields(minimum: 1), "The fields to set.")
+    fileprivate static let names = Member("names", .names, "The fields to remove.")
+}

@@ -1,0 +1,10 @@
+// Limits of the HTTP API. Those of sessions are the commands' (`RequestBounds`).
+
+package enum APILimits {
+    /// Maximum size of a body: the largest session fits even if JSON needs six bytes for each byte.
+    package static let bodyBytes = 512 * 1024
+    /// Maximum nesting of JSON. Valid requests have three levels.
+    static let depth = 16
+    /// Maximum number of JSON values in a body: four times those of the largest valid request.
+    static let values = 2_048
+}

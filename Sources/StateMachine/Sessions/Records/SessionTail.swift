@@ -1,0 +1,187 @@
+// The optional parts at the end of a session's record, from cluster level 3 on. Each has a bit in
+// the record's flags (`SessionLayout`). A session without them is stored as at earlier levels.
+//
+//     bit  part            content and size
+//       0  guest           nothing: the flag alone
+//       1  oldest id       handle 16
+//       2  earlier login   level 1 | time 8 | length-prefixed methods
+//       3  refresh tokens  family 16 | current 16 | previous 16 | previous id 16 | end of the id 4
+//                          | end of the previous id 4 | flags 1
+//       4  seed            seed 16 | end 4
+//
+// The ends are milliseconds since the id was issued. The last two parts have fixed sizes, so a
+// validation finds them from the record's end. A session with refresh tokens always has room for a
+// seed, so that its size never changes; the seed is zero once it is erased.
+
+import Bytes
+import Keyspace
+
+struct SessionTail: Equatable {
+    /// Whether the login has yet to get a guest's fields (`Guest.swift`).
+    var awaitsGuest = false
+    /// The oldest id that is still linked, once the chain has its greatest length (`Chain.swift`).
+    var oldest: SessionHandle?
+    /// The login of the previous refresh token, while that token is usable after a new login.
+    var earlierLogin: Login?
+    var tokens: RefreshTokens?
+    var seed: KeptSeed?
+
+    fileprivate enum Part: UInt8 {
+        case guest = 1
+        case oldest = 2
+        case earlierLogin = 4
+        case tokens = 8
+        case seed = 16
+    }
+
+    fileprivate static let tokensBytes = 73
+    fileprivate static let seedBytes = 20
+}
+
+/// The seed of the current id, which is kept so that a retry gets the same id again.
+struct KeptSeed: Equatable {
+    var seed: Seed
+    var until: MachineTime
+}
+
+/// What a session stores about its refresh tokens; `Refresh.swift` has the rules.
+struct RefreshTokens: Equatable {
+    /// The part that all tokens of the session share.
+    var family: ShortDigest
+    var current: ShortDigest
+    /// The token and the id before the last refresh; until the first, the current ones.
+    var previous: ShortDigest
+    var previousID: ShortDigest
+    var idEndsAt: MachineTime
+    var previousIDEndsAt: MachineTime
+    /// Whether the last refresh has arrived: its id was used. Set at the login too.
+    var isUsed = true
+    /// Whether the last refresh was a new login.
+    var isLogin = false
+    /// Whether a stolen token has caused an event since the last refresh.
+    var isReported = false
+}
+
+extension SessionView {
+    private func has(_ part: SessionTail.Part) -> Bool {
+        payload[SessionLayout.flags] & part.rawValue != 0
+    }
+
+    var hasRefreshTokens: Bool { has(.tokens) }
+
+    var tokens: RefreshTokens? {
+        guard hasRefreshTokens else { return nil }
+        var reader = ByteReader(payload.suffix(SessionTail.tokensBytes + SessionTail.seedBytes))
+        return try? readTokens(&reader)
+    }
+
+    /// The seed, even if its time is over.
+    var seed: KeptSeed? {
+        guard has(.seed) else { return nil }
+        var reader = ByteReader(payload.suffix(SessionTail.seedBytes))
+        return (try? readSeed(&reader)) ?? nil
+    }
+
+    var tail: SessionTail {
+        guard payload[SessionLayout.flags] != 0 else { return SessionTail() }
+        var reader = ByteReader(payload[tailStart...])
+        return (try? readTail(&reader)) ?? SessionTail()
+    }
+
+    private var tailStart: Int {
+        var reader = ByteReader(payload[predecessorStart...])
+        _ = try? SessionLayout.readPredecessor(&reader)
+        return payload.count - reader.remaining
+    }
+
+    /// Returns the session with its tail replaced.
+    func with(_ tail: SessionTail) -> SessionView {
+        let head = payload[..<tailStart]
+        var writer = ByteWriter(capacity: head.count + 128)
+        writer.write(head)
+        return SessionView(writer, endingIn: tail)
+    }
+
+    /// Completes a record that is written up to its tail.
+    init(_ head: consuming ByteWriter, endingIn tail: SessionTail) {
+        var writer = head
+        let issuedAt = SessionView(payload: writer.bytes).issuedAt
+        var flags: UInt8 = tail.awaitsGuest ? SessionTail.Part.guest.rawValue : 0
+        func write(end: MachineTime) {
+            writer.write(UInt32(clamping: end.duration(since: issuedAt).count))
+        }
+        if let oldest = tail.oldest {
+            flags |= SessionTail.Part.oldest.rawValue
+            writer.write(oldest)
+        }
+        if let login = tail.earlierLogin {
+            flags |= SessionTail.Part.earlierLogin.rawValue
+            writer.write(login.assurance)
+            writer.write(login.at.millisecondsSince1970)
+            writer.writeLengthPrefixed(login.methods ?? [])
+        }
+        if let tokens = tail.tokens {
+            flags |= SessionTail.Part.tokens.rawValue
+            writer.write(tokens.family)
+            writer.write(tokens.current)
+            writer.write(tokens.previous)
+            writer.write(tokens.previousID)
+            write(end: tokens.idEndsAt)
+            write(end: tokens.previousIDEndsAt)
+            let (used, login): (UInt8, UInt8) = (tokens.isUsed ? 1 : 0, tokens.isLogin ? 2 : 0)
+            writer.write(used | login | (tokens.isReported ? 4 : 0))
+        }
+        if tail.seed != nil || tail.tokens != nil {
+            flags |= SessionTail.Part.seed.rawValue
+            writer.write(tail.seed?.seed ?? Seed(high: 0, low: 0))
+            write(end: tail.seed?.until ?? .zero)
+        }
+        // A copy without spare capacity, which would stay allocated for the session's life.
+        var payload = writer.bytes.withUnsafeBufferPointer { [UInt8]($0) }
+        payload[SessionLayout.flags] = flags
+        self.init(payload: payload)
+    }
+
+    func readTail(_ reader: inout ByteReader) throws(DecodeError) -> SessionTail {
+        let flags = payload[SessionLayout.flags]
+        guard flags < 32, has(.seed) || !has(.tokens) else { throw .unknownTag(flags) }
+        var tail = SessionTail(awaitsGuest: has(.guest))
+        if has(.oldest) { tail.oldest = try reader.readHandle() }
+        if has(.earlierLogin) {
+            tail.earlierLogin = Login(
+                assurance: try reader.readUInt8(),
+                at: try MachineTime(checking: try reader.readUInt64()),
+                methods: try reader.readLengthPrefixed(limit: Limits.labelBytes)
+            )
+        }
+        if has(.tokens) { tail.tokens = try readTokens(&reader) }
+        if has(.seed) { tail.seed = try readSeed(&reader) }
+        return tail
+    }
+
+    private func readTokens(_ reader: inout ByteReader) throws(DecodeError) -> RefreshTokens {
+        var tokens = RefreshTokens(
+            family: try reader.readShortDigest(),
+            current: try reader.readShortDigest(),
+            previous: try reader.readShortDigest(),
+            previousID: try reader.readShortDigest(),
+            idEndsAt: try readEnd(&reader),
+            previousIDEndsAt: try readEnd(&reader)
+        )
+        let flags = try reader.readUInt8()
+        guard flags < 8 else { throw .unknownTag(flags) }
+        tokens.isUsed = flags & 1 != 0
+        tokens.isLogin = flags & 2 != 0
+        tokens.isReported = flags & 4 != 0
+        return tokens
+    }
+
+    private func readSeed(_ reader: inout ByteReader) throws(DecodeError) -> KeptSeed? {
+        let kept = KeptSeed(seed: try reader.readSeed(), until: try readEnd(&reader))
+        return kept.until > issuedAt ? kept : nil
+    }
+
+    private func readEnd(_ reader: inout ByteReader) throws(DecodeError) -> MachineTime {
+        issuedAt.advanced(by: Milliseconds(UInt64(try reader.readUInt32())))
+    }
+}

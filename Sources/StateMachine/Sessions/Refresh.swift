@@ -1,0 +1,273 @@
+// SESSION REFRESH. A session with refresh tokens has a short-lived id, and a token that gets the
+// next pair of id and token (RFC 9700 4.14). Its handle and the size of its record never change.
+//
+// All tokens of a session share one part, the family. So a token of the family that is neither the
+// current nor the previous one is known to be old, without a record for each.
+//
+//     presented   the last refresh                    result
+//     current                                         a new pair
+//     previous    is in its grace period              the same pair again, by its seed
+//     previous    has not arrived: its id is unused   a new pair; the unused one ends
+//     previous    has arrived                         theft
+//     older                                           theft
+//
+// A refresh with a level or with methods is a new login. The previous token may have been stolen
+// before it, so that token gets the earlier login back unless it comes with a login of its own.
+//
+// A refresh must never extend the absolute timeout, or give an old token or id more rights.
+
+package import Bytes
+package import Keyspace
+
+/// Exchanges a refresh token for a new pair.
+package struct RefreshSession: Equatable, Sendable {
+    package var handle: SessionHandle
+    /// The two parts of the presented token.
+    package var family: ShortDigest
+    package var token: ShortDigest
+    /// The new pair, which follows from `seed` and the presented token.
+    package var nextID: SecretDigest
+    package var nextToken: ShortDigest
+    package var seed: Seed
+    package var client = ClientInfo()
+    /// SHA-256 of the public key that has signed the presented token.
+    package var key: SecretDigest?
+    /// The level and the methods of a new login; `nil` to keep the old ones.
+    package var assurance: UInt8?
+    package var methods: ArraySlice<UInt8>?
+
+    var isLogin: Bool { assurance != nil || methods != nil }
+
+    package init(
+        handle: SessionHandle,
+        family: ShortDigest,
+        token: ShortDigest,
+        nextID: SecretDigest,
+        nextToken: ShortDigest,
+        seed: Seed
+    ) {
+        (self.handle, self.family, self.token) = (handle, family, token)
+        (self.nextID, self.nextToken, self.seed) = (nextID, nextToken, seed)
+    }
+}
+
+extension RefreshSession {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.write(family)
+        writer.write(token)
+        writer.write(nextID)
+        writer.write(nextToken)
+        writer.write(seed)
+        writer.write(client)
+        writer.writeOptional(key) { $0.write($1) }
+        writer.writeOptional(assurance) { $0.write($1) }
+        writer.writeOptional(methods) { $0.writeLengthPrefixed($1) }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            handle: try reader.readHandle(),
+            family: try reader.readShortDigest(),
+            token: try reader.readShortDigest(),
+            nextID: try reader.readDigest(),
+            nextToken: try reader.readShortDigest(),
+            seed: try reader.readSeed()
+        )
+        client = try reader.readClient()
+        key = try reader.readFlag() ? try reader.readDigest() : nil
+        assurance = try reader.readFlag() ? try reader.readUInt8() : nil
+        methods = try reader.readOptionalLabel()
+    }
+}
+
+/// Records that the id of a refresh was used. It names the id, because a repeated refresh may have
+/// replaced that between the validation and this entry.
+package struct FirstUse: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var id: ShortDigest
+
+    package init(_ request: ValidateSession) {
+        (handle, id) = (request.handle, ShortDigest(request.digest))
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.write(id)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        (handle, id) = (try reader.readHandle(), try reader.readShortDigest())
+    }
+}
+
+extension SessionView {
+    /// Returns when the current or the previous id ends; `nil` without refresh tokens.
+    func end(ofID id: SecretDigest) -> MachineTime? {
+        tokens.map { id == digest ? $0.idEndsAt : $0.previousIDEndsAt }
+    }
+
+    /// When the current id ends at the latest; `nil` without refresh tokens.
+    package var idExpiresAt: MachineTime? { tokens.map { min($0.idEndsAt, deadline) } }
+}
+
+extension StateMachine {
+    mutating func apply(_ refresh: RefreshSession) -> Outcome {
+        guard let record = unexpiredRecord(refresh.handle, family: refresh.family) else {
+            return .sessionNotFound
+        }
+        let payload = records.payload(record)
+        guard records.kind(record) == .session else {
+            _ = apply([Misuse(handle: refresh.handle, kind: .afterEnd, ip: refresh.client.ip)])
+            return .notRefreshed(TombstoneView(payload: payload).status)
+        }
+        var session = SessionView(payload: payload)
+        guard let tokens = session.tokens else { return .sessionNotFound }
+        let isRepeat = refresh.token != tokens.current
+        let isInGrace = session.seed.map { $0.until > time } ?? false
+        guard !isRepeat || refresh.token == tokens.previous && (isInGrace || !tokens.isUsed) else {
+            return reportTheft(in: record, refresh)
+        }
+        if let refusal = checkBinding(of: record, refresh) { return refusal }
+        // The check may have recorded an event in the session.
+        session = SessionView(payload: records.payload(record))
+        if isRepeat, isInGrace {
+            // Another kind of refresh has just replaced the token. Its pair is not the answer, and
+            // a second pair would end the one that the phone is about to store.
+            let isSame =
+                refresh.isLogin == tokens.isLogin
+                && refresh.assurance ?? session.assurance == session.assurance
+                && refresh.methods ?? session.methods == session.methods
+            return isSame ? .refreshed(info(of: session)) : .refused(.tokenJustReplaced)
+        }
+        let next = refreshed(session, tokens, by: refresh, isRepeat: isRepeat)
+        // A new address, user agent or list of methods may push the session over its size limit.
+        guard next.payload.count <= Limits.sessionBytes || next.bytes <= Limits.sessionBytes else {
+            return .refused(.tooLarge)
+        }
+        store(next, in: record)
+        if refresh.key != nil {
+            _ = changeBinding(of: record) { binding, time in
+                if binding.key?.hash == refresh.key { binding.key?.provenAt = time }
+                return .ok
+            }
+        }
+        counters.rotated &+= 1
+        if refresh.isLogin || time.duration(since: session.issuedAt) >= Limits.reportInterval {
+            report(.renewed, of: session, refresh.isLogin ? "login" : "refresh", refresh.client.ip)
+        }
+        return .refreshed(info(of: next, seed: refresh.seed))
+    }
+
+    /// Returns the session with the new pair.
+    private func refreshed(
+        _ session: SessionView,
+        _ old: RefreshTokens,
+        by refresh: RefreshSession,
+        isRepeat: Bool
+    ) -> SessionView {
+        let policy = policy(of: session)
+        let graceEndsAt = time.advanced(by: policy.refreshGrace)
+        var tail = session.tail
+        var tokens = old
+        // The login that belongs to the presented token.
+        var login = session.login
+        login.methods = session.methods
+        if isRepeat {
+            login = tail.earlierLogin ?? login
+        } else {
+            tokens.previous = old.current
+            tokens.previousID = ShortDigest(session.digest)
+            tokens.previousIDEndsAt = min(old.idEndsAt, graceEndsAt)
+            tokens.isReported = false
+        }
+        tokens.current = refresh.nextToken
+        tokens.idEndsAt = time.advanced(by: policy.idLifetime(idle: session.idle))
+        (tokens.isUsed, tokens.isLogin) = (false, refresh.isLogin)
+        tail.earlierLogin = refresh.isLogin ? login : nil
+        var client: ClientInfo?
+        if refresh.isLogin {
+            // The previous id must not share in the new login.
+            tokens.previousIDEndsAt = .zero
+            login.assurance = refresh.assurance ?? login.assurance
+            login.methods = refresh.methods ?? login.methods
+            login.at = time
+            client = ClientInfo(
+                ip: refresh.client.ip.isEmpty ? session.ip : refresh.client.ip,
+                agent: refresh.client.agent.isEmpty ? session.agent : refresh.client.agent
+            )
+        }
+        tail.tokens = tokens
+        tail.seed = graceEndsAt > time ? KeptSeed(seed: refresh.seed, until: graceEndsAt) : nil
+        let id = NewID(handle: session.handle, digest: refresh.nextID, sequence: session.sequence)
+        return SessionLayout.reissued(session, as: id, at: time, login, client, tail)
+    }
+
+    /// Checks the client as a validation does, except that each refresh needs its own proof of the
+    /// device key. Returns `nil` if the refresh may continue.
+    private mutating func checkBinding(of record: RecordID, _ refresh: RefreshSession) -> Outcome? {
+        let session = SessionView(payload: records.payload(record))
+        let policy = policy(of: session)
+        var mismatch = policy.binding.mismatch(of: session, refresh.client, at: time)
+        mismatch.remove(.key)
+        // A new login moves the session to its client.
+        if refresh.isLogin, policy.binding.action != .refuse {
+            mismatch.formIntersection(policy.missing(in: refresh.client))
+        }
+        if policy.binding.proofEvery != nil || refresh.key != nil,
+            refresh.key == nil || refresh.key != session.bindingRecord.key?.hash
+        {
+            mismatch.insert(.key)
+        }
+        guard !mismatch.isEmpty else { return nil }
+        _ = apply([Misuse(handle: session.handle, kind: .mismatch(mismatch), ip: refresh.client.ip)]
+        )
+        guard policy.binding.action != .warn else { return nil }
+        return .notRefreshed(.mismatch(session, mismatch, policy.binding.action))
+    }
+
+    /// Handles an old token. Two parties have had the session's tokens, and either may be the
+    /// thief.
+    private mutating func reportTheft(in record: RecordID, _ refresh: RefreshSession) -> Outcome {
+        let session = SessionView(payload: records.payload(record))
+        let ends = policy(of: session).reuse == .end
+        var tail = session.tail
+        if ends || tail.tokens?.isReported == false {
+            report(.usedAfterEnd, of: session, "refreshed", refresh.client.ip)
+        }
+        if ends {
+            let reason = Array("an old refresh token was used".utf8)[...]
+            revoke(record, RevocationNote(reason: reason), at: time)
+        } else {
+            tail.tokens?.isReported = true
+            store(session.with(tail), in: record)
+        }
+        return .tokenReused
+    }
+
+    private mutating func report(
+        _ kind: SessionEvent.Kind,
+        of session: SessionView,
+        _ reason: String,
+        _ ip: ArraySlice<UInt8>
+    ) {
+        var event = SessionEvent(kind, session.handle, at: time)
+        (event.subject, event.reason, event.ip) = (session.subject, Array(reason.utf8)[...], ip)
+        events.append(event)
+    }
+
+    mutating func apply(_ uses: [FirstUse]) -> Outcome {
+        for use in uses {
+            guard let record = usableSession(of: use.handle) else { continue }
+            let session = SessionView(payload: records.payload(record))
+            guard session.tokens?.isUsed == false, ShortDigest(session.digest) == use.id else {
+                continue
+            }
+            var tail = session.tail
+            tail.tokens?.isUsed = true
+            tail.earlierLogin = nil
+            store(session.with(tail), in: record)
+        }
+        return .ok
+    }
+}

@@ -1,0 +1,68 @@
+// The arguments that several subcommands of `holdfast session` share.
+
+import ArgumentParser
+import Glibc
+import HoldfastClient
+import HoldfastWire
+
+/// Returns `argument`; for `-`, a line from standard input, with a prompt if that is a terminal.
+func readSecret(_ argument: String, named name: String = "id") -> String {
+    guard argument == "-" else { return argument }
+    if isatty(STDIN_FILENO) == 1 { reportError("type the session's \(name), and press Enter") }
+    return readLine(strippingNewline: true) ?? ""
+}
+
+/// Options of commands that create an id.
+struct NewIDOptions: ParsableArguments {
+    @Flag(
+        name: .shortAndLong,
+        help: "Print only the new id, and any refresh token on a second line, for scripts."
+    )
+    var quiet = false
+
+    func show(_ session: Session, _ options: SessionOptionsGroup) {
+        guard quiet else { return options.show(Report(session)) }
+        printOutput([session.token.rawValue] + (session.refreshToken.map { [$0.rawValue] } ?? []))
+    }
+}
+
+struct OriginOptions: ParsableArguments {
+    @Option(help: "The holder's address.")
+    var ip: String?
+
+    @Option(help: "The holder's user agent.")
+    var agent: String?
+}
+
+struct AssuranceOptions: ParsableArguments {
+    @Option(help: "The assurance level of a login, 1 to 3.")
+    var aal: Int?
+
+    @Option(help: "The methods of a login, such as 'pwd otp'.")
+    var amr: String?
+}
+
+/// A session's id on the command line.
+struct TokenArgument: ExpressibleByArgument {
+    private let text: String
+
+    init?(argument: String) { text = argument }
+
+    func token() throws -> SessionToken {
+        guard let token = SessionToken(rawValue: readSecret(text)) else {
+            throw ValidationError(
+                "not a session id, which has 69 characters with a dot after the 22nd"
+            )
+        }
+        return token
+    }
+}
+
+struct Base64Argument: ExpressibleByArgument {
+    let bytes: [UInt8]
+
+    init?(argument: String) {
+        guard let bytes = Base64URL.decode(argument.utf8) else { return nil }
+        self.bytes = bytes
+    }
+}

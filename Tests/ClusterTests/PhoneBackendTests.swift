@@ -1,0 +1,250 @@
+// Runs both backends of docs/guides/phones.md as they stand, against a cluster with users; and the
+// HTTP API's own refusals.
+
+import ClusterConfig
+import Foundation
+import HoldfastClient
+import Testing
+
+@Suite("A backend for phones")
+struct PhoneBackendTests {
+    private struct Reply {
+        var status: Int
+        var text: String
+
+        var json: Any? {
+            try? JSONSerialization.jsonObject(
+                with: Data(text.split(separator: "\r\n\r\n").last?.utf8 ?? ""[...].utf8)
+            )
+        }
+
+        subscript(name: String) -> String { (json as? [String: Any])?[name] as? String ?? "" }
+    }
+
+    private let password = "the backend's password"
+    private var login: String {
+        "Authorization: Basic " + Data("app:\(password)".utf8).base64EncodedString()
+    }
+
+    @discardableResult
+    private func ask(
+        _ port: Int,
+        _ line: String,
+        _ body: String = "",
+        _ headers: [String] = [],
+        type: String = "application/json"
+    ) throws -> Reply {
+        let client = try RawClient(port: port, seconds: 45)
+        let head = [
+            "\(line) HTTP/1.1", "Host: 127.0.0.1", "Connection: close", "Content-Type: \(type)",
+            "Content-Length: \(body.utf8.count)",
+        ]
+        client.send((head + headers).map { $0 + "\r\n" }.joined() + "\r\n" + body)
+        let text = client.all()
+        return Reply(
+            status: text.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0,
+            text: text
+        )
+    }
+
+    @Test("both examples log in, refresh, step up, list and log out, also after a crash")
+    func examples() async throws {
+        try await TestCluster.with(spareCount: 1) { cluster in
+            let file = cluster.directory + "/password"
+            try password.write(toFile: file, atomically: true, encoding: .utf8)
+            for words in [
+                ["policy", "set", "mobile", "--preset", "mobile"],
+                ["users", "add", "app", "--role", "app", "--new-password-file", file],
+            ] {
+                try await cluster.wait {
+                    try cluster.holdfast(words + ["--config", cluster.configurationPath]).code == 0
+                }
+            }
+            let ports = try cluster.names.map(cluster.httpPort)
+            for port in ports {
+                try await cluster.wait { try ask(port, "POST /v1/events", "{}").status == 401 }
+            }
+            try await refusals(at: ports[1], cluster)
+            try await guests(at: ports, cluster)
+            // They use ports of a node that is never started.
+            let spare = try #require(cluster.grown.nodes.last)
+            let script = URL(
+                fileURLWithPath: #filePath + "/../../../docs/examples/Phones/backend.py"
+            ).standardized.path
+            let backends = [
+                (NodeProcess(), Int(spare.clusterPort), "/usr/bin/env", ["python3", script]),
+                (NodeProcess(), Int(spare.peerPort), "phones-example", []),
+            ]
+            defer { for backend in backends { backend.0.end(by: SIGKILL) } }
+            for (process, port, program, arguments) in backends {
+                let environment = [
+                    "HOLDFAST_NODES": cluster.configuration.nodes.map {
+                        "\($0.host):\($0.clusterPort)"
+                    }.joined(separator: ","),
+                    "HOLDFAST_URLS": ports.map { "http://127.0.0.1:\($0)" }.joined(separator: ","),
+                    "HOLDFAST_USER": "app", "HOLDFAST_PASSWORD_FILE": file, "PORT": "\(port)",
+                ]
+                try process.start(
+                    arguments,
+                    log: cluster.directory + "/backend-\(port).log",
+                    program: program,
+                    environment: environment
+                )
+                try await cluster.wait { (try? ask(port, "GET /me"))?.status == 401 }
+            }
+            try cluster.crash("n1")
+            for (_, port, _, _) in backends { try await phones(at: port, cluster) }
+        }
+    }
+
+    private func phones(at port: Int, _ cluster: TestCluster) async throws {
+        func bearer(_ tokens: Reply) -> [String] {
+            ["Authorization: Bearer " + tokens["accessToken"]]
+        }
+        func body(_ tokens: Reply, _ more: String = "") -> String {
+            #"{"refreshToken": "\#(tokens["refreshToken"])"\#(more)}"#
+        }
+        func logIn(_ device: String, as user: String = "alice") async throws -> Reply {
+            var reply = Reply(status: 0, text: "")
+            // Another group may still be electing its leader.
+            try await cluster.wait {
+                reply = try ask(
+                    port,
+                    "POST /login",
+                    #"{"user": "\#(user)-\#(port)", "password": "demo", "device": "\#(device)"}"#
+                )
+                return reply.status != 503
+            }
+            #expect(
+                reply.status == 200 && reply.text.lowercased().contains("cache-control: no-store"),
+                "\(reply)"
+            )
+            return reply
+        }
+        func status(_ tokens: Reply) throws -> Int {
+            try ask(port, "GET /me", "", bearer(tokens)).status
+        }
+        #expect(
+            try ask(port, "POST /login", #"{"user": "alice", "password": "wrong"}"#).status == 401
+        )
+        let (first, tablet, watch, other) = try await (
+            logIn("phone"), logIn("tablet"), logIn("watch"), logIn("phone", as: "bob")
+        )
+        #expect(try ask(port, "GET /me", "", bearer(first))["user"] == "alice-\(port)")
+        var phone = try ask(port, "POST /refresh", body(first))
+        #expect(
+            try ask(port, "POST /refresh", body(first))["refreshToken"] == phone["refreshToken"]
+        )
+        #expect(
+            try ask(port, "GET /payments", "", bearer(phone)).text.contains(
+                "insufficient_user_authentication"
+            )
+        )
+        #expect(
+            try ask(port, "POST /step-up", body(other, #", "code": "123456""#), bearer(phone))
+                .status == 403
+        )
+        phone = try ask(port, "POST /step-up", body(phone, #", "code": "123456""#), bearer(phone))
+        #expect(try ask(port, "GET /payments", "", bearer(phone)).status == 200)
+        let devices = try #require(
+            try ask(port, "GET /devices", "", bearer(phone)).json as? [[String: Any]]
+        )
+        #expect(
+            devices.map { "\($0["device"] ?? "") \($0["isThisOne"] as? Bool ?? false)" } == [
+                "phone true", "tablet false", "watch false",
+            ]
+        )
+        for target in [tablet, other] {
+            let handle = #"{"handle": "\#(target["accessToken"].prefix(22))"}"#
+            #expect(try ask(port, "POST /logout-device", handle, bearer(phone)).status == 204)
+        }
+        #expect(try [status(tablet), status(other), status(watch)] == [401, 200, 200])
+        #expect(try ask(port, "POST /logout", body(other)).status == 204 && status(other) == 401)
+        #expect(
+            try ask(port, "POST /refresh", body(first)).status == 401 && status(phone) == 401,
+            "theft"
+        )
+        #expect(try ask(port, "POST /logout-everywhere", "", bearer(watch)).status == 204)
+        #expect(try ask(port, "POST /refresh", body(watch)).status == 401)
+    }
+
+    /// Logins whose steps go to different leaders, each sent to two nodes.
+    private func guests(at ports: [Int], _ cluster: TestCluster) async throws {
+        func call(_ number: Int, _ path: String, _ body: String) async throws -> Reply {
+            var reply = Reply(status: 0, text: "")
+            try await cluster.wait {
+                reply = try ask(
+                    ports[number % ports.count],
+                    "POST /v1/" + path,
+                    body,
+                    [login, "Idempotency-Key: \(path)"]
+                )
+                return reply["retry"] != "safe"
+            }
+            return reply
+        }
+        for number in 0..<6 {
+            let guest = try await call(
+                number,
+                "sessions",
+                #"{"subject": "guest \#(number)", "fields": {"cart": "3"}}"#
+            )["id"]
+            let request = #"{"subject": "user \#(number)", "guest_id": "\#(guest)"}"#
+            let (login, retry) = try await (
+                call(number, "sessions", request), call(number + 1, "sessions", request)
+            )
+            #expect(login["guest"] == "adopted" && login["id"] == retry["id"], "\(login)")
+            #expect(
+                try await call(number, "fields/get", #"{"id": "\#(login["id"])"}"#).text.hasSuffix(
+                    #"{"cart":"3"}}"#
+                )
+            )
+            #expect(
+                try await call(number, "sessions/validate", #"{"id": "\#(guest)"}"#).status == 404
+            )
+        }
+    }
+
+    private func refusals(at port: Int, _ cluster: TestCluster) async throws {
+        let create = #"{"subject": "mallory"}"#
+        let large = #"{"subject": "\#(String(repeating: "x", count: 600_000))"}"#
+        for (line, body, header, type, code) in [
+            (
+                "POST /v1/sessions", create, "Origin: https://example.test", "application/json",
+                "browser"
+            ),
+            (
+                "POST /v1/oauth/revoke", "token=x", "Sec-Fetch-Site: cross-site",
+                "application/x-www-form-urlencoded", "browser"
+            ),
+            ("POST /v1/sessions", create, "A: b", "text/plain", "wrong-content-type"),
+            (
+                "POST /v1/sessions", create, "Content-Encoding: gzip", "application/json",
+                "wrong-content-type"
+            ),
+            ("POST /v1/sessions?id=x", create, "A: b", "application/json", "malformed-request"),
+            ("GET /v1/sessions", "", "A: b", "application/json", "wrong-method"),
+            ("POST /v1/none", "{}", "A: b", "application/json", "no-such-path"),
+            ("POST /v1/sessions", large, "A: b", "application/json", "too-large"),
+        ] {
+            let reply = try ask(port, line, body, [login, header], type: type)
+            #expect(reply["code"] == code && 400..<500 ~= reply.status, "\(line): \(reply)")
+        }
+        try await cluster.wait {
+            try ask(
+                port,
+                "POST /v1/sessions/list",
+                create,
+                [login],
+                type: "Application/JSON; charset=UTF-8"
+            ).text.hasSuffix(#""sessions":[]}"#)
+        }
+        #expect(
+            try (ask(port, "GET /v1/openapi.json").json as? [String: Any])?["openapi"] as? String
+                == "3.0.3"
+        )
+        let client = try RawClient(port: port)
+        client.send("POST /v1/events HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
+        #expect(client.line() == "HTTP/1.1 100 Continue")
+    }
+}

@@ -1,0 +1,155 @@
+"""A backend for phones. docs/guides/phones.md explains it; main.swift is the same in Swift.
+
+    python3 docs/examples/Phones/backend.py                      # on http://127.0.0.1:8080
+
+Another cluster, with TLS and a user of it:
+
+    HOLDFAST_URLS=https://10.0.0.1:7401,https://10.0.0.2:7401
+    HOLDFAST_CERTIFICATE_AUTHORITY=ca.pem
+    HOLDFAST_USER=app HOLDFAST_PASSWORD_FILE=/run/secrets/holdfast
+
+It accepts the password "demo" and the code "123456": put your own checks in their place.
+It needs only the standard library. In production, use a framework and keep connections open.
+"""
+
+import base64
+import http.client
+import json
+import os
+import ssl
+import time
+import urllib.error
+import urllib.request
+import uuid
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+Object = dict[str, Any]
+
+URLS = os.environ.get("HOLDFAST_URLS", "http://127.0.0.1:7401").split(",")
+TLS = ssl.create_default_context(cafile=os.environ.get("HOLDFAST_CERTIFICATE_AUTHORITY"))
+HEADERS = {"Content-Type": "application/json"}
+if "HOLDFAST_USER" in os.environ:
+    password = Path(os.environ["HOLDFAST_PASSWORD_FILE"]).read_bytes().rstrip(b"\r\n")
+    login = os.environ["HOLDFAST_USER"].encode() + b":" + password
+    HEADERS["Authorization"] = "Basic " + base64.b64encode(login).decode()
+
+
+class Refusal(Exception):
+    """The status of our reply to the phone, and for a 401 the error of its challenge."""
+
+    def __init__(self, status: int, error: str = "invalid_token") -> None:
+        self.status, self.error = status, error
+
+
+def holdfast(operation: str, **members: Any) -> Object:
+    """Calls the API at one node after the other. The key makes every attempt the same request."""
+    headers = {**HEADERS, "Idempotency-Key": str(uuid.uuid4())}
+    body = json.dumps(members).encode()
+    for attempt in range(6):
+        request = urllib.request.Request(f"{URLS[attempt % len(URLS)]}/v1/{operation}", body, headers)
+        try:
+            with urllib.request.urlopen(request, timeout=3, context=TLS) as reply:
+                return dict(json.load(reply))
+        except urllib.error.HTTPError as error:
+            problem = json.load(error)
+            # Only these two are the fault of the phone's token.
+            if "session" in problem or problem["code"] == "wrong-kind-of-token":
+                raise Refusal(401) from None
+            print("holdfast:", problem["detail"], flush=True)
+            if problem["retry"] != "safe":
+                raise Refusal({"invalid-member": 400, "conflict": 409}.get(problem["code"], 503)) from None
+        except (OSError, http.client.HTTPException) as error:
+            print("holdfast:", error, flush=True)
+        time.sleep(0.1 * attempt)
+    # Never 401: the phone would delete its tokens.
+    raise Refusal(503)
+
+
+def tokens(session: Object) -> Object:
+    return {"accessToken": session["id"], "refreshToken": session["refresh_token"]}
+
+
+class Backend(BaseHTTPRequestHandler):
+    def session(self, aal: int = 1) -> Object:
+        scheme, _, token = self.headers.get("Authorization", "").partition(" ")
+        if scheme.lower() != "bearer":
+            raise Refusal(401)
+        session = holdfast("sessions/validate", id=token.strip())
+        if session["aal"] < aal:
+            raise Refusal(401, "insufficient_user_authentication")
+        return session
+
+    def route(self, body: Object) -> Object | list[Object] | None:
+        token = str(body.get("refreshToken", ""))
+        match self.command, self.path:
+            case "POST", "/login":
+                if body.get("password") != "demo":
+                    raise Refusal(401)
+                return tokens(
+                    holdfast(
+                        "sessions",
+                        subject=body.get("user"),
+                        device=body.get("device"),
+                        policy="mobile",
+                        refresh=True,
+                        aal=1,
+                        amr="pwd",
+                    )
+                )
+            case "GET", "/me":
+                return {"user": self.session()["subject"]}
+            case "POST", "/refresh":
+                return tokens(holdfast("sessions/refresh", refresh_token=token))
+            case "POST", "/step-up":
+                # The code is checked for the user of the id, so the token must be of the same session.
+                if not token.startswith(self.session()["handle"]) or body.get("code") != "123456":
+                    raise Refusal(403)
+                return tokens(holdfast("sessions/refresh", refresh_token=token, aal=2, amr="pwd otp"))
+            case "GET", "/payments":
+                return {"user": self.session(aal=2)["subject"]}
+            case "GET", "/devices":
+                own = self.session()
+                return [
+                    {"handle": s["handle"], "device": s["device"], "isThisOne": s["handle"] == own["handle"]}
+                    for s in holdfast("sessions/list", subject=own["subject"], count=4096)["sessions"]
+                ]
+            case "POST", "/logout":
+                if not token:
+                    raise Refusal(400)
+                holdfast("sessions/revoke", token=token, reason="logout")
+            case "POST", "/logout-device":
+                holdfast("sessions/revoke-handle", handle=body.get("handle"), subject=self.session()["subject"])
+            case "POST", "/logout-everywhere":
+                holdfast("sessions/revoke-all", subject=self.session()["subject"])
+            case _:
+                raise Refusal(404)
+        return None
+
+    def read_body(self) -> Object:
+        try:
+            length = min(max(int(self.headers.get("Content-Length", 0)), 0), 16_384)
+            return dict(json.loads(self.rfile.read(length) or b"{}"))
+        except (ValueError, TypeError):
+            raise Refusal(400) from None
+
+    def do_POST(self) -> None:
+        try:
+            result = self.route(self.read_body())
+            self.send_response(204 if result is None else 200)
+        except Refusal as refusal:
+            result = None
+            self.send_response(refusal.status)
+            if refusal.status == 401:
+                self.send_header("WWW-Authenticate", f'Bearer error="{refusal.error}"')
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Cache-Control", "no-store")
+        self.end_headers()
+        if result is not None:
+            self.wfile.write(json.dumps(result).encode())
+
+    do_GET = do_POST
+
+
+ThreadingHTTPServer(("127.0.0.1", int(os.environ.get("PORT", 8080))), Backend).serve_forever()

@@ -1,0 +1,126 @@
+// A backend for phones. docs/guides/phones.md explains it; backend.py is the same in Python.
+//
+//     swift run phones-example                                  # on http://127.0.0.1:8080
+//
+// The environment can name another cluster, as for the example in ../Devices.
+// It accepts the password "demo" and the code "123456": put your own checks in their place.
+
+import Configuration
+import HoldfastClient
+import HoldfastHummingbird
+import Hummingbird
+import Logging
+
+struct Context: HoldfastRequestContext {
+    var coreContext: CoreRequestContextStorage
+    var session = RequestSession()
+
+    init(source: Source) { coreContext = .init(source: source) }
+}
+
+/// The body of any request; each route needs some of the members.
+struct Body: Decodable {
+    var user: String?
+    var password: String?
+    var device: String?
+    var refreshToken: String?
+    var code: String?
+    var handle: String?
+}
+
+struct Tokens: ResponseEncodable {
+    var accessToken: String
+    var refreshToken: String?
+
+    init(_ session: Session) {
+        (accessToken, refreshToken) = (session.token.rawValue, session.refreshToken?.rawValue)
+    }
+}
+
+struct Device: ResponseEncodable {
+    var handle: String
+    var device: String
+    var isThisOne: Bool
+}
+
+let settings = ConfigReader(providers: [
+    EnvironmentVariablesProvider(),
+    InMemoryProvider(values: [
+        "holdfast.nodes": .init(.stringArray(["127.0.0.1:7101"]), isSecret: false)
+    ]),
+])
+let client = HoldfastClient(
+    configuration: try .init(reader: settings.scoped(to: "holdfast")),
+    logger: Logger(label: "holdfast")
+)
+
+var sessions = HoldfastSessionMiddleware<Context>.Configuration()
+sessions.acceptsBearerTokens = true
+let router = Router(context: Context.self)
+router.add(middleware: HoldfastSessionMiddleware(client: client, configuration: sessions))
+
+router.post("login") { request, context in
+    let body = try await request.decode(as: Body.self, context: context)
+    guard let user = body.user, body.password == "demo" else { throw HTTPError(.unauthorized) }
+    var options = SessionOptions()
+    (options.policy, options.device) = ("mobile", body.device)
+    (options.assurance, options.methods) = (1, "pwd")
+    return Tokens(try await context.session.logInDevice(as: user, options))
+}
+
+router.get("me") { _, context in ["user": try context.session.require().state.subject] }
+
+router.post("refresh") { request, context in
+    let body = try await request.decode(as: Body.self, context: context)
+    return Tokens(try await context.session.refresh(body.refreshToken ?? ""))
+}
+
+router.post("step-up") { request, context in
+    let body = try await request.decode(as: Body.self, context: context)
+    // The code is checked for the user of the id, so the token must be of the same session.
+    let handle = try context.session.require().state.handle
+    guard let token = body.refreshToken, token.hasPrefix(handle.rawValue), body.code == "123456"
+    else {
+        throw HTTPError(.forbidden)
+    }
+    return Tokens(try await context.session.refresh(token, assurance: 2, methods: "pwd otp"))
+}
+
+router.get("payments") { _, context in
+    ["user": try context.session.require(assurance: 2).state.subject]
+}
+
+router.get("devices") { _, context in
+    let own = try context.session.require().state.handle
+    return try await context.session.devices().map {
+        Device(handle: $0.handle.rawValue, device: $0.device, isThisOne: $0.handle == own)
+    }
+}
+
+router.post("logout") { request, context in
+    let body = try await request.decode(as: Body.self, context: context)
+    try await context.session.logOut(refreshToken: body.refreshToken ?? "")
+    return HTTPResponse.Status.noContent
+}
+
+router.post("logout-device") { request, context in
+    let body = try await request.decode(as: Body.self, context: context)
+    guard let handle = SessionHandle(rawValue: body.handle ?? "") else {
+        throw HTTPError(.badRequest)
+    }
+    try await context.session.logOut(device: handle)
+    return HTTPResponse.Status.noContent
+}
+
+router.post("logout-everywhere") { _, context in
+    try await context.session.logOutEverywhere()
+    return HTTPResponse.Status.noContent
+}
+
+let port = settings.int(forKey: "port", default: 8080)
+var application = Application(
+    router: router,
+    configuration: .init(address: .hostname("127.0.0.1", port: port))
+)
+application.addServices(client)
+try await application.runService()
