@@ -65,7 +65,6 @@ def stored_bytes() -> int:
 
 def year(cluster: Any, _: pathlib.Path) -> str:
     """Must run first: it measures the size of the only record."""
-    cluster.tool("policy", "set", "mobile", "--preset", "mobile")
     api = Api()
     first = session = api.call("sessions", subject="alice", policy="mobile", refresh=True)
     cluster.wait_until_leaders_stay()
@@ -154,7 +153,8 @@ def main(binaries: str, folder: str, *names: str) -> int:
     (work / "password").write_text(PASSWORD)
     failed = 0
     with servers.running(servers.Cluster(pathlib.Path(binaries), work, "cluster", configuration)) as cluster:
-        cluster.start().tool("users", "add", USER, "--role", "app", "--new-password-file", work / "password")
+        cluster.start().tool("policy", "set", "mobile", "--preset", "mobile")
+        cluster.tool("users", "add", USER, "--role", "app", "--new-password-file", work / "password")
         for part in PARTS:
             if names and part.__name__ not in names:
                 continue
