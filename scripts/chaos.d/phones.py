@@ -36,7 +36,7 @@ class Phone(Shared):
         return bool(super().is_done) or self.calls >= CALLS_MAX or self.calls_after_end > 3
 
     def read(self, reply: list[Any]) -> list[Any]:
-        entries = dict(zip(reply[::2], reply[1::2]))
+        entries = dict(zip(reply[::2], reply[1::2], strict=True))
         if "status" in entries:
             if entries["status"] == "expired" and "refresh" not in entries:
                 raise AssertionError(f"the session of {self.name} has expired")
