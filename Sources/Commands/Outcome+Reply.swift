@@ -79,8 +79,10 @@ extension Refusal {
             .error("ERR only its refresh token renews this session or gets a new id; use REFRESH")
         case .tokenJustReplaced:
             .error(
-                "CONFLICT another refresh has just replaced this token; use its new token"
+                "CONFLICT another refresh has just replaced this token; use its new token or, "
+                    + "if that was lost, retry after the grace period"
             )
+        case .unconfirmed: RESPValue(.unconfirmed)
         case .tooManyToChange:
             .error("LIMIT the subject's sessions are too large to change at once; end some first")
         case .recordLimitReached:

@@ -72,6 +72,9 @@ enum Limits {
     static let helloTimeout = TimeAmount.seconds(10)
     /// Maximum buffer capacity that a peer link retains between writes.
     static let peerBytesKept = 64 * 1024
+    /// How long a node waits for the end of a connection before it confirms a refresh: many round
+    /// trips within a region, and little for the requests behind it.
+    static let confirmMilliseconds: UInt64 = 20
     /// Maximum forwarded requests in flight per connection: as many as the peer runs at once. More
     /// would wait at the peer, where another client's request cannot overtake them.
     static let forwardsInFlightMax = runningMax

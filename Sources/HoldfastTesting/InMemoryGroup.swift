@@ -27,10 +27,15 @@ struct InMemoryGroup {
     /// Parses and executes one command, and returns its reply.
     mutating func handleRequest(_ arguments: [[UInt8]]) -> RESPValue {
         guard isReachable else { return RESPValue(.notDone("UNAVAILABLE no leader")) }
-        let frame = RequestFrame(arguments: arguments)
+        return handle(RequestFrame(arguments: arguments))
+    }
+
+    private mutating func handle(_ frame: RequestFrame) -> RESPValue {
         do {
             switch try reader.read(frame) {
-            case .keyed(let keyed): return execute(keyed.action)
+            case .keyed(let keyed):
+                let reply = execute(keyed.action)
+                return reply.asError == .unconfirmed ? handle(frame.confirmed) : reply
             case .local(.reply(let reply)): return reply
             case .local: return .error("ERR an in-memory store has no nodes to ask about")
             case .multiGroup(let operation):

@@ -128,7 +128,8 @@ struct Member: Sendable {
         case (.fields(let minimum), .object(let fields))
         where minimum...RequestBounds.fieldsMax ~= fields.count:
             if fields.isEmpty, keyword != nil { arguments.removeLast() }
-            for field in fields { arguments += [Array(field.name), try bytes(field.value, nil)] }
+            // A retry may have the same object in another order.
+            for field in fields.sorted(by: { $0.name.lexicographicallyPrecedes($1.name) }) { arguments += [Array(field.name), try bytes(field.value, nil)] }
         case (.object(let members), _):
             for case (let member, let value?) in zip(
                 members,
@@ -174,7 +175,9 @@ struct Member: Sendable {
 
     private var mistake: Problem {
         func span<Bound>(_ range: ClosedRange<Bound>?, _ unit: String = "") -> String {
-            range.map { " of \($0.lowerBound) to \($0.upperBound)\(unit)" } ?? ""
+            guard let range else { return "" }
+            let upper = range.upperBound == range.lowerBound ? "" : " to \(range.upperBound)"
+            return " of \(range.lowerBound)\(upper)\(unit)"
         }
         let bytes = #"or {"base64": "..."}"#
         let expected =

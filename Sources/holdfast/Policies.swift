@@ -305,6 +305,9 @@ extension Policy {
     /// Formats a duration in the largest unit without a remainder.
     private static func text(_ duration: Duration) -> String {
         let seconds = duration.components.seconds
+        if seconds > 2 * 86_400, case let rest = seconds % 86_400, rest > 0 {
+            return "\(text(.seconds(seconds - rest))) and \(text(.seconds(rest)))"
+        }
         let units: [(Int64, String)] = [(86_400, "day"), (3_600, "hour"), (60, "minute")]
         let unit = units.first { seconds >= $0.0 && seconds % $0.0 == 0 } ?? (1, "second")
         let count = seconds / unit.0

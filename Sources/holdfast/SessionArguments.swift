@@ -49,9 +49,12 @@ struct TokenArgument: ExpressibleByArgument {
     init?(argument: String) { text = argument }
 
     func token() throws -> SessionToken {
-        guard let token = SessionToken(rawValue: readSecret(text)) else {
+        let input = readSecret(text)
+        guard let token = SessionToken(rawValue: input) else {
             throw ValidationError(
-                "not a session id, which has 69 characters with a dot after the 22nd"
+                Session.RefreshToken(rawValue: input) == nil
+                    ? "not a session id, which has 69 characters with a dot after the 22nd"
+                    : "this is a refresh token, not a session id; see 'holdfast session refresh'"
             )
         }
         return token

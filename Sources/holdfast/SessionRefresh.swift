@@ -23,7 +23,8 @@ struct SessionRefresh: AsyncParsableCommand {
     @Option(help: "The device's public key, in base64url; with --signature.")
     var key: Base64Argument?
 
-    @Option(help: "The device's signature of the token, in base64url.")
+    // It may begin with a hyphen.
+    @Option(parsing: .unconditional, help: "The device's signature of the token, in base64url.")
     var signature: Base64Argument?
 
     func validate() throws {

@@ -35,16 +35,25 @@ struct PhoneBackendTests {
         type: String = "application/json"
     ) throws -> Reply {
         let client = try RawClient(port: port, seconds: 45)
-        let head = [
-            "\(line) HTTP/1.1", "Host: 127.0.0.1", "Connection: close", "Content-Type: \(type)",
-            "Content-Length: \(body.utf8.count)",
-        ]
-        client.send((head + headers).map { $0 + "\r\n" }.joined() + "\r\n" + body)
+        client.send(request(line, body, headers, type: type))
         let text = client.all()
         return Reply(
             status: text.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0,
             text: text
         )
+    }
+
+    private func request(
+        _ line: String,
+        _ body: String,
+        _ headers: [String],
+        type: String = "application/json"
+    ) -> String {
+        let head = [
+            "\(line) HTTP/1.1", "Host: 127.0.0.1", "Connection: close", "Content-Type: \(type)",
+            "Content-Length: \(body.utf8.count)",
+        ]
+        return (head + headers).map { $0 + "\r\n" }.joined() + "\r\n" + body
     }
 
     @Test("both examples log in, refresh, step up, list and log out, also after a crash")
@@ -66,6 +75,7 @@ struct PhoneBackendTests {
             }
             try await refusals(at: ports[1], cluster)
             try await guests(at: ports, cluster)
+            try await lateRefreshes(cluster)
             // They use ports of a node that is never started.
             let spare = try #require(cluster.grown.nodes.last)
             let script = URL(
@@ -166,6 +176,42 @@ struct PhoneBackendTests {
         )
         #expect(try ask(port, "POST /logout-everywhere", "", bearer(watch)).status == 204)
         #expect(try ask(port, "POST /refresh", body(watch)).status == 401)
+    }
+
+    /// Old tokens that wait in the sockets of a paused node, from clients that have given up.
+    private func lateRefreshes(_ cluster: TestCluster) async throws {
+        func call(_ path: String, _ body: String) async throws -> Reply {
+            var reply = Reply(status: 0, text: "")
+            try await cluster.wait {
+                reply = try ask(cluster.httpPort(of: "n2"), "POST /v1/" + path, body, [login])
+                return reply.status != 503
+            }
+            return reply
+        }
+        func body(_ pair: Reply) -> String { #"{"refresh_token": "\#(pair["refresh_token"])"}"# }
+        let first = try await call(
+            "sessions",
+            #"{"subject": "late", "refresh": true, "policy": "mobile"}"#
+        )
+        let second = try await call("sessions/refresh", body(first))
+        let third = try await call("sessions/refresh", body(second))
+        for name in cluster.names {
+            // The pause may cause an election, and with it another error.
+            try await cluster.wait {
+                try cluster.freeze(name)
+                let http = try RawClient(port: cluster.httpPort(of: name), seconds: 45)
+                http.send(request("POST /v1/sessions/refresh", body(first), [login]))
+                let redis = try RawClient(port: cluster.port(of: name), seconds: 45)
+                redis.send(command: ["AUTH", "app", password])
+                redis.send(command: ["SESSION", "REFRESH", first["refresh_token"]])
+                for client in [http, redis] { client.finishSending() }
+                try cluster.signal(name, SIGCONT)
+                let replies = [http.all(), redis.all()]
+                try #require(!replies.joined().contains("reused"), "\(replies)")
+                return replies.allSatisfy { $0.contains("the connection is closing") }
+            }
+        }
+        #expect(try await call("sessions/validate", #"{"id": "\#(third["id"])"}"#).status == 200)
     }
 
     /// Logins whose steps go to different leaders, each sent to two nodes.

@@ -85,6 +85,17 @@ struct SecretsTests {
         #expect(!secrets.isSigned(text + [0], signature, by: key))
         #expect(!secrets.isSigned(text, [signature[0] ^ 1] + signature.dropFirst(), by: key))
         #expect(!secrets.isSigned(text, [], by: key))
+        let der = Array(try device.signature(for: text).derRepresentation)
+        #expect(secrets.isSigned(text, der, by: key) && !secrets.isSigned(text + [0], der, by: key))
+        // Each value of each byte that describes the structure, with and without the rest.
+        for index in Array(0..<5) + Array(4 + Int(der[3])..<7 + Int(der[3])) {
+            for value in 0...UInt8.max where value != der[index] {
+                let start = Array(der[..<index]) + [value]
+                for damaged in [start, start + Array(der[(index + 1)...])] {
+                    #expect(!secrets.isSigned(text, damaged, by: key))
+                }
+            }
+        }
         let other = Array(P256.Signing.PrivateKey().publicKey.x963Representation)
         #expect(!secrets.isSigned(text, signature, by: other))
     }

@@ -105,6 +105,37 @@ struct RefreshTests {
         }
     }
 
+    @Test("a tentative refresh ends neither the session nor its newest pair")
+    mutating func tentative() {
+        func tentative(of old: Int, to next: Int) -> RefreshSession {
+            var request = refresh(of: old, to: next)
+            request.isTentative = true
+            return request
+        }
+        logIn()
+        #expect(pair(tentative(of: 0, to: 1)) == 1 && pair(tentative(of: 0, to: 2)) == 1)
+        machine.at(minute)
+        #expect(machine.apply(.refresh(tentative(of: 0, to: 3))) == .refused(.unconfirmed))
+        use(1)
+        #expect(machine.apply(.refresh(tentative(of: 0, to: 3))) == .refused(.unconfirmed))
+        #expect(pair(tentative(of: 1, to: 4)) == 4)
+        #expect(machine.apply(.refresh(tentative(of: 0, to: 5))) == .refused(.unconfirmed))
+        #expect(status(4) == .valid)
+    }
+
+    @Test("a limit of sessions ends the phone that has not refreshed for longest")
+    mutating func eviction() {
+        logIn { $0.cap = .evictAbove(2) }
+        for number in 1...2 {
+            machine.at(UInt64(number) * minute)
+            if number == 2 { #expect(pair(refresh(of: 0, to: 9)) == 9) }
+            var create = login(number, "alice")
+            create.refresh = FirstToken(family: token(-1), token: token(0))
+            _ = machine.apply(.create(create))
+        }
+        #expect((0...2).map { machine.session(handle($0)) != nil } == [true, false, true])
+    }
+
     @Test("a lost reply is survived however late, and the pair that was lost ends")
     mutating func lostReply() {
         logIn { $0.reuse = .report }

@@ -128,10 +128,9 @@ struct ThirdLevelTests {
         _ = machine.apply(
             .unsetFields(UnsetFields(handle: handle(0), digest: digest(0), names: [cart.name]))
         )
-        #expect(
-            machine.apply(.changeSubject(change)) == .integer(2)
-                && machine.session(handle(0))?.fields == []
-        )
+        _ = machine.apply(.create(login(3, "alice")))
+        #expect(machine.apply(.changeSubject(change)) == .integer(3))
+        #expect([0, 3].allSatisfy { machine.session(handle($0))?.fields == [] }, "a retry")
     }
 
     @Test("the most sessions of a subject change at once, unless they are large")

@@ -31,8 +31,8 @@ package protocol SessionSecrets: Sendable {
     func mintChallenge() -> Challenge
     /// Returns whether the bytes are a P-256 public key (SEC 1, uncompressed).
     func isPublicKey(_ bytes: [UInt8]) -> Bool
-    /// Verifies `signature` (r and s, 32 bytes each) over the SHA-256 of `text` with the public
-    /// `key`.
+    /// Verifies `signature` (r and s, 32 bytes each or in DER) over the SHA-256 of `text` with the
+    /// public `key`.
     func isSigned(_ text: [UInt8], _ signature: [UInt8], by key: [UInt8]) -> Bool
     /// Encrypts the secret of `new` so that only `old` can decrypt it. The result is at most
     /// `Limits.sealedSecretBytes`.
@@ -79,7 +79,9 @@ package struct SystemSecrets: SessionSecrets {
 
     package func isSigned(_ text: [UInt8], _ signature: [UInt8], by key: [UInt8]) -> Bool {
         guard let key = try? P256.Signing.PublicKey(x963Representation: key),
-            let signature = try? P256.Signing.ECDSASignature(rawRepresentation: signature)
+            signature.count <= Self.derBytesMax,
+            let signature = (try? P256.Signing.ECDSASignature(rawRepresentation: signature))
+                ?? (try? P256.Signing.ECDSASignature(derRepresentation: signature))
         else { return false }
         return key.isValidSignature(signature, for: text)
     }
@@ -114,6 +116,8 @@ package struct SystemSecrets: SessionSecrets {
         return SessionID(parsing: handle.ascii + [UInt8(ascii: ".")] + Array(secret))
     }
 
+    /// The keystores of phones sign in DER: two integers of up to 33 bytes, and three headers.
+    private static let derBytesMax = 72
     private static let sealVersion: UInt8 = 1
 
     private static func key(of old: SessionID) -> SymmetricKey {

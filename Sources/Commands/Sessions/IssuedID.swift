@@ -69,7 +69,7 @@ extension RequestReader {
 
 extension ErrorReply {
     fileprivate static let usedKey = ErrorReply(
-        "CONFLICT this key was used with other arguments, or more than "
-            + "\(Limits.retryWindow.count / 60_000) minutes ago; use a new key"
+        "CONFLICT this key was used with other arguments, or its id was replaced or is more than "
+            + "\(Limits.retryWindow.count / 60_000) minutes old; use a new key"
     )
 }

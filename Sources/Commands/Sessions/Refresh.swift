@@ -2,7 +2,7 @@
 // from the presented token and a seed (`Derivation`), so a repeat can get the same pair again.
 
 import Bytes
-import HoldfastWire
+package import HoldfastWire
 import Keyspace
 import StateMachine
 
@@ -11,7 +11,7 @@ extension CommandTable {
         .init(
             """
             SESSION REFRESH token [IP address] [AGENT agent] [AAL level] [AMR methods] \
-            [PROOF public-key signature]
+            [PROOF public-key signature] [CONFIRMED]
             """,
             "Exchanges a refresh token for a new id and a new refresh token.",
             .app,
@@ -37,8 +37,14 @@ extension RequestReader {
             nextToken: shortDigest(next.secret),
             seed: seed
         )
+        refresh.isTentative = true
         var index = 3
         while index < frame.count {
+            if frame.equals(index, "CONFIRMED") {
+                refresh.isTentative = false
+                index += 1
+                continue
+            }
             guard index + 1 < frame.count else { throw .syntax }
             if frame.equals(index, "IP") {
                 refresh.client.ip = try label(frame, index + 1)
@@ -70,5 +76,21 @@ extension RequestReader {
 
     func shortDigest(_ secret: [UInt8]) -> ShortDigest {
         ShortDigest(secrets.digest(ofSecret: secret))
+    }
+}
+
+extension ErrorReply {
+    /// The reply to a refresh that has to be sent again as `RequestFrame.confirmed`. A node does
+    /// that itself, so only a client whose connection is closing gets it.
+    package static let unconfirmed = notDone(
+        "UNAVAILABLE the connection is closing, and the refresh token is not the newest",
+        advice: ". Keep the connection open until the reply, or add CONFIRMED"
+    )
+}
+
+extension RequestFrame {
+    /// The same refresh, from a client that still waits for it.
+    package var confirmed: RequestFrame {
+        RequestFrame(arguments: (0..<count).map(bytes) + [Array("CONFIRMED".utf8)])
     }
 }

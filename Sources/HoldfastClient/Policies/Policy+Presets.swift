@@ -53,7 +53,7 @@ extension Policy {
     public static func mobile(name: String = "mobile") -> Policy {
         var policy = Policy(name: name)
         (policy.idle, policy.lifetime) = (.seconds(90 * 86_400), .seconds(730 * 86_400))
-        (policy.tokenLifetime, policy.reuse) = (.seconds(900), .end)
+        (policy.tokenLifetime, policy.grace, policy.reuse) = (.seconds(900), .seconds(30), .end)
         return policy
     }
 

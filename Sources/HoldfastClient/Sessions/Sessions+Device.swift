@@ -29,7 +29,7 @@ extension Sessions {
     ///   - token: The session's token.
     ///   - challenge: The result of ``challenge(for:deadline:)``.
     ///   - publicKey: The device's P-256 key: 65 bytes (SEC 1, uncompressed; WebCrypto's `raw`).
-    ///   - signature: ECDSA with SHA-256 over the challenge's UTF-8: r and s, 32 bytes each.
+    ///   - signature: ECDSA with SHA-256 over the challenge's UTF-8: DER, or r and s in 64 bytes.
     ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the signature proves that the device has the session's key.
     /// - Throws: ``HoldfastError``, a refusal if the signature is malformed.

@@ -34,7 +34,7 @@ extension Session {
     public struct DeviceProof: Sendable {
         /// The device's P-256 key: 65 bytes (SEC 1, uncompressed).
         public var publicKey: [UInt8]
-        /// ECDSA with SHA-256 over the refresh token's text: r and s, 32 bytes each.
+        /// ECDSA with SHA-256 over the refresh token's text: DER, or r and s in 64 bytes.
         public var signature: [UInt8]
 
         /// Creates a proof.

@@ -53,7 +53,7 @@ extension ClientConnection {
 
     /// Whether the client is a node. Nodes never log in as users, so a user cannot hide its
     /// requests behind a node's client name.
-    private var isFromNode: Bool {
+    var isFromNode: Bool {
         guard claimsToBeNode else { return false }
         return if case .user = identity { false } else { true }
     }

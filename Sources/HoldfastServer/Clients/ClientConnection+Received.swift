@@ -8,9 +8,9 @@ import RaftCore
 extension ClientConnection {
     /// A parsed request. It is a class because it is large and used in several places.
     final class Received {
-        let operation: Operation
+        var operation: Operation
         /// The frame as received, for forwarding.
-        let frame: RequestFrame
+        var frame: RequestFrame
         let access: Access
         /// The command's index in the command table.
         let command: Int
@@ -20,6 +20,8 @@ extension ClientConnection {
         let arrival = MonotonicClock.now()
         /// Whether an attempt to pass the request to a leader has failed.
         var wasPostponed = false
+        /// When the group asked to confirm the request.
+        var doubtedAt: Instant?
 
         init(_ operation: Operation, _ frame: RequestFrame, _ command: CommandSpec, tick: Int) {
             self.operation = operation

@@ -39,7 +39,8 @@ extension ClientConnection {
 
     /// Sends a running request, or one part of it, to its group.
     func submit(_ target: ReplyTarget) {
-        guard let request = pipeline.running(target.sequence), let part = part(target, of: request)
+        guard let request = pipeline.running(target.sequence), mayConfirm(request, target),
+            let part = part(target, of: request)
         else { return }
         reactor.submit(
             GroupRequest(

@@ -79,7 +79,7 @@ final class ClientConnection {
     /// Whether the connection closes once all replies are written. No further request is read.
     private var isClosing = false
     /// Whether the client has closed its sending side: no more input follows.
-    private var hasInputEnded = false
+    private(set) var hasInputEnded = false
     /// Whether the channel is closed.
     private var isClosed = false
     private var isFlushPending = false
@@ -277,6 +277,7 @@ final class ClientConnection {
     func complete(_ target: ReplyTarget, with reply: RESPValue) {
         guard let request = pipeline.running(target.sequence) else { return }
         if let part = target.part { return complete(part: part, with: reply) }
+        if case .error = reply, postponeToConfirm(request, target, reply) { return }
         if target.sequence == pipeline.front { return answerFront(reply) }
         let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
         var writer = ReplyWriter(buffer: buffer, version: writer.version)

@@ -22,6 +22,7 @@ final class LocalClient: Sendable {
         let command: CommandSpec
         let group: GroupID?
         let limit: TimeAmount
+        let hasCallerLeft: NIOLockedValueBox<Bool>?
         let result: EventLoopPromise<LocalCall.Outcome>
     }
 
@@ -46,6 +47,7 @@ final class LocalClient: Sendable {
     func call(
         _ arguments: [[UInt8]],
         within limit: Duration,
+        hasCallerLeft: NIOLockedValueBox<Bool>? = nil,
         on loop: any EventLoop
     ) -> EventLoopFuture<Result<RESPValue, ProbeError>> {
         let frame = RequestFrame(arguments: arguments)
@@ -65,6 +67,7 @@ final class LocalClient: Sendable {
             command: command,
             group: group,
             limit: TimeAmount(limit),
+            hasCallerLeft: hasCallerLeft,
             result: loop.makePromise()
         )
         let isFirst = waiting[index].withLockedValue { calls in
@@ -124,6 +127,8 @@ struct LocalCall {
 
     let result: EventLoopPromise<Outcome>
     let timeout: Scheduled<Void>
+    /// Whether the HTTP client for which the call runs has closed its connection.
+    var hasCallerLeft: NIOLockedValueBox<Bool>?
     /// Waits for the end of the turn.
     var reply: RESPValue?
 }
@@ -145,7 +150,7 @@ extension Reactor {
         let timeout = loop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: call.limit) {
             connection.failCall(request, .failure(ProbeError(description: "no reply in time")))
         }
-        connection.call = LocalCall(result: call.result, timeout: timeout)
+        connection.call = LocalCall(result: call.result, timeout: timeout, hasCallerLeft: call.hasCallerLeft)
         // Waiting bridges an election. A node that is cut off must fail at once instead, so that a
         // proxy asks another one without delay.
         if let group = call.group, let since = node.board.directory[group].leaderlessSince,

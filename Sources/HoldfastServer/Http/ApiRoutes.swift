@@ -112,8 +112,12 @@ struct ApiRoutes {
         HttpLogin(node.context).check(request, access, from: source, on: loop).flatMap { decision in
             do throws(Problem) {
                 if case .refused(let refusal) = decision { throw Problem(refusal) }
-                return node.client.call(try arguments(), within: Limits.apiTimeout, on: loop).map {
-                    result in
+                return node.client.call(
+                    try arguments(),
+                    within: Limits.apiTimeout,
+                    hasCallerLeft: request.hasClientLeft,
+                    on: loop
+                ).map { result in
                     do throws(Problem) {
                         switch result {
                         case .success(let reply): return HttpReply(json: try body(reply))

@@ -3,6 +3,7 @@
 // makes the node hold one reply.
 
 import ClusterConfig
+import NIOConcurrencyHelpers
 import NIOCore
 import SessionAPI
 
@@ -24,7 +25,11 @@ final class HttpHandler: ChannelInboundHandler {
     /// Whether a request was unreadable. The rest of the input is then discarded.
     private var hasFailed = false
     /// Whether the client has closed its sending side. It may still want its replies.
-    private var hasInputEnded = false
+    private var hasInputEnded = false {
+        didSet { hasClientLeft.withLockedValue { $0 = true } }
+    }
+    /// The same, for the reactors.
+    private let hasClientLeft = NIOLockedValueBox(false)
     /// Whether the last read has ended and the next one has not been requested.
     private var needsRead = true
 
@@ -42,7 +47,7 @@ final class HttpHandler: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        isFinishing = true
+        (isFinishing, hasInputEnded) = (true, true)
         server.connections.remove(connection)
     }
 
@@ -113,6 +118,7 @@ final class HttpHandler: ChannelInboundHandler {
         var request = parsed
         request.address = address
         request.isLocal = isLocal
+        request.hasClientLeft = hasClientLeft
         isAnswering = true
         connection.enter(.answering)
         let (keepsAlive, hasBody) = (request.keepsAlive, request.method != "HEAD")

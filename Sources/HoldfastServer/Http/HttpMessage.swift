@@ -1,6 +1,7 @@
 // The requests and replies of the HTTP port. Header fields and the query stay bytes: as a `String`,
 // U+037E would equal `;`, and text that is not UTF-8 would be repaired.
 
+import NIOConcurrencyHelpers
 import NIOCore
 
 /// A request with its whole body.
@@ -18,6 +19,8 @@ struct HttpRequest: Sendable {
     var address = ""
     /// Whether the client is on the node's own host.
     var isLocal = false
+    /// Becomes `true` when the client closes its side of the connection.
+    var hasClientLeft: NIOLockedValueBox<Bool>?
 
     /// Returns the values of a parameter of the query, in any letter case and not decoded.
     func parameters(_ name: StaticString) -> [ArraySlice<UInt8>] {

@@ -97,6 +97,8 @@ package enum Refusal: Equatable, Sendable {
     case hasRefreshToken
     /// A refresh with a login and one without have met in the grace period.
     case tokenJustReplaced
+    /// A tentative refresh would end the session or its newest pair.
+    case unconfirmed
     /// `Limits.subjectChangeBytes` is reached.
     case tooManyToChange
 }

@@ -229,7 +229,12 @@ extension StateMachine {
         guard excess > 0 else { return 0 }
         guard canEvict else { return nil }
         let note = RevocationNote(reason: Array("session limit".utf8)[...])
-        for record in live.prefix(excess) { revoke(record, note, at: time) }
+        // The list is in the order of the ids, except that a refresh keeps its session's place.
+        var oldest = live.map { (record: $0, session: SessionView(payload: records.payload($0))) }
+        if oldest.contains(where: \.session.hasRefreshTokens) {
+            oldest.sort { $0.session.issuedAt < $1.session.issuedAt }
+        }
+        for (record, _) in oldest.prefix(excess) { revoke(record, note, at: time) }
         counters.evicted &+= UInt64(excess)
         return excess
     }

@@ -11,6 +11,9 @@
 //     previous    has arrived                         theft
 //     older                                           theft
 //
+// The last three rows destroy something, and a request that was stuck in a paused node looks the
+// same. So a tentative request only reports that it is such a case; see `ClientConnection+Confirm`.
+//
 // A refresh with a level or with methods is a new login. The previous token may have been stolen
 // before it, so that token gets the earlier login back unless it comes with a login of its own.
 //
@@ -35,6 +38,8 @@ package struct RefreshSession: Equatable, Sendable {
     /// The level and the methods of a new login; `nil` to keep the old ones.
     package var assurance: UInt8?
     package var methods: ArraySlice<UInt8>?
+    /// Whether the client may have given the request up.
+    package var isTentative = false
 
     var isLogin: Bool { assurance != nil || methods != nil }
 
@@ -63,6 +68,7 @@ extension RefreshSession {
         writer.writeOptional(key) { $0.write($1) }
         writer.writeOptional(assurance) { $0.write($1) }
         writer.writeOptional(methods) { $0.writeLengthPrefixed($1) }
+        writer.write(isTentative)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -78,6 +84,7 @@ extension RefreshSession {
         key = try reader.readFlag() ? try reader.readDigest() : nil
         assurance = try reader.readFlag() ? try reader.readUInt8() : nil
         methods = try reader.readOptionalLabel()
+        isTentative = try reader.readFlag()
     }
 }
 
@@ -125,7 +132,9 @@ extension StateMachine {
         guard let tokens = session.tokens else { return .sessionNotFound }
         let isRepeat = refresh.token != tokens.current
         let isInGrace = session.seed.map { $0.until > time } ?? false
-        guard !isRepeat || refresh.token == tokens.previous && (isInGrace || !tokens.isUsed) else {
+        let isPrevious = refresh.token == tokens.previous
+        if refresh.isTentative, isRepeat, !(isPrevious && isInGrace) { return .refused(.unconfirmed) }
+        guard !isRepeat || isPrevious && (isInGrace || !tokens.isUsed) else {
             return reportTheft(in: record, refresh)
         }
         if let refusal = checkBinding(of: record, refresh) { return refusal }

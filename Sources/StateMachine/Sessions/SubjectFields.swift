@@ -28,8 +28,8 @@ package struct ChangeSubject: Equatable, Sendable {
 }
 
 extension StateMachine {
-    /// Returns the number of the subject's sessions. Those that remember the request stay as they
-    /// are, so a retry undoes no later change.
+    /// Returns the number of the subject's sessions. If one of them remembers the request, it has
+    /// run: a retry must neither undo a later change nor reach a later login.
     mutating func apply(_ request: ChangeSubject) -> Outcome {
         let live = liveSessions(of: request.subject, hash: hash(request.subject))
         let removed = Set(request.removedNames)
@@ -37,7 +37,7 @@ extension StateMachine {
         var work = 0
         for record in live {
             let session = SessionView(payload: records.payload(record))
-            guard session.answer(to: request.request) == nil else { continue }
+            guard session.answer(to: request.request) == nil else { return .integer(live.count) }
             let before = session.fields
             let fields = before.filter { !removed.contains($0.name) }.setting(request.fields)
             let version = session.version + (fields == before ? 0 : 1)
