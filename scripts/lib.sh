@@ -63,7 +63,7 @@ build_release() {
     ld -r --whole-archive "$(clang -print-file-name=libjemalloc_pic.a)" -o "$parts/jemalloc.o" || return
     # The linker finds this before the shared library, which the machines of a cluster may not have.
     ln -sf "$(clang -print-file-name=libyaml.a)" "$parts/" || return
-    precompile_headers "$parts" || return
+    precompile_headers "$parts" -O2 || return
     if install_frontend "$parts" >"$parts/frontend.log" 2>&1; then
         frontend=(-Xswiftc -driver-use-frontend-path -Xswiftc "$parts/bin/swift-frontend")
     else
@@ -84,12 +84,12 @@ install_frontend() {
         && swiftc -driver-use-frontend-path "$1/bin/swift-frontend" -static-stdlib - -o "$1/probe" <<<'print(1)'
 }
 
-# precompile_headers DIR: writes DIR/standard.pch. Each of BoringSSL's 500 files would otherwise parse these headers,
+# precompile_headers DIR -OLEVEL: writes DIR/standard.pch. Each of BoringSSL's 500 files would otherwise parse these headers,
 # which takes a quarter of their time.
 precompile_headers() {
     printf '#include <%s>\n' algorithm array atomic iterator limits memory new optional string string_view \
         type_traits utility variant | write_if_changed "$1/standard.h"
-    clang -x c++-header -std=c++17 -O2 -fblocks -fPIC -fpch-instantiate-templates -Xclang -fno-pch-timestamp \
+    clang -x c++-header -std=c++17 "$2" -fblocks -fPIC -fpch-instantiate-templates -Xclang -fno-pch-timestamp \
         "$1/standard.h" -o - | write_if_changed "$1/standard.pch"
 }
 
