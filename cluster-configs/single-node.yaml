@@ -32,3 +32,4 @@ nodes:
     standalone-port: 7201
     peer-port: 7301
     http-port: 7401
+    sentinel-port: 7501

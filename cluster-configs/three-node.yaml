@@ -32,6 +32,7 @@ nodes:
     standalone-port: 7201
     peer-port: 7301
     http-port: 7401
+    sentinel-port: 7501
   - name: n2
     id: 2
     host: 127.0.0.1
@@ -39,6 +40,7 @@ nodes:
     standalone-port: 7202
     peer-port: 7302
     http-port: 7402
+    sentinel-port: 7502
   - name: n3
     id: 3
     host: 127.0.0.1
@@ -46,3 +48,4 @@ nodes:
     standalone-port: 7203
     peer-port: 7303
     http-port: 7403
+    sentinel-port: 7503

@@ -26,6 +26,8 @@ package struct ClusterConfiguration: Hashable, Sendable {
     /// The number of event loops per node; `nil` for one per core.
     package var reactors: Int?
     package var logLevel = LogLevel.info
+    /// The name of the master at the Sentinel ports; the default is that of Redis' examples.
+    package var sentinelName = "mymaster"
 
     /// The nodes that are members of a new cluster from its start.
     package var founders: [NodeConfiguration] { nodes.filter { !$0.joins } }
@@ -60,6 +62,8 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var peerPort: Int
     /// The HTTP port for health, metrics and the dashboard; `nil` for none.
     package var httpPort: Int?
+    /// The port that answers as a Redis Sentinel; `nil` for none.
+    package var sentinelPort: Int?
     /// The data directory, if the file names one.
     package var dataDirectory: String?
     /// Whether the node, on a new directory, waits to be added to a running cluster.

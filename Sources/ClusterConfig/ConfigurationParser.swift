@@ -37,6 +37,7 @@ extension ClusterConfiguration {
         gateway = try Self.gateway(&root)
         nodes = try Self.nodes(&root)
         logLevel = try Self.logLevel(&root)
+        sentinelName = try root.word("sentinel-name") ?? sentinelName
         try root.finish()
     }
 
@@ -352,6 +353,7 @@ extension ClusterConfiguration {
                 ("peer-port", node.peerPort),
             ]
             if let port = node.httpPort { ports.append(("http-port", port)) }
+            if let port = node.sentinelPort { ports.append(("sentinel-port", port)) }
             for (key, port) in ports {
                 let address = "\(node.host):\(port)"
                 if let other = ownerByAddress.updateValue("\(node.name) \(key)", forKey: address) {
@@ -380,6 +382,7 @@ extension ClusterConfiguration {
             httpPort: try item.number("http-port", in: ports),
             dataDirectory: try item.text("data")
         )
+        node.sentinelPort = try item.number("sentinel-port", in: ports)
         switch try item.text("join") ?? "false" {
         case "true", "True", "TRUE", "on", "yes": node.joins = true
         case "false", "False", "FALSE", "off", "no": break

@@ -23,6 +23,7 @@ extension NodeConfiguration {
         address.listen = nil
         address.dataDirectory = nil
         address.httpPort = nil
+        address.sentinelPort = nil
         address.joins = false
         return address
     }

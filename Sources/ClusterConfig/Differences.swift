@@ -23,6 +23,7 @@ extension ClusterConfiguration {
         set("groups", groupCount)
         set("reactors", reactors)
         set("log-level", logLevel)
+        set("sentinel-name", sentinelName)
         set("reads", reads == .quorum)
         if case .lease(let drift) = reads { set("max-clock-drift", drift) }
         set("at-rest.encryption", atRest.seals)
@@ -55,6 +56,7 @@ extension ClusterConfiguration {
             set(prefix + "standalone-port", node.standalonePort)
             set(prefix + "peer-port", node.peerPort)
             set(prefix + "http-port", node.httpPort)
+            set(prefix + "sentinel-port", node.sentinelPort)
             guard node.name == name else { continue }
             set(prefix + "listen", node.listen)
             set(prefix + "data", node.dataDirectory)

@@ -117,7 +117,7 @@ struct YAMLMapping {
     }
 
     /// Reads a string without spaces; `nil` if the key is absent.
-    private mutating func word(_ key: String) throws(ConfigurationError) -> String? {
+    mutating func word(_ key: String) throws(ConfigurationError) -> String? {
         guard let text = try text(key) else { return nil }
         guard text.utf8.count <= 255, text.utf8.allSatisfy({ $0 > 0x20 && $0 != 0x7f }) else {
             throw error(key, "must be one word of at most 255 bytes")

@@ -85,6 +85,8 @@ extension Refusal {
         case .unconfirmed: RESPValue(.unconfirmed)
         case .tooManyToChange:
             .error("LIMIT the subject's sessions are too large to change at once; end some first")
+        case .overtaken: RESPValue(.notDone("UNAVAILABLE a later write was executed first"))
+        case .forgotten: RESPValue(.unknown("the leader does not have the first attempt's reply"))
         case .recordLimitReached:
             RESPValue(.recordLimit)
         }

@@ -15,12 +15,19 @@ package final class RequestReader: Sendable {
     let secrets: any SessionSecrets
     let bounds: RequestBounds
     /// Each reader has its own copy of the table: threads would contend for the reference counts.
-    private let commands = CommandTable.specs()
-    private let index = CommandIndex(CommandTable.all.map(\.name))
+    private let commands: [CommandSpec]
+    private let index: CommandIndex
 
     package init(secrets: any SessionSecrets, bounds: RequestBounds) {
         self.secrets = secrets
         self.bounds = bounds
+        (commands, index) = (CommandTable.specs(), CommandIndex(CommandTable.all.map(\.name)))
+    }
+
+    /// Creates a reader that shares the table of another.
+    init(_ other: RequestReader, secrets: any SessionSecrets) {
+        self.secrets = secrets
+        (bounds, commands, index) = (other.bounds, other.commands, other.index)
     }
 
     /// Finds the command or subcommand of a request, and checks the number of arguments.

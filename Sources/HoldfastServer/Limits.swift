@@ -4,6 +4,7 @@
 // of a reactor over its pending work: it starts client requests, advances its groups, and writes
 // replies. A tick is the period of the Raft timer.
 
+import HoldfastWire
 import NIOCore
 import StateMachine
 
@@ -75,6 +76,17 @@ enum Limits {
     /// How long a node waits for the end of a connection before it confirms a refresh: many round
     /// trips within a region, and little for the requests behind it.
     static let confirmMilliseconds: UInt64 = 20
+    /// The Sentinel port needs no login, so it takes only small requests.
+    static let sentinelRequests = RequestLimits(
+        argumentBytesMax: 1_024,
+        argumentsMax: 64,
+        inlineBytesMax: 1_024,
+        requestBytesMax: 8_192
+    )
+    /// Maximum subscriptions at the Sentinel port: more than Redis has channels there.
+    static let sentinelSubscriptionsMax = 64
+    /// Requests of one such connection that are answered in a row.
+    static let sentinelShare = 8
     /// Maximum forwarded requests in flight per connection: as many as the peer runs at once. More
     /// would wait at the peer, where another client's request cannot overtake them.
     static let forwardsInFlightMax = runningMax

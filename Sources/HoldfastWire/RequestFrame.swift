@@ -45,6 +45,24 @@ package struct RequestFrame: Sendable {
         self.init(bytes: bytes, ranges: ranges)
     }
 
+    /// Returns the request without its first arguments. `bytes` still contains them.
+    package func dropFirst(_ count: Int) -> RequestFrame {
+        RequestFrame(bytes: bytes, ranges: Array(ranges.dropFirst(count)))
+    }
+
+    /// Returns the bytes of the request with more arguments before its own.
+    package func bytes(after prefix: [[UInt8]]) -> ByteBuffer {
+        var output = ByteBufferAllocator().buffer(capacity: byteCount + 128)
+        output.writeRESPLine("*", Int64(prefix.count + count))
+        for argument in prefix { output.writeRESPBulk(argument) }
+        for range in ranges {
+            bytes.withUnsafeReadableBytes {
+                output.writeRESPBulk(UnsafeRawBufferPointer(rebasing: $0[range.range]))
+            }
+        }
+        return output
+    }
+
     /// The number of arguments, including the command's name; at least 1.
     package var count: Int { ranges.count }
 

@@ -18,6 +18,8 @@ extension Replica {
     ) {
         guard raft.isLeader, !raft.isTransferring else {
             if let leader = remoteLeader {
+                // The leader has just become known: earlier requests go first.
+                if parkedRequests.count > 0 { unparkAll(&effects) }
                 effects.answer(token, .redirect(leader))
             } else if !parkedRequests.park(request, token, arrivedAtTick: arrivedAtTick) {
                 effects.answer(token, .overloaded)
@@ -80,6 +82,9 @@ extension Replica {
         if space == .exhausted { return .noSpace }
         return isCommitBacklogged ? .overloaded : nil
     }
+
+    /// Whether a request would wait for a leader.
+    package var parksRequests: Bool { raft.isLeader ? raft.isTransferring : remoteLeader == nil }
 
     /// The other node that leads, as far as this node knows; `nil` if none is known.
     var remoteLeader: NodeID? {

@@ -221,8 +221,7 @@ package struct Replica: Sendable {
     private mutating func runTurn(at now: MachineTime, _ effects: inout ReplicaEffects) {
         // If a leadership transfer was cancelled or the suspected leader is alive, no new leader
         // will be announced. Retry the parked requests with the current one.
-        let hasUsableLeader = raft.isLeader ? !raft.isTransferring : remoteLeader != nil
-        if hasUsableLeader { unparkAll(&effects) }
+        if !parksRequests { unparkAll(&effects) }
         runPass(at: now, &effects)
         // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
         // a second pass so that this work does not wait for the next turn.

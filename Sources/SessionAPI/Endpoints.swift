@@ -385,7 +385,7 @@ extension Member {
     fileprivate static let signature = Member(
         "signature",
         .text(nil),
-        "ECDSA with SHA-256, as DER or as the 64 bytes r and s, in base64url."
+        "By ECDSA with SHA-256, as DER or as the 64 bytes r and s, in base64url."
     )
     fileprivate static let challenge = Member("challenge", .text(nil), "The text to sign.")
     fileprivate static let fence = Member(

@@ -129,7 +129,9 @@ struct Member: Sendable {
         where minimum...RequestBounds.fieldsMax ~= fields.count:
             if fields.isEmpty, keyword != nil { arguments.removeLast() }
             // A retry may have the same object in another order.
-            for field in fields.sorted(by: { $0.name.lexicographicallyPrecedes($1.name) }) { arguments += [Array(field.name), try bytes(field.value, nil)] }
+            for field in fields.sorted(by: { $0.name.lexicographicallyPrecedes($1.name) }) {
+                arguments += [Array(field.name), try bytes(field.value, nil)]
+            }
         case (.object(let members), _):
             for case (let member, let value?) in zip(
                 members,

@@ -91,6 +91,14 @@ package enum Limits {
     /// Maximum number of live sessions per subject: revoking them all is one log entry and must
     /// take only milliseconds.
     package static let sessionsPerSubject = 4_096
+    /// Maximum number of senders of forwarded writes that a group knows: twice the event loops of
+    /// 30 large nodes. Each restart adds new ones, which replace the idlest.
+    static let forwardSenders = 4_096
+    /// Maximum number of receipts for a sender. It has some hundred writes in flight; more receipts
+    /// pile up only while it retries an early one.
+    static let receiptsPerSender = 16_384
+    /// How long an idle sender's receipts are kept at least: the maximum of `timing.parking`.
+    static let receiptLifetime = Milliseconds.seconds(60)
     /// Maximum number of handles per touch: enough for one iteration of the event loop.
     package static let handlesPerTouch = 16_384
     /// Maximum number of digests per `Attestation`: one for each member of the largest possible

@@ -19,7 +19,8 @@ extension StateMachine {
     package func prefetch(for commands: [Command]) {
         var keys: [ArraySlice<UInt8>] = []
         var handles: [SessionHandle] = []
-        for command in commands {
+        for var command in commands {
+            if case .forwarded(let inner, _) = command { command = inner }
             switch command {
             case .call(let call): if let key = call.key { keys.append(key) }
             case .oldCall(.set(let set)): keys.append(set.key)

@@ -36,6 +36,7 @@ package struct StateMachine: Sendable {
     /// The next record that the policy sweep checks; `nil` if no sweep is running.
     var sweep: RecordID?
     var events = EventLog()
+    var receipts = Receipts()
 
     /// Creates an empty group. All replicas must use the same seed and level.
     package init(seed: HashSeed, level: ClusterLevel = .first) {
@@ -67,7 +68,10 @@ package struct StateMachine: Sendable {
     /// and removes a limited number of expired records. Later entries remove the rest. Also
     /// continues the policy sweep, if one is running.
     package mutating func beginEntry(at stamp: MachineTime, commandCount: Int, index: UInt64) {
-        time = max(time, stamp)
+        if stamp > time {
+            receipts.advance(from: time, to: stamp)
+            time = stamp
+        }
         events.startNumbering(forEntryAt: index)
         let commands = min(max(commandCount, 0), Limits.commandsPerEntry)
         var budget = Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand
@@ -80,6 +84,7 @@ package struct StateMachine: Sendable {
         if case .audited(let change, let requester) = command {
             return apply(change, by: requester)
         }
+        if case .forwarded(let command, let id) = command { return apply(command, as: id) }
         counters.commands &+= 1
         switch command {
         case .call(let call): return .reply(keyspace.apply(call))
@@ -106,8 +111,8 @@ package struct StateMachine: Sendable {
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end): return apply(end)
         case .user(let command): return users.apply(command)
-        // `audited` is handled above.
-        case .time, .attest, .audited: return .ok
+        // The two wrappers are handled above.
+        case .time, .attest, .audited, .forwarded: return .ok
         case .report(let events):
             report(events)
             return .ok
@@ -144,7 +149,7 @@ package struct StateMachine: Sendable {
             word = DigestFunction.mix(word, UInt64(level.rawValue))
             word = DigestFunction.mix(word, users.digest)
         }
-        return StateDigest(rawValue: word)
+        return StateDigest(rawValue: receipts.digest(after: word))
     }
 
     package var gauges: Gauges {

@@ -37,6 +37,7 @@ package struct Ports {
     private(set) var standalone: [NIOBSDSocket.Handle] = []
     private(set) var peer: [NIOBSDSocket.Handle] = []
     private(set) var http: [NIOBSDSocket.Handle] = []
+    private(set) var sentinel: [NIOBSDSocket.Handle] = []
 
     /// Binds the ports of `node`. If the host name does not resolve to this machine yet, as in a
     /// container that has just started, the lookup is repeated for a few minutes; `waiting` is
@@ -110,6 +111,9 @@ package struct Ports {
             ports.peer = try bindPort("peer-port", host, node.peerPort, lookup)
             if let port = node.httpPort {
                 ports.http = try bindPort("http-port", host, port, lookup)
+            }
+            if let port = node.sentinelPort {
+                ports.sentinel = try bindPort("sentinel-port", host, port, lookup)
             }
             return ports
         } catch {
@@ -192,7 +196,7 @@ package struct Ports {
     }
 
     package func close() {
-        for socket in cluster + standalone + peer + http { Glibc.close(socket) }
+        for socket in cluster + standalone + peer + http + sentinel { Glibc.close(socket) }
     }
 
     /// Creates the handler of a new connection, on its event loop.
@@ -204,13 +208,15 @@ package struct Ports {
         _ encryption: Encryption,
         cluster makeCluster: @escaping MakeHandler,
         standalone makeStandalone: @escaping MakeHandler,
-        peer makePeer: @escaping MakeHandler
+        peer makePeer: @escaping MakeHandler,
+        sentinel sentinels: (loop: any EventLoop, make: MakeHandler)
     ) async throws(StartError) -> [any Channel] {
         var listeners: [any Channel] = []
-        for (sockets, portKind, makeHandler) in [
-            (cluster, PortKind.clients, makeCluster), (standalone, .clients, makeStandalone),
-            (peer, .peers, makePeer),
-        ] {
+        let ports: [([NIOBSDSocket.Handle], PortKind, MakeHandler, any EventLoopGroup)] = [
+            (cluster, .clients, makeCluster, loops), (standalone, .clients, makeStandalone, loops),
+            (peer, .peers, makePeer, loops), (sentinel, .clients, sentinels.make, sentinels.loop),
+        ]
+        for (sockets, portKind, makeHandler, loops) in ports {
             listeners += try await listen(loops, sockets, encryption, portKind) { channel in
                 let handler = makeHandler(channel.eventLoop)
                 try channel.pipeline.syncOperations.addHandler(handler)
@@ -232,7 +238,7 @@ package struct Ports {
     }
 
     private func listen(
-        _ loops: MultiThreadedEventLoopGroup,
+        _ loops: any EventLoopGroup,
         _ sockets: [NIOBSDSocket.Handle],
         _ encryption: Encryption,
         _ portKind: PortKind,

@@ -20,6 +20,10 @@ struct DevAddresses {
     private var httpURL: String? { nodes[0].httpPort.map { "http://\(address($0))" } }
     private var seeds: [String] { nodes.map { address($0.clusterPort) } }
 
+    private var sentinels: String {
+        nodes.compactMap(\.sentinelPort).map(address).joined(separator: ",")
+    }
+
     private func address(_ port: Int) -> String {
         host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
@@ -28,7 +32,7 @@ struct DevAddresses {
         [
             "HOLDFAST_REDIS_URL": redisURL, "HOLDFAST_HTTP_URL": httpURL ?? "",
             "HOLDFAST_NODES": seeds.joined(separator: ","),
-            "HOLDFAST_CONFIG": directory.configurationPath,
+            "HOLDFAST_SENTINELS": sentinels, "HOLDFAST_CONFIG": directory.configurationPath,
         ]
     }
 
@@ -39,6 +43,7 @@ struct DevAddresses {
                 "clusterPort": .number(node.clusterPort),
                 "standalonePort": .number(node.standalonePort),
                 "httpPort": node.httpPort.map { .number($0) } ?? .null,
+                "sentinelPort": node.sentinelPort.map { .number($0) } ?? .null,
                 "log": .text(directory.log(of: node)),
             ]
         }
@@ -53,6 +58,11 @@ struct DevAddresses {
         let rows = [
             ("Any Redis client", redisURL),
             ("Swift and cluster clients", seeds.joined(separator: ",")),
+            (
+                "Sentinel clients",
+                sentinels.isEmpty
+                    ? "none" : "\(sentinels), master \(directory.configuration.sentinelName)"
+            ),
             ("Dashboard and gateway", httpURL ?? "none"),
             ("Logs and data", directory.path),
         ]

@@ -109,6 +109,7 @@ private struct NextSteps {
                 "standalonePort": .number(node.standalonePort),
                 "peerPort": .number(node.peerPort),
                 "httpPort": node.httpPort.map { .number($0) } ?? .null,
+                "sentinelPort": node.sentinelPort.map { .number($0) } ?? .null,
                 "data": .text(node.dataDirectory),
             ]
         }

@@ -219,7 +219,7 @@ struct ConfigurationTests {
                 "groups: 8", "shards: 8",
                 "c.yaml:2: 'shards' is not known; allowed here: at-rest, cluster-id, disk, "
                     + "gateway, groups, limits, log-level, max-clock-drift, nodes, reactors, "
-                    + "reads, snapshot, timing, transport"
+                    + "reads, sentinel-name, snapshot, timing, transport"
             ),
             (
                 "cluster-id", "cluster_id",

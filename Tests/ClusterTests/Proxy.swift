@@ -129,6 +129,22 @@ struct Proxy {
         return try proxy.start(try #require(traefik), arguments, cluster)
     }
 
+    /// Starts haproxy in front of the standalone ports.
+    static func haproxy(_ cluster: TestCluster) throws -> Proxy {
+        let proxy = try Proxy("haproxy", cluster)
+        let url = root.appendingPathComponent("docs/examples/failover/haproxy.cfg")
+        var text = try String(contentsOf: url, encoding: .utf8).replacing(
+            ":6379",
+            with: ":\(proxy.port)"
+        )
+        for (number, node) in cluster.names.enumerated() {
+            let ports = try ":\(cluster.port(of: node)) port \(cluster.httpPort(of: node))"
+            text = text.replacing(":720\(number + 1) port 740\(number + 1)", with: ports)
+        }
+        let path = try write(text, to: cluster.directory + "/haproxy.cfg")
+        return try proxy.start("/usr/sbin/haproxy", ["-db", "-f", path], cluster)
+    }
+
     private init(_ name: String, _ cluster: TestCluster) throws {
         self.name = name
         port = try TestCluster.freePorts(1)[0]

@@ -29,6 +29,9 @@ final class TestCluster {
     /// Small limits for the free space, since many clusters share one disk.
     static let disk = "disk: {low: 16MiB, reserve: 8MiB, ballast: 1MiB}"
 
+    /// The setting with which the nodes also get Sentinel ports.
+    static let sentinels = "sentinel-name: sessions"
+
     static let atRest = "at-rest: {keys-file: keys}"
 
     /// Creates the files of a cluster. `settings` are lines of its configuration.
@@ -44,7 +47,7 @@ final class TestCluster {
             atPath: directory,
             withIntermediateDirectories: true
         )
-        let ports = try Self.freePorts((nodeCount + spareCount) * 4)
+        let ports = try Self.freePorts((nodeCount + spareCount) * 5)
         self.ports = ports.map { UInt16($0) }
         configurationPath = directory + "/cluster.yaml"
         grownPath = directory + "/grown.yaml"
@@ -72,7 +75,7 @@ final class TestCluster {
         for line in settings { yaml += line + "\n" }
         yaml += "nodes:\n"
         for node in 1...nodeCount {
-            let own = ports[(node - 1) * 4..<node * 4].map(String.init)
+            let own = ports[(node - 1) * 5..<node * 5].map(String.init)
             yaml += """
                   - name: n\(node)
                     id: \(node)
@@ -83,6 +86,7 @@ final class TestCluster {
                     http-port: \(own[3])
 
                 """
+            if settings.contains(sentinels) { yaml += "    sentinel-port: \(own[4])\n" }
         }
         return yaml
     }

@@ -116,7 +116,7 @@ private struct Histories {
         case .challenge(let request): check(request.handle)
         case .prove(let proof): check(proof.handle)
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
-        case .time, .attest, .raiseLevel, .user, .audited, .report: break
+        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded: break
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
             Issue.record("the model is of level 1")
         }
@@ -232,6 +232,7 @@ private struct Histories {
             case .raiseLevel: "raiseLevel"
             case .user: "user"
             case .audited: "audited"
+            case .forwarded: "forwarded"
             case .report: "report"
             case .refresh, .firstUse, .handOver, .adopt, .changeSubject: "level 3"
             }

@@ -158,7 +158,7 @@ struct PlainMachine {
             ended[name] = end.request
             for handle in sessions(under: end.name) { _ = self.end(handle, end.note) }
             return .ok
-        case .time, .attest, .raiseLevel, .user, .audited, .report: return .ok
+        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded: return .ok
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
             preconditionFailure("the model is of level 1")
         }

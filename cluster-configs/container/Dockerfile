@@ -21,8 +21,8 @@ RUN --mount=type=bind,target=/dist \
 USER 10001:10001
 WORKDIR /var/lib/holdfast
 VOLUME /var/lib/holdfast
-# Redis Cluster clients, other Redis clients, other nodes, HTTP.
-EXPOSE 7101 7201 7301 7401
+# Redis Cluster clients, other Redis clients, other nodes, HTTP, Sentinel.
+EXPOSE 7101 7201 7301 7401 7501
 STOPSIGNAL SIGTERM
 # Without a shell, so that the node receives the signal.
 CMD ["holdfastd"]

@@ -26,6 +26,7 @@ nodes:
     standalone-port: 7201
     peer-port: 7301
     http-port: 7401
+    sentinel-port: 7501
     data: /var/lib/holdfast/data
   - name: holdfast-1
     id: 2
@@ -35,6 +36,7 @@ nodes:
     standalone-port: 7201
     peer-port: 7301
     http-port: 7401
+    sentinel-port: 7501
     data: /var/lib/holdfast/data
   - name: holdfast-2
     id: 3
@@ -44,4 +46,5 @@ nodes:
     standalone-port: 7201
     peer-port: 7301
     http-port: 7401
+    sentinel-port: 7501
     data: /var/lib/holdfast/data

@@ -13,6 +13,7 @@ spec:
     - {name: cluster, port: 7101, targetPort: cluster}
     - {name: peer, port: 7301, targetPort: peer}
     - {name: https, port: 7401, targetPort: https}
+    - {name: sentinel, port: 7501, targetPort: sentinel}
 ---
 # One address for clients, which leads to the ready nodes.
 apiVersion: v1
@@ -26,3 +27,4 @@ spec:
     - {name: cluster, port: 7101, targetPort: cluster}
     - {name: standalone, port: 7201, targetPort: standalone}
     - {name: https, port: 7401, targetPort: https}
+    - {name: sentinel, port: 7501, targetPort: sentinel}

@@ -56,6 +56,7 @@ spec:
             - {name: standalone, containerPort: 7201}
             - {name: peer, containerPort: 7301}
             - {name: https, containerPort: 7401}
+            - {name: sentinel, containerPort: 7501}
           # /livez does not ask for a majority: a restart would not bring one back.
           startupProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}

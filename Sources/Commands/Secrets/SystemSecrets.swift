@@ -1,7 +1,8 @@
 // Implements the cryptography of sessions; `SessionSecrets` documents each function.
 //
 // - Secrets are hashed with SHA-256.
-// - Ids come from the system's secure random source (getrandom on Linux).
+// - Ids come from the system's secure random source (getrandom on Linux). For a forwarded request
+//   they come from SHA-512 of 32 such bytes and their purpose (`Envelope`).
 // - Device signatures are ECDSA over P-256 with SHA-256.
 // - When an id is rotated, the new secret is encrypted with AES-256-GCM. The key is derived from
 //   the old secret (HKDF, RFC 5869). The handles (public halves) of both ids are the associated
@@ -42,7 +43,21 @@ package protocol SessionSecrets: Sendable {
 }
 
 package struct SystemSecrets: SessionSecrets {
+    private var seed: [UInt8]?
+
     package init() {}
+
+    /// Creates the secrets of one request, which follow from `seed`. A second value of the same
+    /// kind would equal the first; no command needs two.
+    init(seed: [UInt8]) { self.seed = seed }
+
+    /// Returns up to 64 unpredictable bytes.
+    private func random(_ count: Int, for purpose: Unicode.Scalar) -> [UInt8] {
+        guard let seed else { return SystemRandom.bytes(count) }
+        return SHA512.hash(data: seed + [UInt8(ascii: purpose)]).withUnsafeBytes {
+            Array($0[..<count])
+        }
+    }
 
     package func digest(ofSecret bytes: [UInt8]) -> SecretDigest {
         SHA256.hash(data: bytes).withUnsafeBytes { hash in
@@ -54,8 +69,10 @@ package struct SystemSecrets: SessionSecrets {
         }
     }
 
-    package func mintSeed() -> Seed {
-        SystemRandom.bytes(16).withUnsafeBytes {
+    package func mintSeed() -> Seed { words(for: "s") }
+
+    private func words(for purpose: Unicode.Scalar) -> Seed {
+        random(16, for: purpose).withUnsafeBytes {
             Seed(
                 high: $0.loadUnaligned(as: UInt64.self),
                 low: $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self)
@@ -64,13 +81,14 @@ package struct SystemSecrets: SessionSecrets {
     }
 
     package func mintRequest() -> RequestID {
-        let number = UInt64.random(in: 1...UInt64(Int64.max))
+        let number = words(for: "r").low >> 1 | 1
         guard let request = RequestID(rawValue: number) else { preconditionFailure("above 0") }
         return request
     }
 
     package func mintChallenge() -> Challenge {
-        Challenge(high: .random(in: 0 ... .max), low: .random(in: 0 ... .max))
+        let words = words(for: "c")
+        return Challenge(high: words.high, low: words.low)
     }
 
     package func isPublicKey(_ bytes: [UInt8]) -> Bool {
@@ -133,6 +151,6 @@ package struct SystemSecrets: SessionSecrets {
     }
 
     package func mint(slot: UInt16) -> SessionID {
-        SessionID.mint(randomBytes: SystemRandom.bytes(SessionID.randomByteCount), slot: slot)
+        SessionID.mint(randomBytes: random(SessionID.randomByteCount, for: "i"), slot: slot)
     }
 }

@@ -73,7 +73,7 @@ package final class DevDirectory {
         }
         let count = options.nodeCount ?? 3
         let ports = { (first: Int) in
-            (0..<4).flatMap { kind in
+            (0..<5).flatMap { kind in
                 (0..<count).map { first + kind * NewCluster.portDistance + $0 }
             }
         }
@@ -124,7 +124,7 @@ package final class DevDirectory {
         }
         try requireFree(
             nodes.flatMap { [$0.clusterPort, $0.standalonePort, $0.peerPort] }
-                + nodes.compactMap(\.httpPort),
+                + nodes.compactMap(\.httpPort) + nodes.compactMap(\.sentinelPort),
             advice: "change the port in \(path)"
         )
         return configuration

@@ -19,7 +19,7 @@ package struct SetupError: Error {
 }
 
 package struct NewCluster {
-    /// A node's standalone, peer and HTTP port follow its cluster port at this distance.
+    /// A node's standalone, peer, HTTP and Sentinel port follow its cluster port at this distance.
     package static let portDistance = 100
     package static let defaultPort = 7101
     package static let defaultData = "/var/lib/holdfast"
@@ -94,6 +94,7 @@ package struct NewCluster {
                 ("cluster-port", "\(first)"), ("standalone-port", "\(first + Self.portDistance)"),
                 ("peer-port", "\(first + 2 * Self.portDistance)"),
                 ("http-port", "\(first + 3 * Self.portDistance)"),
+                ("sentinel-port", "\(first + 4 * Self.portDistance)"),
                 ("data", data.map { isShared ? "\($0)/\(name)" : $0 }),
             ]
             yaml += "  - name: \(Self.scalar(name))\n"

@@ -54,17 +54,10 @@ extension ClientConnection {
     }
 
     func reply(to hello: HelloRequest) -> RESPValue {
-        if hello.isVersionUnknown { return .error("NOPROTO unsupported protocol version") }
+        if hello.isVersionUnknown { return RESPValue(.unknownProtocol) }
         if let version = hello.version { writer.version = version }
         if let name = hello.name { self.name = name }
-        return .map([
-            .init("server", .text("redis")), .init("version", .text(NodeInfo.redisVersion)),
-            .init("holdfast", .text(NodeContext.version)),
-            .init("proto", .number(writer.version.rawValue)),
-            .init("id", .integer(number)),
-            .init("mode", .text(port == .cluster ? "cluster" : "standalone")),
-            .init("role", .text("master")), .init("modules", .array([])),
-        ])
+        return .hello(writer.version, id: number, mode: port == .cluster ? "cluster" : "standalone")
     }
 
     /// The client's id, unique on this node.
@@ -140,8 +133,26 @@ extension ClientConnection {
         case .shards: view.shardsReply
         case .nodes: .text(view.nodesText)
         case .info: .text(view.infoText)
-        case .myID: .text(view.identifier(of: reactor.node.id))
+        case .myID: .text(reactor.node.identifier(of: reactor.node.id))
         case .keySlot(let key): .number(HashSlot.of(key))
         }
+    }
+}
+
+extension ErrorReply {
+    static let unknownProtocol = ErrorReply("NOPROTO unsupported protocol version")
+}
+
+extension RESPValue {
+    static func hello(_ version: RESPVersion, id: Int64, mode: String, role: String = "master")
+        -> RESPValue
+    {
+        .map([
+            .init("server", .text("redis")), .init("version", .text(NodeInfo.redisVersion)),
+            .init("holdfast", .text(NodeContext.version)),
+            .init("proto", .number(version.rawValue)),
+            .init("id", .integer(id)), .init("mode", .text(mode)), .init("role", .text(role)),
+            .init("modules", .array([])),
+        ])
     }
 }

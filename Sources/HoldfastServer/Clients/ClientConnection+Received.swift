@@ -4,8 +4,17 @@ import ClusterStatus
 import Commands
 import HoldfastWire
 import RaftCore
+import StateMachine
 
 extension ClientConnection {
+    /// Where a running request is.
+    enum Place: Equatable {
+        /// At this node's replica, or on the way.
+        case here
+        case postponed
+        case forwarded(NodeID)
+    }
+
     /// A parsed request. It is a class because it is large and used in several places.
     final class Received {
         var operation: Operation
@@ -20,8 +29,25 @@ extension ClientConnection {
         let arrival = MonotonicClock.now()
         /// Whether an attempt to pass the request to a leader has failed.
         var wasPostponed = false
+        var place = Place.here
         /// When the group asked to confirm the request.
         var doubtedAt: Instant?
+        /// The identity under which another node has forwarded this write.
+        var forwardID: ForwardID?
+        private var ticket: ForwardTicket?
+        private var partTickets: [Int: ForwardTicket] = [:]
+
+        /// The ticket under which this node forwards the write, or one part of it.
+        subscript(ticketOf target: ReplyTarget) -> ForwardTicket? {
+            get { if let part = target.part { partTickets[part] } else { ticket } }
+            set {
+                if let part = target.part {
+                    partTickets[part] = newValue
+                } else {
+                    ticket = newValue
+                }
+            }
+        }
 
         init(_ operation: Operation, _ frame: RequestFrame, _ command: CommandSpec, tick: Int) {
             self.operation = operation
@@ -51,7 +77,8 @@ extension Operation {
     /// How the request is ordered relative to the others on its connection.
     var rule: RequestPipeline<ClientConnection.Received>.Rule {
         switch self {
-        case .keyed(let operation): .init(isWrite: operation.isWrite, isExclusive: false)
+        case .keyed(let operation):
+            .init(isWrite: operation.isWrite, isExclusive: false, slot: operation.slot)
         case .multiGroup(let operation): .init(isWrite: operation.isWrite, isExclusive: true)
         case .local: .init(isWrite: false, isExclusive: true)
         }

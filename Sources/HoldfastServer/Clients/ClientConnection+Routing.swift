@@ -5,8 +5,11 @@
 //
 // A forwarded request that was certainly not executed is postponed and submitted again at the next
 // tick (period of the Raft timer), until the parking timeout: the time that a request may wait for
-// a leader. If the connection to the leader breaks, a read is retried in the same way. A write
-// fails, because the leader may have executed it.
+// a leader. If the connection to the leader breaks, a read is retried in the same way. So is a
+// write that has a ticket (`+Tickets`). Any other write fails, because it may have been executed.
+//
+// A write must not overtake an earlier one of its client and slot, which could then not be
+// repeated. So it is postponed if it would go to another place, or wait for a leader.
 //
 // A request that runs out of time is OVERLOADED if it waited behind other requests, and UNAVAILABLE
 // if it waited for a leader: the first word decides where an operator looks for the cause.
@@ -42,16 +45,27 @@ extension ClientConnection {
         guard let request = pipeline.running(target.sequence), mayConfirm(request, target),
             let part = part(target, of: request)
         else { return }
+        guard let action = try? action(for: part, target, of: request) else {
+            return fail(target, .unknown(ErrorReply.lostLeader))
+        }
+        request.place = .here
         reactor.submit(
             GroupRequest(
                 group: reactor.directory.group(ofSlot: part.slot),
                 slot: part.slot,
-                action: part.action,
+                action: action,
                 target: target,
                 elsewhere: elsewhere(target),
-                ticksWaited: reactor.ticks - request.tick
+                ticksWaited: reactor.ticks - request.tick,
+                predecessor: predecessor(of: target)
             )
         )
+    }
+
+    /// Returns the place of the write that this one must follow. A client of the cluster port
+    /// orders its own repeats.
+    private func predecessor(of target: ReplyTarget) -> Place? {
+        port == .standalone ? pipeline.runningWrite(before: target.sequence)?.place : nil
     }
 
     /// Returns the request for one group that `target` refers to; `nil` if there is none.
@@ -82,12 +96,15 @@ extension ClientConnection {
         let part = part(target, of: request)
         switch route {
         case .forward(let leader):
-            guard let part,
+            let before = predecessor(of: target) ?? .here
+            guard let part, before == .here || before == .forwarded(leader),
                 let forwarder = reactor.forwarder(
                     for: .init(peer: leader, isForWrites: part.isWrite)
                 )
             else { return retry(target) }
-            forwarder.send((part.frame ?? request.frame).bytes, for: target)
+            request.place = .forwarded(leader)
+            let ticket = ticket(for: part, target, of: request)
+            forwarder.send((part.frame ?? request.frame).bytes, for: target, ticket: ticket)
         case .redirect(let leader):
             guard let part, let address = reactor.address(of: leader) else { return retry(target) }
             let host = reactor.node.members.advertised(address, to: channel?.localAddress).host
@@ -115,6 +132,7 @@ extension ClientConnection {
     /// Handles the result of a forwarded request.
     func forwarded(_ target: ReplyTarget, _ result: ForwardResult) {
         guard let request = pipeline.running(target.sequence) else { return }
+        let ticket = request[ticketOf: target]
         switch result {
         case .reply(let value):
             guard let error = value.asError, elsewhere(target) != .refuse else {
@@ -127,6 +145,12 @@ extension ClientConnection {
                     target,
                     isBusy: !request.wasPostponed && isOverdue(target) && error.code == "MOVED"
                 )
+            } else if let ticket, error.effect == .unknown, !isOverdue(target) {
+                ticket.wasLost = true
+                retry(target)
+            } else if ticket != nil {
+                // The group is at level 3, but a new leader may not have applied that yet.
+                if error.code == "OLDLEVEL" { retry(target) } else { complete(target, with: value) }
             } else if error.isUnknownCommand
                 || error.code == "ERR" && needsHigherLevel(target, of: request)
             {
@@ -136,9 +160,12 @@ extension ClientConnection {
                 complete(target, with: value)
             }
         case _ where elsewhere(target) == .refuse: fail(target, Self.countMoved)
-        case .lost where part(target, of: request)?.isWrite == true:
-            fail(target, .unknown("the connection to the leader was lost"))
-        case .notDone, .lost: retry(target)
+        case .lost where ticket == nil && part(target, of: request)?.isWrite == true:
+            fail(target, .unknown(ErrorReply.lostLeader))
+        case .lost:
+            ticket?.wasLost = true
+            retry(target)
+        case .notDone: retry(target)
         case .busy: retry(target, isBusy: true)
         }
     }
@@ -161,8 +188,10 @@ extension ClientConnection {
     func retry(_ target: ReplyTarget, isBusy: Bool = false) {
         guard let request = pipeline.running(target.sequence) else { return }
         guard elsewhere(target) != .refuse else { return fail(target, Self.countMoved) }
+        // A write that has certainly not run starts afresh, so that its number does not stay open.
+        if request[ticketOf: target]?.wasLost == false { request[ticketOf: target] = nil }
         guard isOverdue(target) else {
-            request.wasPostponed = true
+            (request.wasPostponed, request.place) = (true, .postponed)
             return pipeline.postpone(.init(target: target, isBusy: isBusy))
         }
         let problem =
@@ -173,7 +202,7 @@ extension ClientConnection {
     }
 
     /// Whether a running request is older than the parking timeout.
-    private func isOverdue(_ target: ReplyTarget) -> Bool {
+    func isOverdue(_ target: ReplyTarget) -> Bool {
         guard let request = pipeline.running(target.sequence) else { return false }
         return reactor.ticks - request.tick > reactor.node.configuration.timing.parkingTicks
     }
@@ -196,8 +225,10 @@ extension ClientConnection {
             let target = request.target
             if mustWait {
                 retry(target, isBusy: request.isBusy)
-            } else if hasLaterWrite(target, excluding: sequences, isRunning: false) {
-                // A later write has been answered. Executing this one now could undo it.
+            } else if hasLaterWrite(target, excluding: sequences, isRunning: false)
+                || isBehindLostWrite(target)
+            {
+                // A later write may have run. Executing this one now could undo it.
                 let word = request.isBusy ? "OVERLOADED" : "UNAVAILABLE"
                 fail(target, .notDone("\(word) a later write was executed first"))
             } else {

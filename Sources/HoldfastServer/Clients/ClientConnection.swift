@@ -45,6 +45,7 @@ final class ClientConnection {
     var call: LocalCall?
     var parser: RequestParser
     var writer: ReplyWriter
+    let openedAt = MonotonicClock.now()
     /// The name from CLIENT SETNAME or HELLO.
     var name: [UInt8] = []
 
@@ -199,20 +200,21 @@ final class ClientConnection {
     }
 
     private func process(_ frame: RequestFrame) {
+        var frame = frame
         do throws(ErrorReply) {
+            let envelope = port == .cluster && isFromNode ? try Envelope(opening: &frame) : nil
             try transaction.check(frame)
             let command = try reactor.reader.command(frame)
             guard port == .cluster || !command.access.requiresClusterPort else {
                 return refuse("ERR this command is for operators; send it to the cluster port")
             }
-            let operation = try reactor.reader.read(frame, of: command)
+            let reader = envelope.map(reactor.reader.reader) ?? reactor.reader
+            let operation = try reader.read(frame, of: command)
             guard maySend(operation, command.access) else { return refuseConnection() }
             served += 1
-            pipeline.append(
-                Received(operation, frame, command, tick: reactor.ticks),
-                operation.rule,
-                byteCount: frame.byteCount
-            )
+            let request = Received(operation, frame, command, tick: reactor.ticks)
+            request.forwardID = envelope?.id
+            pipeline.append(request, operation.rule, byteCount: frame.byteCount)
         } catch {
             refuse(error.text)
         }
@@ -276,6 +278,8 @@ final class ClientConnection {
     /// Answers a request, or one part of it. The reply in front goes straight into the output.
     func complete(_ target: ReplyTarget, with reply: RESPValue) {
         guard let request = pipeline.running(target.sequence) else { return }
+        if let error = reply.asError, withholds(error, target) { return }
+        let reply = request.endTicket(of: target, with: reply)
         if let part = target.part { return complete(part: part, with: reply) }
         if case .error = reply, postponeToConfirm(request, target, reply) { return }
         if target.sequence == pipeline.front { return answerFront(reply) }

@@ -66,14 +66,19 @@ extension Reactor {
             channel: channel
         )
         connections[connection.id] = connection
-        let fitting = OpenFiles.process.clientsMax(besideHTTP: node.board.httpConnections)
-        if !node.board.open(limit: min(limits.clientsMax, fitting)) {
+        if !admitClient() {
             connection.category = .onTrial
             if let oldest = reserve.open(connection.id, at: ticks) {
                 connections[oldest]?.refuseConnection()
             }
         }
         return connection
+    }
+
+    /// Counts a new connection. Returns `false` if the client limit is reached.
+    func admitClient() -> Bool {
+        let fitting = OpenFiles.process.clientsMax(besideHTTP: node.board.httpConnections)
+        return node.board.open(limit: min(limits.clientsMax, fitting))
     }
 
     /// At shutdown, closes each connection once its requests are answered. Returns the number still

@@ -45,17 +45,12 @@ struct ClusterView {
         shards = members.compactMap { member in ranges[member.id].map { (member, $0) } }
     }
 
-    /// The 40 characters that identify a node to Redis clients.
-    func identifier(of id: NodeID) -> String {
-        node.configuration.cluster.text + UInt32(truncatingIfNeeded: id.rawValue).hexadecimal
-    }
-
     var slotsReply: RESPValue {
         .array(
             shards.flatMap { member, ranges -> [RESPValue] in
                 let address = RESPValue.array([
                     .text(member.host), .number(member.clusterPort),
-                    .text(identifier(of: member.id)), .array([]),
+                    .text(node.identifier(of: member.id)), .array([]),
                 ])
                 return ranges.map {
                     .array([.number($0.lowerBound), .number($0.upperBound), address])
@@ -68,7 +63,8 @@ struct ClusterView {
         .array(
             shards.map { member, ranges in
                 var pairs: [RESPPair] = [
-                    .init("id", .text(identifier(of: member.id))), .init("ip", .text(member.host)),
+                    .init("id", .text(node.identifier(of: member.id))),
+                    .init("ip", .text(member.host)),
                     .init("endpoint", .text(member.host)), .init("role", .text("master")),
                     .init("health", .text("online")),
                 ]
@@ -96,8 +92,8 @@ struct ClusterView {
     private func line(_ other: NodeConfiguration) -> String {
         let flags = other.id == node.id ? "myself,master" : "master"
         let address = "\(other.host):\(other.clusterPort)@\(other.peerPort)"
-        return
-            "\(identifier(of: other.id)) \(address) \(flags) - 0 0 \(other.id.rawValue) connected"
+        let name = node.identifier(of: other.id)
+        return "\(name) \(address) \(flags) - 0 0 \(other.id.rawValue) connected"
     }
 
     var infoText: String {
@@ -115,5 +111,12 @@ struct ClusterView {
             "cluster_my_epoch:\(node.id.rawValue)",
         ]
         return lines.map { $0 + "\r\n" }.joined()
+    }
+}
+
+extension NodeContext {
+    /// Returns the 40 characters that identify a node to Redis clients.
+    func identifier(of id: NodeID) -> String {
+        configuration.cluster.text + UInt32(truncatingIfNeeded: id.rawValue).hexadecimal
     }
 }

@@ -150,7 +150,11 @@ extension Reactor {
         let timeout = loop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: call.limit) {
             connection.failCall(request, .failure(ProbeError(description: "no reply in time")))
         }
-        connection.call = LocalCall(result: call.result, timeout: timeout, hasCallerLeft: call.hasCallerLeft)
+        connection.call = LocalCall(
+            result: call.result,
+            timeout: timeout,
+            hasCallerLeft: call.hasCallerLeft
+        )
         // Waiting bridges an election. A node that is cut off must fail at once instead, so that a
         // proxy asks another one without delay.
         if let group = call.group, let since = node.board.directory[group].leaderlessSince,

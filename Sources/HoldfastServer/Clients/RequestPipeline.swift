@@ -22,6 +22,8 @@ final class RequestPipeline<Request> {
         var isWrite: Bool
         /// Waits until everything before it is answered.
         var isExclusive: Bool
+        /// The slot, if the request is for one.
+        var slot: UInt16?
     }
 
     struct Bounds {
@@ -132,6 +134,16 @@ final class RequestPipeline<Request> {
             return nil
         }
         return entries[offset: offset].request
+    }
+
+    /// Returns the latest write to the same slot that is still running before this write.
+    func runningWrite(before sequence: UInt64) -> Request? {
+        guard runningWrites > 1, let offset = offset(of: sequence) else { return nil }
+        let rule = entries[offset: offset].rule
+        for earlier in (0..<offset).reversed() where entries[offset: earlier].rule == rule {
+            if let request = running(front + UInt64(earlier)) { return request }
+        }
+        return nil
     }
 
     /// Whether a later write for which `predicate` returns true has been started.

@@ -177,7 +177,8 @@ package struct HoldfastNode: Service {
             encryption,
             cluster: { ClientHandler(reactor: owner(of: $0, reactors), port: .cluster) },
             standalone: { ClientHandler(reactor: owner(of: $0, reactors), port: .standalone) },
-            peer: { PeerHandler(reactor: owner(of: $0, reactors), openedBy: .peer) }
+            peer: { PeerHandler(reactor: owner(of: $0, reactors), openedBy: .peer) },
+            sentinel: (reactors[0].loop, { _ in SentinelHandler(reactor: reactors[0]) })
         )
         logger.notice(
             "listening",
@@ -186,6 +187,7 @@ package struct HoldfastNode: Service {
                 "standalone-port": "\(localNode.standalonePort)",
                 "peer-port": "\(localNode.peerPort)",
                 "http-port": "\(localNode.httpPort.map(String.init) ?? "none")",
+                "sentinel-port": "\(localNode.sentinelPort.map(String.init) ?? "none")",
             ]
         )
         if context.admissions.origin == .joining {

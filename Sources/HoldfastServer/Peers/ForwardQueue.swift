@@ -6,6 +6,8 @@
 // has nothing in flight when it joins the queue goes first, up to eight such clients in a row (see
 // `FairQueue`). Each client's requests keep their order.
 
+import Commands
+import HoldfastWire
 import NIOCore
 
 /// The requests for one peer: waiting to be sent, or in flight (sent, with no reply yet).
@@ -19,6 +21,7 @@ struct ForwardQueue {
     private struct QueuedRequest {
         var bytes: ByteBuffer
         var replyTo: ReplyTarget
+        var ticket: ForwardTicket?
         var queuedAtTick: Int
     }
 
@@ -35,7 +38,7 @@ struct ForwardQueue {
     /// The clients with waiting requests, each once, in the order in which they are served.
     private var turnOrder = FairQueue<ClientID>()
     /// The reply targets of the requests in flight, the oldest first.
-    private var inFlight = CircularBuffer<ReplyTarget>()
+    private var inFlight = CircularBuffer<(target: ReplyTarget, ticket: ForwardTicket?)>()
     /// The total size of the waiting requests.
     private(set) var waitingBytes = 0
 
@@ -43,13 +46,20 @@ struct ForwardQueue {
     var hasWaiting: Bool { !turnOrder.isEmpty }
 
     /// Queues a request behind the others of its client. Its reply must be delivered to `target`.
-    mutating func append(_ request: ByteBuffer, for target: ReplyTarget, at tick: Int) {
+    mutating func append(
+        _ request: ByteBuffer,
+        for target: ReplyTarget,
+        ticket: ForwardTicket? = nil,
+        at tick: Int
+    ) {
         let clientID = target.connection
         waitingBytes += request.readableBytes
         // Take the client out of the dictionary, so that appending does not copy its buffer.
         var client = clients.removeValue(forKey: clientID) ?? Client()
         if client.waiting.isEmpty { turnOrder.add(clientID, isBusy: client.hasRequestsInFlight) }
-        client.waiting.append(QueuedRequest(bytes: request, replyTo: target, queuedAtTick: tick))
+        client.waiting.append(
+            QueuedRequest(bytes: request, replyTo: target, ticket: ticket, queuedAtTick: tick)
+        )
         clients[clientID] = client
     }
 
@@ -64,14 +74,15 @@ struct ForwardQueue {
             turnOrder.add(clientID, isBusy: true)
         }
         waitingBytes -= request.bytes.readableBytes
-        inFlight.append(request.replyTo)
-        return request.bytes
+        inFlight.append((request.replyTo, request.ticket))
+        return request.ticket.map { $0.frame.bytes(after: $0.nextEnvelope().arguments) }
+            ?? request.bytes
     }
 
     /// Removes the oldest request in flight, whose reply has arrived, and returns where that reply
     /// goes. Returns `nil` if no request is in flight.
     mutating func takeReplyTarget() -> ReplyTarget? {
-        guard let target = inFlight.popFirst() else { return nil }
+        guard let target = inFlight.popFirst()?.target else { return nil }
         let clientID = target.connection
         clients[clientID]?.inFlightCount -= 1
         if let client = clients[clientID], client.isIdle { clients[clientID] = nil }
@@ -112,7 +123,7 @@ struct ForwardQueue {
         while let clientID = turnOrder.next() {
             unsent += clients[clientID]?.waiting.map(\.replyTo) ?? []
         }
-        let sent = Array(inFlight)
+        let sent = inFlight.map(\.target)
         self = ForwardQueue()
         return (sent, unsent)
     }

@@ -54,13 +54,13 @@ final class Forwarder {
         self.reactor = reactor
     }
 
-    func send(_ request: ByteBuffer, for target: ReplyTarget) {
+    func send(_ request: ByteBuffer, for target: ReplyTarget, ticket: ForwardTicket?) {
         if case .closed = state { return complete([target], .notDone) }
         guard queue.waitingBytes < Limits.forwardedBytesMax else {
             return complete([target], .busy)
         }
         if queue.isEmpty { lastProgress = reactor.ticks }
-        queue.append(request, for: target, at: reactor.ticks)
+        queue.append(request, for: target, ticket: ticket, at: reactor.ticks)
         if case .idle = state { connect() }
         reactor.scheduleTurn()
     }

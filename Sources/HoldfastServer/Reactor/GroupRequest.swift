@@ -31,6 +31,8 @@ struct GroupRequest: Sendable {
     var elsewhere: Route.Elsewhere
     /// Ticks since the request arrived. They count against the timeout for finding a leader.
     var ticksWaited = 0
+    /// Where the client's previous write to this slot is, if that has no reply yet.
+    var predecessor: ClientConnection.Place?
 }
 
 /// The result of a request to a group.

@@ -36,6 +36,8 @@ extension Reactor {
             }
         }
         switch (route(request, replica), local) {
+        case (.here, let local?) where couldOvertake(request, local):
+            send(.route(.hold), to: request.target)
         case (.here, let local?):
             let waiting: Request =
                 switch request.action {
@@ -57,6 +59,13 @@ extension Reactor {
             scheduleTurn()
         case (let route, _): send(.route(route), to: request.target)
         }
+    }
+
+    /// A write that waits in the replica cannot be taken back if its predecessor has to be
+    /// repeated.
+    private func couldOvertake(_ request: GroupRequest, _ group: LocalGroup) -> Bool {
+        guard let predecessor = request.predecessor else { return false }
+        return group.replica.parksRequests || group.replica.isLeader && predecessor != .here
     }
 
     private func route(_ request: GroupRequest, _ replica: Route.LocalReplica) -> Route {

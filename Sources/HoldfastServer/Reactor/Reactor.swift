@@ -89,8 +89,11 @@ final class Reactor: @unchecked Sendable {
     var connections: [UInt64: ClientConnection] = [:]
     var lastConnectionID: UInt64 = 0
     var reserve = ConnectionReserve()
+    var sentinels = SentinelClients()
     var peers: [NodeID: PeerLink] = [:]
     var forwarders: [Forwarder.Lane: Forwarder] = [:]
+    /// For the groups that are known to be at level 3.
+    var forwardNumbers: [GroupID: ForwardNumbers] = [:]
     /// The members of all groups of the node, as far as this reactor knows.
     var members: [NodeID: NodeConfiguration] = [:]
     /// All reactors of the node, including this one.
@@ -180,6 +183,7 @@ final class Reactor: @unchecked Sendable {
         tickTask?.cancel()
         isStopped = true
         for connection in connections.values { connection.close() }
+        for handler in sentinels.handlers.values { handler.close() }
         for peer in peers.values { peer.close() }
         for forwarder in forwarders.values { forwarder.close() }
     }
@@ -205,6 +209,7 @@ final class Reactor: @unchecked Sendable {
         endTrials()
         balanceLeaders()
         guard self === reactors.first else { return }
+        tickSentinels()
         watchDisk()
         watchClock()
         node.disk.continueCleaning()

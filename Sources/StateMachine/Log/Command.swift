@@ -54,6 +54,8 @@ package enum Command: Equatable, Sendable {
     indirect case audited(Command, by: Requester)
     /// Records audit events that a node has reported. Requires level 2.
     case report([SessionEvent])
+    /// Applies the command, unless an earlier attempt has been applied. Requires level 3.
+    indirect case forwarded(Command, ForwardID)
 }
 
 extension Command {
@@ -61,6 +63,7 @@ extension Command {
     package var addsState: Bool {
         switch self {
         case .call(let call): call.command.flags.contains(.grows)
+        case .forwarded(let command, _): command.addsState
         case .create, .oldCall(.set), .setFields, .rotate: true
         case .changeSubject(let change): !change.fields.isEmpty
         // A phone that cannot refresh is logged out, and a login that has begun must not stop
@@ -80,6 +83,7 @@ extension Command {
         switch self {
         case .call(let call) where call.command.flags.contains(.copiesValue): 256
         case .changeSubject: 256
+        case .forwarded(let command, _): command.weight
         default: 1
         }
     }
@@ -94,7 +98,8 @@ extension Command {
         case .rotate(let rotate): rotate.level
         case .revoke(let revoke): revoke.level
         case .setPolicy(let policy): policy.idLifetime == nil ? .first : .third
-        case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject: .third
+        case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject, .forwarded:
+            .third
         case .user, .report: .second
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
@@ -138,6 +143,7 @@ enum CommandTag: UInt8 {
     case raiseLevel = 66
     case audited = 67
     case report = 68
+    case forwarded = 69
 }
 
 extension Command {
@@ -177,6 +183,9 @@ extension Command {
         case .raiseLevel(let level): writer.write(.raiseLevel) { $0.write(level.rawValue) }
         case .audited(let command, let requester):
             writer.write(.audited, requester.encode)
+            command.encode(into: &writer)
+        case .forwarded(let command, let id):
+            writer.write(.forwarded, id.encode)
             command.encode(into: &writer)
         }
     }
@@ -227,6 +236,7 @@ extension Command {
         case .time: self = .time
         case .raiseLevel: self = .raiseLevel(ClusterLevel(rawValue: try reader.readUInt8()))
         case .audited: self = try reader.readAuditedCommand()
+        case .forwarded: self = try reader.readForwardedCommand()
         case nil: self = .oldCall(try OldCall(tag: byte, from: &reader))
         }
     }

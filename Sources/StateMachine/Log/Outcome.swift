@@ -101,6 +101,10 @@ package enum Refusal: Equatable, Sendable {
     case unconfirmed
     /// `Limits.subjectChangeBytes` is reached.
     case tooManyToChange
+    /// A later write of the same client to the same slot was applied first.
+    case overtaken
+    /// An earlier attempt of this forwarded write may have been applied; its outcome is lost.
+    case forgotten
 }
 
 /// How a session ended.

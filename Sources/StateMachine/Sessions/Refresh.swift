@@ -133,7 +133,9 @@ extension StateMachine {
         let isRepeat = refresh.token != tokens.current
         let isInGrace = session.seed.map { $0.until > time } ?? false
         let isPrevious = refresh.token == tokens.previous
-        if refresh.isTentative, isRepeat, !(isPrevious && isInGrace) { return .refused(.unconfirmed) }
+        if refresh.isTentative, isRepeat, !(isPrevious && isInGrace) {
+            return .refused(.unconfirmed)
+        }
         guard !isRepeat || isPrevious && (isInGrace || !tokens.isUsed) else {
             return reportTheft(in: record, refresh)
         }

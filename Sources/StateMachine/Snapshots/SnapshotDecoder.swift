@@ -6,6 +6,7 @@
 //     free      the unused record numbers, in the order of the free list
 //     timers    for each slot of the timer wheel, the numbers of the records that expire in it
 //     events    the event log
+//     senders   the receipts of forwarded writes
 //     end       the state digest, a hash of the contents (`StateDigest`)
 //
 // The bytes come from a disk or a peer, and an inconsistent state machine would trap later. So
@@ -137,6 +138,7 @@ package struct SnapshotDecoder: Sendable {
                 let chunk = try body.readLengthPrefixed(limit: body.remaining)
                 try machine?.events.restore(chunk)
             }
+        case .senders: while !body.isAtEnd { try machine?.receipts.restore(from: &body) }
         case .end:
             digest = StateDigest(rawValue: try body.readUInt64())
             try body.expectEnd()

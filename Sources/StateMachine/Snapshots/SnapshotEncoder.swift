@@ -9,7 +9,8 @@ import Keyspace
 package struct SnapshotEncoder: Sendable {
     private let machine: StateMachine
     private var stage = SnapshotSection.header
-    /// The next record, entry of the free stack, or event chunk to encode, depending on `stage`.
+    /// The next record, entry of the free stack, event chunk or sender to encode, depending on
+    /// `stage`.
     private var position = 0
     /// The wheel slot and the timer to encode next. A `nil` timer means the start of the slot.
     private var slot = 0
@@ -37,6 +38,7 @@ package struct SnapshotEncoder: Sendable {
         case .free: writeFree(&body)
         case .timers: writeTimers(&body)
         case .events: writeEvents(&body)
+        case .senders: writeSenders(&body)
         case .end:
             body.write(machine.digest.rawValue)
             isDone = true
@@ -115,7 +117,18 @@ package struct SnapshotEncoder: Sendable {
             body.writeLengthPrefixed(chunks[position].bytes[...])
             position += 1
         }
-        if position == chunks.count { stage = .end }
+        guard position == chunks.count else { return }
+        stage = machine.receipts.senders.isEmpty ? .end : .senders
+        position = 0
+    }
+
+    private mutating func writeSenders(_ body: inout ByteWriter) {
+        let senders = machine.receipts.senders
+        while position < senders.count, body.count < Limits.snapshotSectionBytes {
+            senders[position].encode(into: &body)
+            position += 1
+        }
+        if position == senders.count { stage = .end }
     }
 
     /// Returns up to 4,096 timers of the current slot's list; moves to the next slot at the end of

@@ -2,8 +2,8 @@
 //
 //     tag u8 | body length u32 | CRC-32C of tag and body u32 | body
 //
-// Integers with a stated width are little-endian; all others are varints. Sections appear in the
-// order of their tags, and those with tags 2 to 5 may repeat.
+// Integers with a stated width are little-endian; all others are varints. Sections appear in this
+// order, and all but the first and the last may repeat.
 //
 //     tag  section  body
 //     1    header   see below
@@ -12,6 +12,8 @@
 //     3    free     the stack of unused record numbers, bottom first
 //     4    timers   runs of the timer wheel's lists: wheel slot | n | n record numbers, in order
 //     5    events   length-prefixed chunks of the event log, oldest first
+//     7    senders  of forwarded writes, if there are any: id u64 | last use | floor | n | n x
+//                   (gap to the previous number | lane)
 //     6    end      state digest u64
 //
 // The header holds, in this order:
@@ -42,10 +44,11 @@ enum SnapshotSection: UInt8, Comparable {
     case free = 3
     case timers = 4
     case events = 5
+    case senders = 7
     case end = 6
 
     static func < (left: SnapshotSection, right: SnapshotSection) -> Bool {
-        left.rawValue < right.rawValue
+        left != .end && (right == .end || left.rawValue < right.rawValue)
     }
 }
 

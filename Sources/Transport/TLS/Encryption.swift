@@ -282,8 +282,12 @@ extension KeySource {
 extension ClusterConfiguration {
     /// The transport settings; `nil` if no connection is encrypted.
     fileprivate var tlsTransport: Transport? {
-        guard let transport, transport.peers != .plain || transport.clients != .plain else {
+        guard var transport, transport.peers != .plain || transport.clients != .plain else {
             return nil
+        }
+        // Some Sentinel clients check the certificates of all nodes against one node's name.
+        transport.names += nodes.filter { $0.sentinelPort != nil }.compactMap {
+            try? HostName.parseForCertificate($0.host)
         }
         return transport
     }

@@ -1,6 +1,9 @@
 // A client that behaves like the real one: it runs one operation at a time, follows redirects,
 // tries a random node if one does not answer, and sends the same command again if the outcome is
-// unknown.
+// unknown. From level 3 on, every other client acts as a node that forwards: it numbers its writes,
+// so that all attempts of one are a single operation of the history.
+
+import StateMachine
 
 /// The state of one client.
 struct Client {
@@ -14,6 +17,9 @@ struct Client {
         var called: UInt64 = 0
         /// Whether a request is in flight.
         var isInFlight = false
+        var forwardID: ForwardID?
+        /// Whether an attempt with `forwardID` may have taken effect; `called` then stays its time.
+        var wasLost = false
     }
 
     let number: Int

@@ -41,6 +41,8 @@ package enum Counter: Int, CaseIterable, Sendable {
     case operations, attempts, answered, redirects, noLeader, overloaded, outOfSpace, unknown
     case created, validated, renewed, revoked, rotated, fieldWrites, phoneCalls
     case keyWrites, keyReads, retriedCreates
+    /// Forwarded writes that got their reply although an attempt was lost.
+    case answeredAfterLoss
     case leaseReads, quorumReads, lapsedLeases
     case histories
     /// Histories on which the linearizability search gave up.

@@ -41,11 +41,17 @@ struct ClientRequest {
     /// The number of the client's attempt.
     var attempt: UInt64
     var work: Work
+    var forwardID: ForwardID?
     /// The highest index committed on any node when the request arrived. A read must reflect all
     /// entries up to this index.
     var committedAtArrival = LogIndex.zero
     /// When it was last submitted to the replica.
     var submittedAt: UInt64 = 0
+
+    var request: Request {
+        guard let forwardID, case .write(let command) = work.request else { return work.request }
+        return .write(.forwarded(command, forwardID))
+    }
 }
 
 /// A reply to an operation on a key or a session.

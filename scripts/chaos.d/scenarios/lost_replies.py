@@ -1,4 +1,4 @@
-"""For a moment, the leader's replies do not reach another node, which must not send a write again."""
+"""For a moment, the leader's replies do not reach another node, whose repeated writes must take effect once."""
 
 
 def run(cluster):

@@ -65,7 +65,9 @@ struct History {
     /// Adds the attempts that are still in flight at the end of the run.
     mutating func close(_ clients: [Client]) {
         for client in clients {
-            guard let current = client.current, current.isInFlight else { continue }
+            guard let current = client.current, current.isInFlight || current.wasLost else {
+                continue
+            }
             recordUnknownOutcome(current.work, client: client.number, called: current.called)
         }
     }

@@ -1,6 +1,7 @@
 // Drives the simulated clients: sends their requests over a lossy network, handles replies,
 // redirects and timeouts, and records each attempt in the `History` for the linearizability check.
 
+import Bytes
 import Checkers
 import RaftCore
 import Replica
@@ -22,9 +23,21 @@ extension Simulator {
                 return queue.schedule(.wake(client: number), at: aimed.clientsIdleUntil + wait)
             }
             guard let work = nextWork(number) else { return }
-            clients[number].current = Client.PendingOperation(work: work)
+            let id = forwardID(for: work, of: number)
+            clients[number].current = Client.PendingOperation(work: work, forwardID: id)
         }
         sendAttempt(number)
+    }
+
+    private func forwardID(for work: Work, of number: Int) -> ForwardID? {
+        // A phone's attempts differ from each other.
+        if case .phone = work { return nil }
+        guard number % 2 == 1, number != probe, case .write(let command) = work.request,
+            command.takesForwardID,
+            nodes.contains(where: { $0.process?.replica.machine.level == .third })
+        else { return nil }
+        let attempt = clients[number].attempt
+        return ForwardID(sender: UInt64(number), number: attempt, oldest: attempt, lane: 0)
     }
 
     private func nextWork(_ number: Int) -> Work? {
@@ -40,14 +53,15 @@ extension Simulator {
         clients[number].attempt += 1
         counts[.attempts] += 1
         workload.phones.prepare(&current.work)
-        current.called = now
+        if !current.wasLost { current.called = now }
         current.isInFlight = true
         clients[number].current = current
         let target = target(of: number)
         let request = ClientRequest(
             client: number,
             attempt: clients[number].attempt,
-            work: current.work
+            work: current.work,
+            forwardID: current.forwardID
         )
         if !losesClientMessage(number) {
             let delay = clients[number].random.between(options.clients.latency)
@@ -143,15 +157,23 @@ extension Simulator {
         case .unreachable: retryOnAnotherNode(number, current)
         case .unknown, .broken:
             counts[.unknown] += 1
-            recordUnknownOutcome(number, current)
+            handleLoss(number, current)
         }
+    }
+
+    private func handleLoss(_ number: Int, _ current: Client.PendingOperation) {
+        if current.forwardID == nil {
+            recordUnknownOutcome(number, current)
+        } else {
+            clients[number].current?.wasLost = true
+        }
+        retryOnAnotherNode(number, current)
     }
 
     private func recordUnknownOutcome(_ number: Int, _ current: Client.PendingOperation) {
         logTrace("client \(number): \(current.work) of \(current.called) -> ?")
         history.recordUnknownOutcome(current.work, client: number, called: current.called)
         workload.recordUnknownOutcome(current.work)
-        retryOnAnotherNode(number, current)
     }
 
     func handleTimeout(_ number: Int, _ attempt: UInt64) {
@@ -160,7 +182,7 @@ extension Simulator {
         else { return }
         counts[.unknown] += 1
         clients[number].current?.isInFlight = false
-        recordUnknownOutcome(number, current)
+        handleLoss(number, current)
     }
 
     /// Schedules a retry on a random node, or gives up after `triesMax` tries. The probe never
@@ -169,7 +191,10 @@ extension Simulator {
         clients[number].leaderHint = 0
         clients[number].current?.tries += 1
         let isProbe = number == probe
-        if !isProbe, current.tries + 1 >= options.clients.triesMax { return endOperation(number) }
+        if !isProbe, current.tries + 1 >= options.clients.triesMax {
+            if clients[number].current?.wasLost == true { recordUnknownOutcome(number, current) }
+            return endOperation(number)
+        }
         if case .session(_, .create) = current.work { counts[.retriedCreates] += 1 }
         let wait = clients[number].random.between(5 * Time.millisecond...150 * Time.millisecond)
         queue.schedule(.wake(client: number), at: now + wait)
@@ -181,6 +206,7 @@ extension Simulator {
         _ reply: WorkReply
     ) {
         counts[.answered] += 1
+        if current.wasLost { counts[.answeredAfterLoss] += 1 }
         count(current.work)
         logTrace("client \(number): \(current.work) -> \(reply)")
         let isValidReply = history.recordReply(

@@ -138,7 +138,7 @@ extension Simulator {
             let token = process.newToken()
             process.requests[token] = request
             process.requests[token]?.submittedAt = now
-            process.replica.submit(request.work.request, token, into: &process.effects)
+            process.replica.submit(request.request, token, into: &process.effects)
         case .persisted(let mark): process.replica.persisted(mark)
         case .snapshotStored(let mark): process.replica.snapshotStored(mark)
         case .snapshotAbandoned: process.replica.snapshotAbandoned()
@@ -263,6 +263,9 @@ extension Simulator {
     ) {
         guard let request = process.requests.removeValue(forKey: token) else { return }
         switch answer {
+        case .applied(.refused(.forgotten)), .applied(.refused(.overtaken)):
+            sendReply(.unknown, to: request)
+        case .levelTooLow where request.forwardID != nil: sendReply(.noLeader, to: request)
         case .applied(let outcome):
             guard let reply = request.work.reply(to: outcome) else {
                 return fail("\(request.work) had the outcome \(outcome)")

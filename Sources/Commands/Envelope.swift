@@ -1,0 +1,53 @@
+// What a node puts before a write that it forwards, so that it may send the write again:
+//
+//     FORWARDED envelope command argument...
+//
+// The leader parses the command, and so it would draw another session id for each attempt. Instead
+// it derives all random values from the envelope's seed. The seed is never stored.
+
+import Bytes
+package import HoldfastWire
+import Randomness
+package import StateMachine
+
+/// The identity of a forwarded write.
+package struct Envelope: Sendable {
+    package var id: ForwardID
+    /// Empty for a Redis command, which needs no random values.
+    fileprivate let seed: [UInt8]
+
+    private static let seedBytes = 32
+    private static let keyword = Array("FORWARDED".utf8)
+
+    package init(for command: Command, _ id: ForwardID) {
+        self.id = id
+        seed = if case .call = command { [] } else { SystemRandom.bytes(Self.seedBytes) }
+    }
+
+    /// Removes the envelope from a request; `nil` if it has none.
+    package init?(opening frame: inout RequestFrame) throws(ErrorReply) {
+        guard frame.count > 2, frame.equals(0, "FORWARDED") else { return nil }
+        var reader = ByteReader(frame.bytes(1))
+        guard let id = try? ForwardID(from: &reader),
+            reader.remaining == 0 || reader.remaining == Self.seedBytes
+        else { throw .syntax }
+        (self.id, seed) = (id, Array(reader.readRest()))
+        frame = frame.dropFirst(2)
+    }
+
+    /// The two arguments that precede the command.
+    package var arguments: [[UInt8]] {
+        var writer = ByteWriter(capacity: 64)
+        id.encode(into: &writer)
+        writer.write(seed)
+        return [Self.keyword, writer.bytes]
+    }
+}
+
+extension RequestReader {
+    /// Returns a reader that parses one request in the same way on every node.
+    package func reader(for envelope: Envelope) -> RequestReader {
+        envelope.seed.isEmpty
+            ? self : RequestReader(self, secrets: SystemSecrets(seed: envelope.seed))
+    }
+}

@@ -1,0 +1,206 @@
+// Applies a forwarded write at most once, so that the node that forwards it may send it again.
+//
+// A sender is one event loop of one run of a node. It numbers its writes to each group, and sends
+// the lowest number that is still open with each. The group keeps a receipt for each write from
+// that number on, and refuses all below it.
+//
+// The numbers are replicated. The outcomes are only a cache: they are in no snapshot or digest, and
+// a replica that lacks one reports the outcome as unknown.
+//
+// Safety does not depend on time: a sender is dropped only to make room for thousands of others.
+
+package import Bytes
+import Keyspace
+
+/// Identifies a forwarded write in all its attempts.
+package struct ForwardID: Equatable, Sendable {
+    package var sender: UInt64
+    package var number: UInt64
+    /// The lowest number that the sender may still send; at most `number`.
+    package var oldest: UInt64
+    /// Equal for the writes of one client to one slot, which must keep their order.
+    package var lane: UInt64
+
+    package init(sender: UInt64, number: UInt64, oldest: UInt64, lane: UInt64) {
+        (self.sender, self.number, self.oldest, self.lane) = (sender, number, oldest, lane)
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(sender)
+        writer.writeVarint(number)
+        writer.writeVarint(number - oldest)
+        writer.writeVarint(lane)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (sender, number) = (try reader.readUInt64(), try reader.readVarint())
+        let distance = try reader.readVarint()
+        guard distance <= number, number < .max else { throw .invalid("number out of range") }
+        (oldest, lane) = (number - distance, try reader.readVarint())
+    }
+}
+
+/// The forwarded writes that a group has applied, and that may arrive again.
+struct Receipts: Sendable {
+    fileprivate struct Receipt: Sendable {
+        var number: UInt64
+        var lane: UInt64
+        var outcome: Outcome?
+    }
+
+    struct Sender: Sendable {
+        fileprivate var id: UInt64
+        fileprivate var usedAt: MachineTime
+        /// Lower numbers are refused.
+        fileprivate var floor: UInt64 = 0
+        /// Ascending, from `floor` on.
+        fileprivate var receipts: [Receipt] = []
+    }
+
+    /// Ascending by id.
+    private(set) var senders: [Sender] = []
+
+    /// Returns the position of a sender, and adds it if it is new.
+    fileprivate mutating func position(of id: UInt64, at time: MachineTime) -> Int {
+        var (low, high) = (0, senders.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if senders[middle].id < id { low = middle + 1 } else { high = middle }
+        }
+        guard low == senders.count || senders[low].id != id else { return low }
+        if senders.count == Limits.forwardSenders,
+            let idlest = senders.indices.min(by: { senders[$0].usedAt < senders[$1].usedAt })
+        {
+            senders.remove(at: idlest)
+            if idlest < low { low -= 1 }
+        }
+        senders.insert(Sender(id: id, usedAt: time), at: low)
+        return low
+    }
+
+    fileprivate subscript(position: Int) -> Sender {
+        _read { yield senders[position] }
+        _modify { yield &senders[position] }
+    }
+
+    /// Drops the receipts of idle senders, once in each period: outcomes contain users' data.
+    mutating func advance(from old: MachineTime, to time: MachineTime) {
+        let period = Limits.receiptLifetime.count
+        guard old.millisecondsSince1970 / period != time.millisecondsSince1970 / period else {
+            return
+        }
+        for index in senders.indices {
+            guard let last = senders[index].receipts.last,
+                time.duration(since: senders[index].usedAt) >= Limits.receiptLifetime
+            else { continue }
+            (senders[index].floor, senders[index].receipts) = (last.number + 1, [])
+        }
+    }
+
+    func digest(after word: UInt64) -> UInt64 {
+        senders.reduce(word) { word, sender in
+            let words = [sender.id, sender.usedAt.millisecondsSince1970, sender.floor]
+            return sender.receipts.reduce(words.reduce(word, DigestFunction.mix)) {
+                DigestFunction.mix(DigestFunction.mix($0, $1.number), $1.lane)
+            }
+        }
+    }
+
+    /// Reads the next sender of a snapshot.
+    mutating func restore(from reader: inout ByteReader) throws(DecodeError) {
+        var sender = Sender(id: try reader.readUInt64(), usedAt: try reader.readTime())
+        sender.floor = try reader.readVarint()
+        guard senders.count < Limits.forwardSenders, senders.last.map({ $0.id < sender.id }) ?? true
+        else { throw .invalid("senders out of order") }
+        var next = sender.floor
+        for _ in 0..<(try reader.readCount(limit: Limits.receiptsPerSender)) {
+            let gap = try reader.readVarint()
+            guard gap < .max - next else { throw .invalid("number out of range") }
+            sender.receipts.append(Receipt(number: next + gap, lane: try reader.readVarint()))
+            next += gap + 1
+        }
+        senders.append(sender)
+    }
+}
+
+extension Receipts.Sender {
+    /// Returns the outcome of a write that must not run; `nil` if it is new.
+    fileprivate mutating func check(_ id: ForwardID, at time: MachineTime) -> Outcome? {
+        usedAt = time
+        forget(below: id.oldest)
+        if receipts.count == Limits.receiptsPerSender {
+            forget(below: receipts[receipts.count / 2].number)
+        }
+        guard id.number >= floor else { return .refused(.forgotten) }
+        var isOvertaken = false
+        for receipt in receipts.reversed() {
+            guard receipt.number >= id.number else { break }
+            guard receipt.number > id.number else { return receipt.outcome ?? .refused(.forgotten) }
+            if receipt.lane == id.lane { isOvertaken = true }
+        }
+        return isOvertaken ? .refused(.overtaken) : nil
+    }
+
+    fileprivate mutating func record(_ outcome: Outcome, of id: ForwardID) {
+        let before = receipts.lastIndex { $0.number < id.number }
+        let receipt = Receipts.Receipt(number: id.number, lane: id.lane, outcome: outcome)
+        receipts.insert(receipt, at: before.map { $0 + 1 } ?? 0)
+    }
+
+    private mutating func forget(below number: UInt64) {
+        guard number > floor else { return }
+        floor = number
+        receipts.removeFirst(receipts.firstIndex { $0.number >= number } ?? receipts.count)
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.write(id)
+        writer.writeVarint(usedAt.millisecondsSince1970)
+        writer.writeVarint(floor)
+        writer.writeCount(receipts.count)
+        var next = floor
+        for receipt in receipts {
+            writer.writeVarint(receipt.number - next)
+            writer.writeVarint(receipt.lane)
+            next = receipt.number + 1
+        }
+    }
+}
+
+extension StateMachine {
+    mutating func apply(_ command: Command, as id: ForwardID) -> Outcome {
+        let sender = receipts.position(of: id.sender, at: time)
+        if let outcome = receipts[sender].check(id, at: time) { return outcome }
+        let outcome = apply(command)
+        receipts[sender].record(outcome, of: id)
+        return outcome
+    }
+}
+
+extension Command {
+    /// Whether the command may have a `ForwardID`. Operators' commands are safe to repeat anyway.
+    package var takesForwardID: Bool {
+        switch self {
+        case .call, .create, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
+            .rotate, .refresh, .handOver, .adopt, .changeSubject, .lock, .unlock, .challenge,
+            .prove:
+            true
+        case .touch, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
+            .raiseLevel, .audited, .report, .forwarded:
+            false
+        }
+    }
+}
+
+extension ByteReader {
+    mutating func readForwardedCommand() throws(DecodeError) -> Command {
+        let id = try ForwardID(from: &self)
+        // Check the tag before decoding, or commands could be nested without limit.
+        var lookahead = self
+        let tag = try lookahead.readUInt8()
+        guard tag < CommandTag.time.rawValue else { throw .unknownTag(tag) }
+        let command = try Command(from: &self)
+        guard command.takesForwardID else { throw .unknownTag(tag) }
+        return .forwarded(command, id)
+    }
+}

@@ -1,0 +1,95 @@
+// Tests that a forwarded write is applied at most once. Each write adds 1 to the same counter.
+
+import Bytes
+import HoldfastWire
+import TestKit
+import Testing
+
+@testable import Keyspace
+@testable import StateMachine
+
+@Suite("Forwarded writes")
+struct ReceiptTests {
+    private var machine = StateMachine.fresh()
+    private let increment = Command.call(Call(["INCRBY", "counter", "1"].map(bytes))!)
+
+    init() { _ = machine.apply(.raiseLevel(.third)) }
+
+    private mutating func send(
+        _ number: Int,
+        oldest: Int = 0,
+        lane: UInt64? = nil,
+        from sender: Int = 7
+    ) -> Outcome {
+        let id = ForwardID(
+            sender: UInt64(sender),
+            number: UInt64(number),
+            oldest: UInt64(oldest),
+            lane: lane ?? UInt64(number)
+        )
+        return machine.apply(.forwarded(increment, id))
+    }
+
+    private func count(_ value: Int) -> Outcome { .reply(.number(value)) }
+
+    @Test("a repeat gets the first reply, in any order, until its sender has closed the number")
+    mutating func repeats() {
+        #expect([2, 0, 2, 1, 0, 1].map { send($0) } == [1, 2, 1, 3, 2, 3].map(count))
+        #expect(send(0, from: 8) == count(4) && send(4, oldest: 2) == count(5))
+        #expect([1, 2, 3].map { send($0) } == [.refused(.forgotten), count(1), count(6)])
+        #expect(machine.receipts.senders.count == 2)
+    }
+
+    @Test("a write does not run after a later one of the same client and slot")
+    mutating func order() {
+        #expect(send(2, lane: 5) == count(1) && send(1, lane: 6) == count(2))
+        #expect(send(0, lane: 5) == .refused(.overtaken) && send(3, lane: 5) == count(3))
+    }
+
+    @Test("a snapshot has the numbers but not the replies, and both replicas stay equal")
+    mutating func snapshot() throws {
+        for number in [300, 5, 70_000] { _ = send(number, oldest: 3) }
+        _ = send(0, from: 1)
+        var original = machine
+        machine = try StateMachine(snapshot: machine.encodedSnapshot())
+        #expect([2, 5, 300, 70_000].allSatisfy { send($0) == .refused(.forgotten) })
+        #expect(machine.digest == original.digest && send(6) == count(5))
+        #expect(machine.digest != original.digest)
+        _ = original.apply(
+            .forwarded(increment, ForwardID(sender: 7, number: 6, oldest: 0, lane: 6))
+        )
+        #expect(machine.encodedSnapshot() == original.encodedSnapshot())
+    }
+
+    @Test("neither time nor the limits let a repeat run")
+    mutating func limits() throws {
+        for number in 0...Limits.receiptsPerSender { _ = send(number) }
+        let last = Limits.receiptsPerSender
+        #expect(send(0) == .refused(.forgotten) && send(last) == count(last + 1))
+        machine.at(400 * 86_400_000)
+        #expect(send(last) == .refused(.forgotten) && machine.encodedSnapshot().count < 1_000)
+        for sender in 100..<100 + Limits.forwardSenders + 10 {
+            machine.at(401 * 86_400_000 + UInt64(sender))
+            _ = (send(0, from: sender), send(last))
+        }
+        machine = try StateMachine(snapshot: machine.encodedSnapshot())
+        #expect(machine.receipts.senders.count == Limits.forwardSenders)
+        #expect(send(last) == .refused(.forgotten) && send(0, from: 200) == .refused(.forgotten))
+    }
+
+    @Test("only a client's write can be forwarded, and only once")
+    func codec() throws {
+        let id = ForwardID(sender: .max, number: 300, oldest: 7, lane: 1 << 40)
+        func decoded(_ command: Command) -> Command? {
+            var writer = ByteWriter()
+            command.encode(into: &writer)
+            var reader = ByteReader(writer.bytes)
+            return try? Command(from: &reader)
+        }
+        let good = Command.forwarded(increment, id)
+        #expect(decoded(good) == good && good.level == .third && good.addsState)
+        for inner in [good, .time, .touch([]), .raiseLevel(.third)] {
+            #expect(decoded(.forwarded(inner, id)) == nil)
+        }
+    }
+}
