@@ -35,7 +35,7 @@ struct InMemoryGroup {
             switch try reader.read(frame) {
             case .keyed(let keyed):
                 let reply = execute(keyed.action)
-                return reply.asError == .unconfirmed ? handle(frame.confirmed) : reply
+                return reply.asError == .unconfirmed ? handle(frame.adding("CONFIRMED")) : reply
             case .local(.reply(let reply)): return reply
             case .local: return .error("ERR an in-memory store has no nodes to ask about")
             case .multiGroup(let operation):

@@ -76,6 +76,7 @@ struct PhoneBackendTests {
             try await refusals(at: ports[1], cluster)
             try await guests(at: ports, cluster)
             try await lateRefreshes(cluster)
+            try await lateValidations(cluster)
             // They use ports of a node that is never started.
             let spare = try #require(cluster.grown.nodes.last)
             let script = URL(
@@ -212,6 +213,53 @@ struct PhoneBackendTests {
             }
         }
         #expect(try await call("sessions/validate", #"{"id": "\#(third["id"])"}"#).status == 200)
+    }
+
+    /// The same for a rotated id, whose reuse would end the session.
+    private func lateValidations(_ cluster: TestCluster) async throws {
+        let policy = [
+            "policy", "set", "strict", "--reuse", "end", "--config", cluster.configurationPath,
+        ]
+        try await cluster.wait { try cluster.holdfast(policy).code == 0 }
+        func call(_ path: String, _ body: String) async throws -> Reply {
+            var reply = Reply(status: 0, text: "")
+            try await cluster.wait {
+                reply = try ask(
+                    cluster.httpPort(of: "n2"),
+                    "POST /v1/sessions" + path,
+                    body,
+                    [login]
+                )
+                return reply.status != 503
+            }
+            return reply
+        }
+        let old = try await call("", #"{"subject": "late", "policy": "strict"}"#)["id"]
+        let new = try await call("/rotate", #"{"id": "\#(old)", "grace": 0}"#)["id"]
+        func validateAndLeave() throws -> RawClient {
+            let client = try RawClient(port: cluster.port(of: "n1"), seconds: 45)
+            client.send(command: ["AUTH", "app", password])
+            client.send(command: ["SESSION", "VALIDATE", old, "GET", "cart"])
+            client.finishSending()
+            return client
+        }
+        try await cluster.wait {
+            try cluster.freeze("n1")
+            let http = try RawClient(port: cluster.httpPort(of: "n1"), seconds: 45)
+            http.send(request("POST /v1/sessions/validate", #"{"id": "\#(old)"}"#, [login]))
+            http.finishSending()
+            let redis = try validateAndLeave()
+            // The length of the pause is the input.
+            try await Task.sleep(for: .milliseconds(1_200))
+            try cluster.signal("n1", SIGCONT)
+            return [http.all(), redis.all()].allSatisfy { $0.contains("rotated") }
+        }
+        #expect(try await call("/validate", #"{"id": "\#(new)"}"#).status == 200)
+        // A client that has not waited is a thief, even if it closes its side as `nc` does.
+        try await cluster.wait {
+            _ = try validateAndLeave().all()
+            return try await call("/validate", #"{"id": "\#(new)"}"#).status == 404
+        }
     }
 
     /// Logins whose steps go to different leaders, each sent to two nodes.

@@ -1,5 +1,6 @@
 // Events: a reader that resumes from its last event gets each later event once, in order.
 
+import Bytes
 import TestKit
 import Testing
 
@@ -140,6 +141,30 @@ struct EventTests {
         #expect(use(at: 30_000) == .logMisuse(misuse))
         _ = machine.apply(.misuse([misuse]))
         #expect(machine.status(3) == .revoked)
+    }
+
+    @Test(
+        "from level 3 on, a tentative validation of a rotated id logs no reuse",
+        arguments: [ClusterLevel.second, .third]
+    )
+    func tentativeValidation(level: ClusterLevel) {
+        var machine = StateMachine.fresh()
+        _ = machine.apply(.raiseLevel(level))
+        for number in [1, 5] { _ = machine.apply(.create(login(number, "alice"))) }
+        _ = machine.apply(.rotate(rotation(of: 1, to: 2, grace: .zero)))
+        _ = machine.apply(.revoke(RevokeSession(handle: handle(5))))
+        for (number, isDoubted) in [(1, level == .third), (5, false)] {
+            var request = ValidateSession(
+                handle: handle(number),
+                digest: digest(number),
+                purpose: .use
+            )
+            request.isTentative = true
+            let validation = machine.validate(request, now: machine.time)
+            let misuse = FollowUp.logMisuse(Misuse(handle: handle(number), kind: .afterEnd))
+            #expect(validation.isUnconfirmed == isDoubted)
+            #expect(validation.followUp == (isDoubted ? .answer : misuse))
+        }
     }
 
     @Test("a rejected login and a use after the end are reported once")

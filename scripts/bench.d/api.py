@@ -78,6 +78,11 @@ def memory(options: argparse.Namespace, *more: str) -> dict[str, int]:
         empty = resident(*node.start().processes)
         say(f"creating {options.sessions} sessions {' '.join(more)} ...")
         log_in(node.port, "user", options.sessions, "IP", "203.0.113.7", "DEVICE", "Pixel 9", "AAL", "1", *more)
+        # A snapshot of each group empties its log. The rest of a log varies from run to run, and is no session's.
+        connection = Connection(node.port - 1)
+        for group in range(int(re.findall(r"(?m)^groups: (\d+)", options.configuration)[0])):
+            connection.ask("HOLDFAST", "BACKUP", "CUT", group)
+        connection.close()
         node.stop()
         node.start()
         time.sleep(RETURN_SECONDS)

@@ -80,8 +80,8 @@ extension RequestReader {
 }
 
 extension ErrorReply {
-    /// The reply to a refresh that has to be sent again as `RequestFrame.confirmed`. A node does
-    /// that itself, so only a client whose connection is closing gets it.
+    /// The reply to a refresh or a validation that has to be sent again with CONFIRMED. A node does
+    /// that itself, so only a refresh on a connection that is closing gets it.
     package static let unconfirmed = notDone(
         "UNAVAILABLE the connection is closing, and the refresh token is not the newest",
         advice: ". Keep the connection open until the reply, or add CONFIRMED"
@@ -89,8 +89,8 @@ extension ErrorReply {
 }
 
 extension RequestFrame {
-    /// The same refresh, from a client that still waits for it.
-    package var confirmed: RequestFrame {
-        RequestFrame(arguments: (0..<count).map(bytes) + [Array("CONFIRMED".utf8)])
+    /// Returns a session command with one more option, directly after its id or token.
+    package func adding(_ option: String) -> RequestFrame {
+        RequestFrame(arguments: (0..<3).map(bytes) + [Array(option.utf8)] + (3..<count).map(bytes))
     }
 }

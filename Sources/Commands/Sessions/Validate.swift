@@ -9,7 +9,10 @@ import StateMachine
 extension CommandTable {
     static let validate: [CommandRow] = [
         .init(
-            "SESSION VALIDATE id [IP address] [AGENT agent] [NOTOUCH] [GET field...|GETALL]",
+            """
+            SESSION VALIDATE id [IP address] [AGENT agent] [NOTOUCH] [CONFIRMED] \
+            [GET field...|GETALL]
+            """,
             "Checks an id, and restarts the idle timeout of its session.",
             .checker,
             RequestReader.validate,
@@ -26,11 +29,14 @@ extension RequestReader {
             digest: secrets.digest(ofSecret: id.secret),
             purpose: .use
         )
+        validate.isTentative = true
         var fields = FieldSelection.none
         var index = 3
         while index < frame.count {
             if frame.equals(index, "NOTOUCH") {
                 validate.purpose = .peek
+            } else if frame.equals(index, "CONFIRMED") {
+                validate.isTentative = false
             } else if frame.equals(index, "IP"), index + 1 < frame.count {
                 validate.client.ip = try label(frame, index + 1)
                 index += 1
@@ -56,6 +62,7 @@ extension Validation {
     /// `now` is the leader's clock.
     fileprivate func reply(with fields: FieldSelection, now: MachineTime) -> RESPValue {
         if case .valid(let session) = status { return reply(valid: session, fields, now: now) }
+        if isUnconfirmed { return RESPValue(.unconfirmed) }
         guard canRefresh else { return status.reply }
         return .map([.init("status", .text("expired")), .init("refresh", .integer(1))])
     }

@@ -15,6 +15,13 @@ extension ClientConnection {
         case forwarded(NodeID)
     }
 
+    /// Whether the group has asked to confirm a request (`+Confirm`).
+    enum Doubt: Equatable {
+        case none
+        case since(Instant)
+        case decided
+    }
+
     /// A parsed request. It is a class because it is large and used in several places.
     final class Received {
         var operation: Operation
@@ -30,8 +37,7 @@ extension ClientConnection {
         /// Whether an attempt to pass the request to a leader has failed.
         var wasPostponed = false
         var place = Place.here
-        /// When the group asked to confirm the request.
-        var doubtedAt: Instant?
+        var doubt = Doubt.none
         /// The identity under which another node has forwarded this write.
         var forwardID: ForwardID?
         private var ticket: ForwardTicket?

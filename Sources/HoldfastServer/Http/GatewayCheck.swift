@@ -70,17 +70,22 @@ struct GatewayCheck {
         if let agent = request.headers["User-Agent"].first, !agent.isEmpty {
             arguments += [Array("AGENT".utf8), Array(agent)]
         }
-        return observed.client.call(arguments, within: .milliseconds(wait), on: loop)
-            .flatMap { result in
-                let (reply, isRotationDue) = judge(result, isBearer: isBearer)
-                let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
-                // Rotate only if at least half of the time for the check is left. Otherwise a later
-                // request does it.
-                guard isRotationDue, settings.rotates, elapsed < wait / 2 else {
-                    return loop.makeSucceededFuture(reply)
-                }
-                return rotate(id, in: reply, within: .milliseconds(wait - elapsed))
+        return observed.client.call(
+            arguments,
+            within: .milliseconds(wait),
+            hasCallerLeft: request.hasClientLeft,
+            on: loop
+        )
+        .flatMap { result in
+            let (reply, isRotationDue) = judge(result, isBearer: isBearer)
+            let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
+            // Rotate only if at least half of the time for the check is left. Otherwise a later
+            // request does it.
+            guard isRotationDue, settings.rotates, elapsed < wait / 2 else {
+                return loop.makeSucceededFuture(reply)
             }
+            return rotate(id, in: reply, within: .milliseconds(wait - elapsed))
+        }
     }
 
     /// Returns the reply for the result of a validation, and whether a new id is due.

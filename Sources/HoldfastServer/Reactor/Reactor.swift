@@ -100,6 +100,8 @@ final class Reactor: @unchecked Sendable {
     var reactors: [Reactor] = []
     /// Ticks since start.
     var ticks = 0
+    /// When this reactor last continued after a pause.
+    private(set) var resumedAt = Instant.zero
     /// The tick of the last request that went to the slow log; -1 before the first.
     var lastSlowTick = -1
     var balance = LeaderBalance()
@@ -192,7 +194,14 @@ final class Reactor: @unchecked Sendable {
 
     private func tick() {
         ticks += 1
-        meter.counts.withLockedValue { $0.lastTick = MonotonicClock.now() }
+        let now = MonotonicClock.now()
+        let previous = meter.counts.withLockedValue { counts in
+            defer { counts.lastTick = now }
+            return counts.lastTick
+        }
+        if ticks > 1, now.milliseconds(since: previous) > Limits.promptMilliseconds {
+            resumedAt = now
+        }
         let level = node.space.level
         let memoryMax = limits.memoryBytesMax
         let isMemoryFull = memoryMax > 0 && node.board.memoryBytes >= memoryMax

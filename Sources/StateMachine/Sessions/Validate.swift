@@ -17,6 +17,8 @@ package struct ValidateSession: Sendable {
     package var purpose: ValidatePurpose
     /// The client that presented the id.
     package var client = ClientInfo()
+    /// Whether the client may have given the request up (`ClientConnection+Confirm`).
+    package var isTentative = false
 
     package init(handle: SessionHandle, digest: SecretDigest, purpose: ValidatePurpose) {
         (self.handle, self.digest, self.purpose) = (handle, digest, purpose)
@@ -58,10 +60,14 @@ extension StateMachine {
         }
         let tombstone = TombstoneView(payload: payload)
         if let validation = validate(successorOf: tombstone, request, now) { return validation }
-        return Validation(
-            status: tombstone.status,
-            followUp: followUp(tombstone, request, now)
-        )
+        let followUp = followUp(tombstone, request, now)
+        // Nodes below level 3 would pass the doubt on to their clients.
+        if case .logMisuse = followUp, request.isTentative, tombstone.end == .rotated,
+            level >= .third
+        {
+            return Validation(status: tombstone.status, followUp: .answer, isUnconfirmed: true)
+        }
+        return Validation(status: tombstone.status, followUp: followUp)
     }
 
     /// Returns what to log when the id of a live session is presented.
@@ -206,6 +212,8 @@ package struct Validation: Sendable {
     package var idExpiresAt: MachineTime?
     /// Whether only the id has expired, so that a refresh would help.
     package var canRefresh = false
+    /// Whether the request is tentative, and would count as the reuse of a rotated id.
+    package var isUnconfirmed = false
 
     static let unknown = Validation(status: .unknown, followUp: .answer)
 }
