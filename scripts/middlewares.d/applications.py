@@ -1,0 +1,123 @@
+"""Starts each real middleware, with the settings that the guides print."""
+import contextlib
+import dataclasses
+import os
+import pathlib
+import pwd
+import re
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from processes import ROOT, Failed, expect, running, with_our_ports
+from users import GiteaUser, ProxyUser, User
+
+APPS = pathlib.Path(__file__).resolve().parent / "apps"
+USERS = 12
+PROVIDER_PORT = 18000
+
+
+@dataclasses.dataclass
+class Site:
+    """One instance of an application."""
+
+    tools: pathlib.Path
+    folder: pathlib.Path  # has the file `settings`
+    port: int
+
+    @property
+    def settings(self) -> str:
+        return (self.folder / "settings").read_text()
+
+    def run(self, *command: object, **options: Any) -> contextlib.AbstractContextManager[None]:
+        return running(self.folder, self.port, *command, **options)
+
+
+Start = Callable[[Site], contextlib.AbstractContextManager[None]]
+
+
+def python(module: str) -> Start:
+    return lambda site: site.run(
+        site.tools / "python/bin/gunicorn", "--bind", f"127.0.0.1:{site.port}", "--threads", USERS, "--no-control-socket",
+        "--pythonpath", APPS, "--preload", f"{module}:application",
+    )
+
+
+def php(file: str) -> Start:
+    return lambda site: site.run(
+        "php", "-dlog_errors=1", "-derror_log=errors.log", "-q", "-S", f"127.0.0.1:{site.port}", APPS / file,
+        env=os.environ | {"PHP_CLI_SERVER_WORKERS": str(USERS)},
+    )
+
+
+def ruby(file: str) -> Start:
+    return lambda site: site.run("puma", "--bind", f"tcp://127.0.0.1:{site.port}", "--threads", USERS, APPS / file)
+
+
+@contextlib.contextmanager
+def oauth2_proxy(site: Site) -> Iterator[None]:
+    provider = f"http://127.0.0.1:{PROVIDER_PORT}"
+    options = [
+        f"--http-address=127.0.0.1:{site.port}", f"--upstream={provider}", "--provider=oidc", f"--oidc-issuer-url={provider}",
+        "--client-id=web", "--client-secret=secret", f"--cookie-secret={'x' * 32}", "--cookie-secure=false", "--email-domain=*",
+        "--pass-access-token", "--request-logging=false",
+    ]
+    with (
+        running(site.folder, PROVIDER_PORT, sys.executable, APPS / "provider.py", PROVIDER_PORT),
+        site.run(site.tools / "oauth2-proxy/bin/oauth2-proxy", *options, *site.settings.split()),
+    ):
+        yield
+
+
+def gitea(site: Site) -> contextlib.AbstractContextManager[None]:
+    (site.folder / "app.ini").write_text((APPS / "gitea.ini").read_text().replace("@PORT@", str(site.port)) + site.settings)
+    programs = site.tools / "gitea/bin"
+    options: dict[str, Any] = {"env": {"HOME": str(site.folder), "PATH": f"{programs}:{os.environ['PATH']}"}}
+    if os.getuid() == 0:  # Gitea refuses to run as root.
+        nobody = pwd.getpwnam("nobody")
+        options |= {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
+        for path in (site.folder, site.folder / "app.ini"):
+            os.chown(path, nobody.pw_uid, nobody.pw_gid)
+    command = [str(programs / "gitea"), "--work-path", str(site.folder), "--config", str(site.folder / "app.ini")]
+    account = f"--username {GiteaUser.ACCOUNT} --password {GiteaUser.PASSWORD} --email alice@example.com"
+    for step in ("migrate", f"admin user create {account} --must-change-password=false"):
+        done = subprocess.run([*command, *step.split()], cwd=site.folder, capture_output=True, check=False, **options)
+        expect(done.returncode == 0, f"gitea {step}: {(done.stdout + done.stderr)[-500:]!r}")
+    return site.run(*command, "web", **options)
+
+
+@dataclasses.dataclass
+class Application:
+    start: Start
+    # The first block of code under each of these headings is part of the settings.
+    headings: list[str]
+    guide: str = "middlewares"
+    user: type[User] = User
+    has_lock: bool = False
+
+    def settings(self) -> str:
+        page, text = (ROOT / f"docs/guides/{self.guide}.md").read_text(), ""
+        for heading in self.headings:
+            block = re.search(rf"(?ms)^#+ {re.escape(heading)}\n(?:(?!^#).)*?^```\w*\n(.*?)^```", page)
+            if not block:
+                raise Failed(f"the guide {self.guide} has no settings under the heading '{heading}'")
+            text += block[1]
+        return with_our_ports(text)
+
+
+APPLICATIONS = {
+    "django": Application(python("django_app"), ["Django"]),
+    "django-redis": Application(python("django_app"), ["Sentinel"], guide="failover"),
+    "flask": Application(python("flask_app"), ["Flask-Session"]),
+    "pyramid": Application(python("pyramid_app"), ["Pyramid"]),
+    "cherrypy": Application(python("cherrypy_app"), ["CherryPy"], has_lock=True),
+    "phpredis": Application(php("phpredis.php"), ["PHP", "phpredis"]),
+    "phpredis-locking": Application(php("phpredis.php"), ["PHP", "phpredis", "With locking"], has_lock=True),
+    "symfony": Application(php("symfony.php"), ["PHP", "Symfony"]),
+    "laravel": Application(php("laravel.php"), ["Laravel"], has_lock=True),
+    "redis-rack": Application(ruby("rack.ru"), ["redis-rack"]),
+    "rails": Application(ruby("rails.ru"), ["Rails"]),
+    "oauth2-proxy": Application(oauth2_proxy, ["oauth2-proxy"], user=ProxyUser, has_lock=True),
+    "gitea": Application(gitea, ["Gitea"], user=GiteaUser),
+}

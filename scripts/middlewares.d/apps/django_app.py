@@ -1,0 +1,38 @@
+"""Django with sessions in its cache. See users.py for the paths."""
+# mypy: disable-error-code="import"
+import runpy
+
+from django.conf import settings
+from django.core.wsgi import get_wsgi_application
+from django.http import HttpRequest, HttpResponse
+from django.urls import path
+
+
+def login(request: HttpRequest) -> HttpResponse:
+    request.session.cycle_key()
+    request.session.update({"user": request.META["QUERY_STRING"], "count": 0})
+    return HttpResponse()
+
+
+def count(request: HttpRequest) -> HttpResponse:
+    if "user" not in request.session:
+        return HttpResponse(status=401)
+    request.session["count"] += 1
+    return HttpResponse(f"{request.session['user']} {request.session['count']}")
+
+
+def logout(request: HttpRequest) -> HttpResponse:
+    request.session.flush()
+    return HttpResponse()
+
+
+urlpatterns = [path(view.__name__, view) for view in (login, count, logout)]
+settings.configure(
+    SECRET_KEY="test",
+    ALLOWED_HOSTS=["127.0.0.1"],
+    ROOT_URLCONF=__name__,
+    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware"],
+    DEBUG_PROPAGATE_EXCEPTIONS=True,
+    **{name: value for name, value in runpy.run_path("settings").items() if name.isupper()},
+)
+application = get_wsgi_application()

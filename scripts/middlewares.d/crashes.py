@@ -1,0 +1,71 @@
+"""Kills nodes while users send requests, and counts logouts and lost updates."""
+import concurrent.futures
+import dataclasses
+import threading
+import time
+
+from processes import Failed, say, wait_until
+from stores import Cluster
+from users import LoggedOut, User
+
+PAUSE_SECONDS = 0.1
+DOWN_SECONDS = 2
+# Lets haproxy and the leaders return to a restarted node, so that the next kill finds connections everywhere.
+RETURN_SECONDS = 3
+
+
+@dataclasses.dataclass
+class Tally:
+    user: User
+    served: int = 0
+    failed: int = 0
+    logouts: int = 0
+    lost_updates: int = 0
+
+    def browse(self, stop: threading.Event) -> None:
+        """Sends one request at a time. A failed request may have counted, so the count may skip."""
+        least = 0
+        while not stop.wait(PAUSE_SECONDS):
+            try:
+                count = self.user.count()
+            except LoggedOut:
+                self.logouts += 1
+                return
+            except Failed:
+                self.failed += 1
+                continue
+            self.lost_updates += count < least
+            self.served += 1
+            least = count + self.user.step
+
+
+def wait_until_all_are_served(tallies: list[Tally], problem: str) -> None:
+    # Two more: the first may have been in flight.
+    goals = [(tally, tally.served + 2) for tally in tallies]
+    wait_until(lambda: all(tally.logouts or tally.served >= goal for tally, goal in goals), problem)
+
+
+def crash(cluster: Cluster, nodes: list[str], users: dict[str, list[User]]) -> dict[str, dict[str, int]]:
+    """Returns the totals of each application. Its users must be logged in."""
+    tallies = {name: [Tally(user) for user in users[name]] for name in users}
+    everybody = [tally for group in tallies.values() for tally in group]
+    stop = threading.Event()
+    with concurrent.futures.ThreadPoolExecutor(len(everybody)) as pool:
+        futures = [pool.submit(tally.browse, stop) for tally in everybody]
+        try:
+            wait_until_all_are_served(everybody, "some users are not served before the first kill")
+            for node in nodes:
+                say(f"  killing {node}{', the master' * (node == cluster.master())}, under {', '.join(users)}")
+                cluster.kill(node)
+                time.sleep(DOWN_SECONDS)
+                wait_until_all_are_served(everybody, f"some users are not served without {node}")
+                cluster.start(node)
+                wait_until(cluster.is_ready, f"{node} has not caught up")
+                time.sleep(RETURN_SECONDS)
+            wait_until_all_are_served(everybody, "some users are not served after the last restart")
+        finally:
+            stop.set()
+    for future in futures:
+        future.result()
+    fields = ("served", "failed", "logouts", "lost_updates")
+    return {name: {field: sum(getattr(tally, field) for tally in tallies[name]) for field in fields} for name in users}

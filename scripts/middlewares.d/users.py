@@ -1,0 +1,146 @@
+"""A user with a browser, for each kind of application."""
+import concurrent.futures
+import http.client
+import re
+import time
+import urllib.parse
+from typing import NamedTuple
+
+from processes import Failed, expect
+
+# Longer than any lock of the guide lasts.
+REQUEST_SECONDS = 40
+PARALLEL_REQUESTS = 6
+
+
+class LoggedOut(Failed):
+    """The application does not know the user."""
+
+
+class Page(NamedTuple):
+    status: int
+    location: str
+    text: str
+
+
+class User:
+    """Uses an application in apps/: /login?NAME, /logout, and /count, which adds one and returns "NAME COUNT".
+
+    /count?slow pauses between reading and writing the session.
+    """
+
+    # The least increase of the count from one request to the next.
+    step = 1
+
+    def __init__(self, port: int, name: str) -> None:
+        self.port, self.name = port, name
+        self.cookies: dict[str, str] = {}
+
+    def request(self, path: str, form: dict[str, str] | None = None) -> Page:
+        headers = {"Cookie": "; ".join(f"{name}={value}" for name, value in self.cookies.copy().items())}
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=REQUEST_SECONDS)
+        try:
+            if form is None:
+                connection.request("GET", path, headers=headers)
+            else:
+                headers["Content-Type"] = "application/x-www-form-urlencoded"
+                connection.request("POST", path, urllib.parse.urlencode(form), headers)
+            response = connection.getresponse()
+            page = Page(response.status, response.getheader("Location", ""), response.read().decode(errors="replace"))
+        except (OSError, http.client.HTTPException) as error:
+            raise Failed(f"{path}: {error!r}") from error
+        finally:
+            connection.close()
+        for header in response.headers.get_all("Set-Cookie", []):
+            name, _, value = header.split(";")[0].partition("=")
+            self.cookies[name] = value
+            if not value.strip('"') or "max-age=0" in header.lower():
+                self.cookies.pop(name, None)
+        expect(page.status < 500, f"{path}: status {page.status}: {page.text[:200]}")
+        return page
+
+    def log_in(self) -> None:
+        self.request(f"/login?{self.name}")
+
+    def log_out(self) -> None:
+        self.request("/logout")
+
+    def count(self, query: str = "") -> int:
+        page = self.request(f"/count{query}")
+        if page.status in (302, 401, 403):
+            raise LoggedOut(f"{self.name} is logged out")
+        match = re.fullmatch(rf"{self.name} (\d+)", page.text)
+        if not match:
+            raise Failed(f"{self.name} gets status {page.status}: {page.text[:200]}")
+        return int(match[1])
+
+    def count_in_parallel(self) -> list[int]:
+        with concurrent.futures.ThreadPoolExecutor(PARALLEL_REQUESTS) as pool:
+            return sorted(pool.map(self.count, ["?slow"] * PARALLEL_REQUESTS))
+
+    def check_updates(self) -> None:
+        counts = [self.count() for _ in range(3)]
+        expect(counts == [1, 2, 3], f"three requests count {counts}")
+
+    def check_lock(self) -> None:
+        first = self.count() + 1
+        counts = self.count_in_parallel()
+        expect(counts == list(range(first, first + PARALLEL_REQUESTS)), f"parallel requests count {counts}")
+
+
+class ProxyUser(User):
+    """Uses oauth2-proxy. The count is that of the refreshes, from the access token in the session."""
+
+    step = 0
+    # oauth2-proxy rounds the time down to seconds, and then refreshes sessions older than a second.
+    UNTIL_REFRESH_SECONDS = 2.1
+
+    def log_in(self) -> None:
+        query = urllib.parse.parse_qs(urllib.parse.urlsplit(self.request("/oauth2/start").location).query)
+        self.request("/oauth2/callback?" + urllib.parse.urlencode({"code": self.name, "state": query["state"][0]}))
+
+    def log_out(self) -> None:
+        self.request("/oauth2/sign_out")
+
+    def check_updates(self) -> None:
+        before = self.count()
+        time.sleep(self.UNTIL_REFRESH_SECONDS)
+        expect(before < self.count() <= self.count(), "the session is not refreshed")
+
+    def check_lock(self) -> None:
+        before = self.count()
+        time.sleep(self.UNTIL_REFRESH_SECONDS)
+        counts = self.count_in_parallel()
+        # On a busy machine a late request may find the next refresh due.
+        expect(set(counts) <= {before + 1, before + 2}, f"after refresh {before}, parallel requests see the refreshes {counts}")
+
+
+class GiteaUser(User):
+    """Uses Gitea, whose sessions have no count. All users share one account."""
+
+    step = 0
+    ACCOUNT, PASSWORD = "alice", "only-for-this-test"
+
+    def post(self, path: str, **form: str) -> None:
+        self.request(path, form | {"_csrf": self.cookies.get("_csrf", "")})
+
+    def log_in(self) -> None:
+        self.request("/user/login")
+        self.post("/user/login", user_name=self.ACCOUNT, password=self.PASSWORD)
+
+    def log_out(self) -> None:
+        self.post("/user/logout")
+
+    def count(self, query: str = "") -> int:
+        page = self.request("/user/settings/appearance")
+        if page.location.startswith("/user/login"):
+            raise LoggedOut(f"{self.name} is logged out")
+        expect(page.status == 200, f"{self.name} gets status {page.status}")
+        return 0
+
+    def check_updates(self) -> None:
+        """The first visit of this page stores a new secret in the session, and the second shows the same."""
+        self.count()
+        pages = [self.request("/user/settings/security/two_factor/enroll") for _ in range(2)]
+        first, second = (re.findall(r"\b[A-Z2-7]{64}\b", page.text) for page in pages)
+        expect(first and first == second, "the session does not keep the secret for a second factor")
