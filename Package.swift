@@ -33,6 +33,7 @@ let product = """
 
     Randomness:
     Commands: Bytes HoldfastWire Keyspace Randomness StateMachine Crypto CryptoExtras
+    Scripting: CLua Commands HoldfastWire Keyspace StateMachine NIOCore
     SessionAPI: Bytes Commands HoldfastWire StateMachine
     NodeBasics: Bytes RaftCore
     Sealing: Bytes Randomness Crypto
@@ -44,8 +45,8 @@ let product = """
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
     ClusterStatus: Bytes ClusterConfig HoldfastWire NodeBasics RaftCore Transport NIOCore NIOPosix
     HoldfastServer: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
-        NodeBasics NodeData PeerWire RaftCore Replica Routing Sealing SessionAPI StateMachine \
-        Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
+        NodeBasics NodeData PeerWire RaftCore Replica Routing Scripting Sealing SessionAPI \
+        StateMachine Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
     holdfastd: CAllocator ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 
@@ -57,8 +58,9 @@ let product = """
     devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
     phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
 
-    HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
-        NodeBasics NodeData PeerWire RaftCore Sealing StateMachine Transport Crypto NIOCore NIOPosix
+    HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire Keyspace \
+        LogStore NodeBasics NodeData PeerWire RaftCore Sealing StateMachine Transport Crypto \
+        NIOCore NIOPosix NIOSSL
     holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient HoldfastWire \
         LogStore NodeBasics RaftCore Sealing StateMachine Transport ArgumentParser Logging \
         UnixSignals
@@ -85,7 +87,7 @@ let tests = """
     StateMachineTests: StateMachine TestKit
     ReplicaTests: Replica TestKit
     RoutingTests: Routing
-    CommandsTests: Commands
+    CommandsTests: Commands Scripting
     SessionAPITests: HoldfastTesting SessionAPI TestKit
     SealingTests: Sealing TestKit
     LogStoreTests: LogStore TestKit
@@ -127,6 +129,7 @@ let package = Package(
         .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
         .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
+        .target(name: "CLua", linkerSettings: [.linkedLibrary("lua5.4")]),
         .target(name: "CChecksum"), .target(name: "CAllocator"),
         .target(name: "DiskFaults", path: "Tests/Tools/DiskFaults"),
     ] + targets(product, in: "Sources") + targets(tools, in: "Tests/Tools")

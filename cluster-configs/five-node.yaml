@@ -6,6 +6,10 @@ cluster-id: 7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a005
 # Shard groups. Fixed once data exists.
 groups: 12
 
+# Database 0 behaves like one Redis: transactions and scripts work on any keys. With 'spread' it
+# behaves like Redis Cluster, and uses all cores. Only the cluster's first start reads this.
+database-0: together
+
 # Event loops per node. This sample uses one, because its nodes share a host. On dedicated hosts,
 # omit the setting to get one per core.
 reactors: 1

@@ -37,7 +37,7 @@ need() {
 need_toolchain() {
     command -v swift >/dev/null \
         || die "no swift in PATH: install Swift 6.2 or later from https://swift.org/install"
-    need liblz4-dev libsqlite3-dev libyaml-dev
+    need liblua5.4-dev liblz4-dev libsqlite3-dev libyaml-dev
 }
 
 # build ARGUMENTS OF swift build: builds into BUILD_DIR. SwiftPM before 6.4 gives a package's traits to the compiler in
@@ -61,8 +61,8 @@ build_release() {
     # As an object file, because Swift hides the symbols of archives. Shared libraries would then keep the C library's
     # malloc, and our free would crash on their pointers.
     ld -r --whole-archive "$(clang -print-file-name=libjemalloc_pic.a)" -o "$parts/jemalloc.o" || return
-    # The linker finds this before the shared library, which the machines of a cluster may not have.
-    ln -sf "$(clang -print-file-name=libyaml.a)" "$parts/" || return
+    # The linker finds these before the shared libraries, which the machines of a cluster may not have.
+    ln -sf "$(clang -print-file-name=libyaml.a)" "$(clang -print-file-name=liblua5.4.a)" "$parts/" || return
     precompile_headers "$parts" -O2 || return
     if install_frontend "$parts" >"$parts/frontend.log" 2>&1; then
         frontend=(-Xswiftc -driver-use-frontend-path -Xswiftc "$parts/bin/swift-frontend")

@@ -28,6 +28,9 @@ package struct ClusterConfiguration: Hashable, Sendable {
     package var logLevel = LogLevel.info
     /// The name of the master at the Sentinel ports; the default is that of Redis' examples.
     package var sentinelName = "mymaster"
+    /// Whether a new cluster keeps all keys of database 0 in one group.
+    package var startsTogether = false
+    package var scripts = ScriptRule.on
 
     /// The nodes that are members of a new cluster from its start.
     package var founders: [NodeConfiguration] { nodes.filter { !$0.joins } }
@@ -90,6 +93,13 @@ package struct NodeConfiguration: Hashable, Sendable {
         self.httpPort = httpPort
         self.dataDirectory = dataDirectory
     }
+}
+
+/// Which Lua scripts clients may run.
+package enum ScriptRule: Hashable, Sendable {
+    case on, off
+    /// Those with these SHA-1 sums, in lower case.
+    case listed(Set<String>)
 }
 
 /// The lowest level of the messages that a node logs.

@@ -38,7 +38,35 @@ extension ClusterConfiguration {
         nodes = try Self.nodes(&root)
         logLevel = try Self.logLevel(&root)
         sentinelName = try root.word("sentinel-name") ?? sentinelName
+        let placement = try root.text("database-0") ?? "spread"
+        guard ["together", "spread"].contains(placement) else {
+            throw root.error("database-0", "must be 'together' or 'spread', not '\(placement)'")
+        }
+        startsTogether = placement == "together"
+        scripts = try Self.scripts(&root)
         try root.finish()
+    }
+
+    private static func scripts(_ root: inout YAMLMapping) throws(ConfigurationError) -> ScriptRule
+    {
+        let rule = try root.text("scripts") ?? "on"
+        let sums = try root.texts("listed-scripts", example: "[SHA1, SHA1]")
+        if let wrong = sums?.first(where: { $0.utf8.count != 40 || !$0.allSatisfy(\.isHexDigit) }) {
+            throw root.error(
+                "listed-scripts",
+                "must be SHA-1 sums of 40 hexadecimal digits, not '\(wrong)'"
+            )
+        }
+        switch (rule, sums) {
+        case ("on", nil): return .on
+        case ("off", _): return .off
+        case ("listed", let sums?): return .listed(Set(sums.map { $0.lowercased() }))
+        case ("listed", nil):
+            throw root.error("scripts", "needs 'listed-scripts', the SHA-1 sums that may run")
+        case ("on", _):
+            throw root.error("listed-scripts", "can only be used with 'scripts: listed'")
+        default: throw root.error("scripts", "must be 'on', 'listed' or 'off', not '\(rule)'")
+        }
     }
 
     /// Reads the cluster id: 32 hexadecimal digits with optional hyphens, such as a UUID.

@@ -24,6 +24,10 @@ extension ClusterConfiguration {
         set("reactors", reactors)
         set("log-level", logLevel)
         set("sentinel-name", sentinelName)
+        set("database-0", startsTogether)
+        let listed: Set<String>? = if case .listed(let sums) = scripts { sums } else { nil }
+        set("scripts", listed == nil ? scripts : nil)
+        set("listed-scripts", listed)
         set("reads", reads == .quorum)
         if case .lease(let drift) = reads { set("max-clock-drift", drift) }
         set("at-rest.encryption", atRest.seals)

@@ -88,6 +88,8 @@ package final class CommandSpec: Sendable {
     package let number: Int
     package let subcommands: [CommandSpec]
     let subcommandIndex: CommandIndex
+    /// Whether the node must know where the client's database is.
+    package let usesKeys: Bool
 
     /// The last word of the name, in lower case.
     package var name: String { row.syntax.path[row.syntax.path.count - 1] }
@@ -95,6 +97,7 @@ package final class CommandSpec: Sendable {
 
     init(_ row: CommandRow, group: String, number: Int, subcommands: [CommandSpec] = []) {
         (self.row, self.group, self.number, self.subcommands) = (row, group, number, subcommands)
+        usesKeys = row.redis != nil || group == "transactions" || group == "scripting"
         subcommandIndex = CommandIndex(subcommands.map(\.name))
     }
 

@@ -8,6 +8,7 @@ package enum CommandTable {
     /// All rows, by their categories in Redis.
     private static let groups: [(name: String, rows: [CommandRow])] =
         RedisCommand.groups.map { ($0.name, $0.commands.map(CommandRow.init)) } + [
+            ("pubsub", subscriptions), ("transactions", transactions), ("scripting", scripts),
             ("session", session), ("connection", connection), ("server", server + holdfast),
             ("cluster", cluster),
         ]
@@ -41,7 +42,7 @@ package enum CommandTable {
                 .anyone,
                 local: .nonce
             ),
-        ] + [members, backup, policies, upgrade, users, allEvents, guestSteps].joined()
+        ] + [members, backup, policies, upgrade, users, allEvents, guestSteps, pinned].joined()
 
     private static let rows = groups.flatMap { group in
         group.rows.map { (group: group.name, row: $0) }

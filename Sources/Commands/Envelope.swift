@@ -13,25 +13,45 @@ package import StateMachine
 /// The identity of a forwarded write.
 package struct Envelope: Sendable {
     package var id: ForwardID
-    /// Empty for a Redis command, which needs no random values.
+    /// Whether the write has been sent before.
+    package var isRepeat = false
+    /// Empty for commands on keys, which need no random values.
     fileprivate let seed: [UInt8]
 
     private static let seedBytes = 32
     private static let keyword = Array("FORWARDED".utf8)
 
-    package init(for command: Command, _ id: ForwardID) {
+    package var hasSeed: Bool { !seed.isEmpty }
+
+    /// Returns `nil` if the action cannot be repeated under an id.
+    package init?(for action: Action, _ id: ForwardID) {
         self.id = id
-        seed = if case .call = command { [] } else { SystemRandom.bytes(Self.seedBytes) }
+        switch action {
+        case .script, .write(.call, _), .write(.transaction, _): seed = []
+        case .write(let command, _) where command.takesForwardID:
+            seed = SystemRandom.bytes(Self.seedBytes)
+        default: return nil
+        }
+    }
+
+    /// Returns the action that the group executes at most once.
+    package func applied(to action: Action) -> Action {
+        switch action {
+        case .script(let program, _): .script(program, self)
+        case .write(let command, let reply) where command.takesForwardID:
+            .write(.forwarded(command, id), reply: reply)
+        default: action
+        }
     }
 
     /// Removes the envelope from a request; `nil` if it has none.
     package init?(opening frame: inout RequestFrame) throws(ErrorReply) {
         guard frame.count > 2, frame.equals(0, "FORWARDED") else { return nil }
         var reader = ByteReader(frame.bytes(1))
-        guard let id = try? ForwardID(from: &reader),
+        guard let id = try? ForwardID(from: &reader), let isRepeat = try? reader.readFlag(),
             reader.remaining == 0 || reader.remaining == Self.seedBytes
         else { throw .syntax }
-        (self.id, seed) = (id, Array(reader.readRest()))
+        (self.id, self.isRepeat, seed) = (id, isRepeat, Array(reader.readRest()))
         frame = frame.dropFirst(2)
     }
 
@@ -39,6 +59,7 @@ package struct Envelope: Sendable {
     package var arguments: [[UInt8]] {
         var writer = ByteWriter(capacity: 64)
         id.encode(into: &writer)
+        writer.write(isRepeat)
         writer.write(seed)
         return [Self.keyword, writer.bytes]
     }

@@ -3,7 +3,8 @@
 //
 //     command             parts
 //     MGET, DEL, EXISTS   one per hash slot
-//     DBSIZE              one per served group
+//     DBSIZE, FLUSHDB     one per served group
+//     KEYS                for each served group, one per page of its SCAN
 //     SCAN                one, for the cursor's group or the next one that is served
 //     policies, level     one per group: each stores its own copy
 //     events              one per group: each has its own event log
@@ -20,8 +21,13 @@ import StateMachine
 /// A request that may involve several groups.
 package enum MultiGroupOperation: Sendable {
     case keys(Call)
+    /// DBSIZE of a spread database, in the form that earlier releases forward.
     case count(Call)
     case scan(ScanCursor, Call)
+    /// KEYS.
+    case list(Call)
+    /// Any other command on a whole database.
+    case database(Call)
     case policy(PolicyCommand)
     /// Returns at most `count` events of each group.
     case events(EventCursor, count: Int, includesAdminEvents: Bool)
@@ -31,9 +37,9 @@ package enum MultiGroupOperation: Sendable {
 
     package var isWrite: Bool {
         switch self {
-        case .keys(let call): call.command.isWrite
+        case .keys(let call), .database(let call): call.command.isWrite
         case .policy(.set), .policy(.end), .raiseLevel, .users(.command), .login: true
-        case .count, .scan, .policy, .events, .users: false
+        case .count, .scan, .list, .policy, .events, .users: false
         }
     }
 }
@@ -49,11 +55,21 @@ package struct Join: Sendable {
         var allowsManySlots: Bool
         /// The cluster's number in the cursors of events.
         var cluster: UInt64
+        /// The only group of the client's database; `nil` if that is spread.
+        var home: Int?
 
-        package init(count: Int, served: [Int], allowsManySlots: Bool, cluster: UInt64) {
-            (self.count, self.served, self.allowsManySlots, self.cluster) = (
-                count, served, allowsManySlots, cluster
+        package init(
+            count: Int,
+            served: [Int],
+            allowsManySlots: Bool,
+            cluster: UInt64,
+            scope: KeyScope = KeyScope()
+        ) {
+            let home = scope.homeSlot.map { HashSlot.group(of: $0, groupCount: count) }
+            (self.count, self.allowsManySlots, self.cluster, self.home) = (
+                count, allowsManySlots, cluster, home
             )
+            self.served = served.filter { $0 == home ?? $0 }
         }
     }
 
@@ -80,6 +96,15 @@ package struct Join: Sendable {
         case .keys(let call): try split(call)
         case .count(let call): for group in groups.served { add(group, Action(call), arguments) }
         case .scan(let cursor, let call): try scan(cursor, call)
+        case .list(let call):
+            for group in groups.served {
+                list(call, from: [UInt8(ascii: "0")], at: slot(of: group))
+            }
+        case .database(let call):
+            let all = call.command.name == "flushall" ? nil : groups.home.map { [$0] }
+            for group in call.command.isWrite ? all ?? Array(0..<groups.count) : groups.served {
+                parts.append(.pinned(to: slot(of: group), Action(call)))
+            }
         case .login(let login): parts = [login.first]
         case .users(let request): add(0, request.action, arguments, namingSlot: true)
         case .policy(var command):
@@ -123,6 +148,17 @@ package struct Join: Sendable {
         }
     }
 
+    private func slot(of group: Int) -> UInt16 {
+        HashSlot.range(ofGroup: group, groupCount: groups.count).lowerBound
+    }
+
+    private mutating func list(_ call: Call, from cursor: ArraySlice<UInt8>, at slot: UInt16) {
+        let words = Self.bytes("SCAN 0 COUNT \(KeyspaceLimits.scanKeys) MATCH").map { $0[...] }
+        guard var scan = Call([words[0], cursor] + words[2...] + [call[1]]) else { return }
+        scan.database = call.database
+        parts.append(.pinned(to: slot, Action(scan)))
+    }
+
     private static func bytes(_ words: String) -> [[UInt8]] {
         words.utf8.split(separator: UInt8(ascii: " ")).map(Array.init)
     }
@@ -133,7 +169,7 @@ package struct Join: Sendable {
         _ arguments: [[UInt8]],
         namingSlot: Bool = false
     ) {
-        let slot = HashSlot.range(ofGroup: group, groupCount: groups.count).lowerBound
+        let slot = slot(of: group)
         add(slot: slot, action, arguments + (namingSlot ? Self.bytes("SLOT \(slot)") : []))
     }
 
@@ -146,8 +182,13 @@ package struct Join: Sendable {
     /// Adds a part that is `call` with other arguments.
     private mutating func add(slot: UInt16, _ call: Call, _ arguments: [[UInt8]]) {
         let frame = RequestFrame(arguments: arguments)
-        let action = Action(Call(call.command, frame, valueBytesMax: call.valueBytesMax))
-        parts.append(KeyedOperation(slot: slot, action: action, frame: frame))
+        var part = Call(call.command, frame, valueBytesMax: call.valueBytesMax)
+        part.database = call.database
+        parts.append(
+            groups.home == nil
+                ? KeyedOperation(slot: slot, action: Action(part), frame: frame)
+                : .pinned(to: slot, Action(part))
+        )
     }
 
     private mutating func split(_ call: Call) throws(ErrorReply) {
@@ -167,7 +208,7 @@ package struct Join: Sendable {
             return parts.append(KeyedOperation(slot: slots[0], action: Action(call)))
         }
         guard groups.allowsManySlots, call.command.flags.contains(.splits) else {
-            throw ErrorReply("CROSSSLOT Keys in request don't hash to the same slot")
+            throw groups.allowsManySlots ? .crossSlotWithAdvice : .crossSlot
         }
         let step = call.command.syntax.shape.keys.step
         for (slot, numbers) in zip(slots, positions) {
@@ -188,11 +229,7 @@ package struct Join: Sendable {
         cursor.isSingleGroup = true
         var arguments = call.map(Array.init)
         arguments[1] = Array(cursor.text.utf8)
-        add(
-            slot: HashSlot.range(ofGroup: cursor.group, groupCount: groups.count).lowerBound,
-            call,
-            arguments
-        )
+        add(slot: slot(of: cursor.group), call, arguments)
     }
 
     private func start(after group: Int) -> ScanCursor? {
@@ -206,6 +243,13 @@ package struct Join: Sendable {
         guard parts.indices.contains(index), replies[index] == nil else { return }
         if case .array(let values) = reply {
             for case .bulk(let value) in values { replyBytes += value.count }
+        }
+        if case .list(let call) = operation, let page = reply.page {
+            // Each key also takes time to render.
+            for case .bulk(let key) in page.keys { replyBytes += key.count + 64 }
+            if !page.cursor.elementsEqual("0".utf8), replyBytes <= KeyspaceLimits.replyBytes {
+                list(call, from: page.cursor, at: parts[index].slot)
+            }
         }
         replies[index] = replyBytes > KeyspaceLimits.replyBytes ? .null : reply
         if case .login(let login) = operation, let next = login.step(after: values) {
@@ -246,7 +290,11 @@ package struct Join: Sendable {
         case .login: return nil
         case .events: return EventCursor.joined(values, of: groups.cluster)
         case .scan(let cursor, _): return page(values.first, from: cursor)
-        case .keys, .count:
+        case .list: return .array(values.flatMap { $0.page?.keys ?? [] })
+        case .database(let call) where call.command.flags.contains(.random):
+            let keys = values.filter { $0 != .null }
+            return keys.isEmpty ? .null : keys[Int(call.seed >> 8) % keys.count]
+        case .keys, .count, .database:
             // Counts add up, and arrays have one element for each key.
             if case .array? = values.first, values.count > 1 { return inOrderOfKeys(values) }
             var sum: Int64 = 0
@@ -271,12 +319,22 @@ package struct Join: Sendable {
     private func page(_ reply: RESPValue?, from cursor: ScanCursor) -> RESPValue? {
         guard let reply else { return .array([.text("0"), .array([])]) }
         // Another node returns a whole cursor, a local group only a position, which parses as one.
-        guard case .array(let page) = reply, page.count == 2, case .bulk(let text) = page[0],
-            let position = ScanCursor(String(decoding: text, as: UTF8.self))?.position
+        guard let page = reply.page,
+            let position = ScanCursor(String(decoding: page.cursor, as: UTF8.self))?.position
         else { return nil }
         var next: ScanCursor? = cursor
         next?.position = position
         if position == 0 { next = cursor.isSingleGroup ? nil : start(after: cursor.group) }
-        return .array([.text(next?.text ?? "0"), page[1]])
+        return .array([.text(next?.text ?? "0"), .array(page.keys)])
+    }
+}
+
+extension RESPValue {
+    /// The reply to SCAN.
+    fileprivate var page: (cursor: ArraySlice<UInt8>, keys: [RESPValue])? {
+        guard case .array(let page) = self, page.count == 2, case .bulk(let cursor) = page[0],
+            case .array(let keys) = page[1]
+        else { return nil }
+        return (cursor, keys)
     }
 }

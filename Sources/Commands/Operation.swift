@@ -35,6 +35,8 @@ package struct KeyedOperation: Sendable {
     package var action: Action
     /// The request to forward if another node leads the group; `nil` for the client's own.
     package var frame: RequestFrame?
+    /// Whether the slot does not follow from the request, so that no client could follow a MOVED.
+    package var isPinned = false
 
     package init(slot: UInt16, action: Action, frame: RequestFrame? = nil) {
         (self.slot, self.action, self.frame) = (slot, action, frame)
@@ -42,10 +44,7 @@ package struct KeyedOperation: Sendable {
 
     /// Whether the operation writes. On one connection, reads may be reordered with reads, and
     /// writes may be pipelined, but a read and a write must stay in order.
-    package var isWrite: Bool {
-        if case .write = action { return true }
-        return false
-    }
+    package var isWrite: Bool { action.isWrite }
 }
 
 /// The request to a group. Indirect, because it is large and passed through several queues.
@@ -53,10 +52,22 @@ package indirect enum Action: Sendable {
     case write(Command, reply: @Sendable (Outcome) -> RESPValue)
     /// A Redis command that only reads.
     case readKeys(Call)
+    case readTransaction(Transaction)
+    /// A program with scripts, and its identity if it was forwarded.
+    case script(Program, Envelope?)
     /// Any other read.
     case read(@Sendable (StateMachine) -> RESPValue)
     /// `reply` also gets the leader's clock.
     case validate(ValidateSession, reply: @Sendable (Validation, MachineTime) -> RESPValue)
     /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
     case backup
+
+    package var isScript: Bool { if case .script = self { true } else { false } }
+
+    package var isWrite: Bool {
+        switch self {
+        case .write, .script: true
+        case .readKeys, .readTransaction, .read, .validate, .backup: false
+        }
+    }
 }

@@ -2,11 +2,11 @@
 
 package import HoldfastWire
 import Keyspace
-import StateMachine
+package import StateMachine
 
 extension Outcome {
     /// The usual reply. A session that has ended, or does not exist, is null.
-    var reply: RESPValue {
+    package var reply: RESPValue {
         switch self {
         case .reply(let reply): reply
         case .ok: .ok
@@ -85,6 +85,8 @@ extension Refusal {
         case .unconfirmed: RESPValue(.unconfirmed)
         case .tooManyToChange:
             .error("LIMIT the subject's sessions are too large to change at once; end some first")
+        case .keysChanged:
+            RESPValue(.notDone("OVERLOADED other clients keep changing the script's keys"))
         case .overtaken: RESPValue(.notDone("UNAVAILABLE a later write was executed first"))
         case .forgotten: RESPValue(.unknown("the leader does not have the first attempt's reply"))
         case .recordLimitReached:

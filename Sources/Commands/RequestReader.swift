@@ -61,9 +61,10 @@ package final class RequestReader: Sendable {
     /// Parses a request for this command.
     package func read(
         _ frame: RequestFrame,
-        of command: CommandSpec
+        of command: CommandSpec,
+        in scope: KeyScope = KeyScope()
     ) throws(ErrorReply) -> Operation {
-        if let redis = command.row.redis { return try call(redis, frame) }
+        if let redis = command.row.redis { return try call(redis, frame, in: scope) }
         guard let parser = command.row.parser else { throw .arity(command.name) }
         do throws(ErrorReply) {
             return try parser(self)(frame)
@@ -74,8 +75,10 @@ package final class RequestReader: Sendable {
         }
     }
 
-    package func read(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        try read(frame, of: try command(frame))
+    package func read(_ frame: RequestFrame, in scope: KeyScope = KeyScope()) throws(ErrorReply)
+        -> Operation
+    {
+        try read(frame, of: try command(frame), in: scope)
     }
 
     /// Returns the command and subcommand names before `index`, in lower case.
@@ -95,6 +98,9 @@ package final class RequestReader: Sendable {
             arguments += "'\(excerpt(frame, index, available))' "
         }
         let name = excerpt(frame, 0, ErrorReply.excerptBytesMax)
+        if let feature = MissingCommands.feature(of: name) {
+            return ErrorReply("ERR unknown command '\(name)': Holdfast has no \(feature)")
+        }
         return ErrorReply(
             "ERR unknown command '\(name)', with args beginning with: \(arguments)"
         )

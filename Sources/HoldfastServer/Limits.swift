@@ -18,6 +18,10 @@ enum Limits {
     static let groupTime: UInt64 = 4_000_000
     /// Maximum nanoseconds per turn for writing replies.
     static let answerTime: UInt64 = 4_000_000
+    /// Maximum nanoseconds per turn for starting scripts. The last one may take its whole time.
+    static let scriptTime: UInt64 = 2_000_000
+    /// Maximum nanoseconds per turn for delivering messages to subscribers.
+    static let deliveryTime: UInt64 = 2_000_000
     /// The pause between consecutive turns: long enough for the event loop to poll its sockets, but
     /// short compared to a turn.
     static let turnPause = TimeAmount.microseconds(50)
@@ -43,7 +47,7 @@ enum Limits {
     /// leave capacity for real users.
     static let unknownUserChecksMax = 4
     /// Maximum connections per reactor that nodes and operators may open beyond the client limit.
-    /// Sized for six other nodes with two per reactor, plus one per operator command.
+    /// Sized for six other nodes with three per reactor, plus one per operator command.
     static let reservedConnections = 64
     /// Maximum connections per reactor that are on trial: beyond the client limit, and not yet
     /// identified as a node or an operator.
@@ -60,6 +64,18 @@ enum Limits {
     static let replyBytesKept = 1024
     /// The initial buffer capacity for a single reply: enough for a typical session.
     static let replyBytesExpected = 512
+
+    /// Maximum sources of scripts that a node remembers; at most 64 MiB.
+    static let cachedScriptsMax = 1_024
+    /// Maximum channels and patterns with subscribers at a node.
+    static let topicsMax = 100_000
+    /// Maximum patterns among them. Each message is matched against all.
+    static let patternsMax = 256
+    /// Maximum bytes of messages that wait for one subscriber, which is closed beyond: four of the
+    /// largest, or the events of 100,000 keys.
+    static let unsentMessageBytesMax = 16 * 1024 * 1024
+    /// Maximum messages that wait for their delivery: the events of several of the largest entries.
+    static let queuedPublicationsMax = 262_144
 
     // MARK: Peer connections
 

@@ -5,7 +5,7 @@
 //
 // The leading words in capitals name the command. Later ones are keywords, and the other words are
 // values. `[ ]` is optional, `< >` groups, `|` separates alternatives, and `...` repeats what
-// precedes it. A value named `key` decides the slot.
+// precedes it. A value with one of the `keyNames` decides the slot.
 
 /// The name and the arguments of a command.
 package struct CommandSyntax: Sendable {
@@ -31,6 +31,8 @@ package struct CommandSyntax: Sendable {
     package let path: [String]
     package let arguments: [Argument]
     package let shape: CommandShape
+
+    private static let keyNames = ["key", "newkey", "source", "destination"]
 
     /// Reads a line of a command table.
     package init(_ text: String) {
@@ -61,7 +63,9 @@ package struct CommandSyntax: Sendable {
                 arguments.append(group(.oneof, alternatives))
                 arguments[arguments.count - 1].isOptional = word == "["
             } else if word.first?.isLowercase == true {
-                arguments.append(Argument(kind: word == "key" ? .key : .string, name: word))
+                arguments.append(
+                    Argument(kind: keyNames.contains(word) ? .key : .string, name: word)
+                )
             } else {
                 arguments.append(Argument(kind: .keyword, name: word.lowercased(), keyword: word))
             }

@@ -16,6 +16,8 @@ package enum RESPValue: Hashable, Sendable {
     /// A byte string. A stored value is a slice of its record, not a copy.
     case bulk(ArraySlice<UInt8>)
     case null
+    /// The null that RESP2 writes as an array, for EXEC. It is parsed as `null`.
+    case nullArray
     case boolean(Bool)
     case double(Double)
     /// Decimal digits with an optional minus sign.

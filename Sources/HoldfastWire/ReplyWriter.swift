@@ -131,6 +131,7 @@ package struct ReplyWriter: Sendable {
         case .integer(let number): integer(number)
         case .bulk(let bytes): bulk(bytes)
         case .null: null()
+        case .nullArray: version == .three ? null() : array(-1)
         case .boolean(let flag): boolean(flag)
         case .double(let number): double(number)
         case .bigNumber(let digits): version == .three ? line("(", digits) : bulk(digits)

@@ -1,6 +1,7 @@
 // A Redis command with its arguments, as a request carries it and as the log stores it:
 //
-//     value limit varint | count varint | size varint | ends: count x u32 | arguments
+//     database u8 | value limit varint | count varint | size varint | ends: count x u32 | arguments
+//     | seed u32, if the command is `random`
 //
 // `size` covers the ends and the arguments, and each end is an offset into them. So a call is one
 // slice of its log entry, and any argument is found without reading the others.
@@ -18,6 +19,9 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     package let valueBytesMax: Int
     package let endIndex: Int
     private let storage: ArraySlice<UInt8>
+    /// Decides the choice of a `random` command, equally on all replicas.
+    package var seed: UInt32 = 0
+    package var database: UInt8 = 0
 
     package var startIndex: Int { 0 }
 
@@ -37,8 +41,8 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     }
 
     package static func == (left: Call, right: Call) -> Bool {
-        (left.count, left.valueBytesMax, left.storage) == (
-            right.count, right.valueBytesMax, right.storage
+        (left.count, left.valueBytesMax, left.storage, left.database, left.seed) == (
+            right.count, right.valueBytesMax, right.storage, right.database, right.seed
         )
     }
 
@@ -79,9 +83,26 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     /// The positions of the keys.
     package var keyPositions: StrideTo<Int> { command.syntax.shape.keyPositions(of: count) }
 
+    package var keys: [DatabaseKey] { keyPositions.map(key) }
+
     /// The first key; `nil` if the command has none.
-    package var key: ArraySlice<UInt8>? {
-        command.syntax.shape.keys.first > 0 ? self[command.syntax.shape.keys.first] : nil
+    package var key: DatabaseKey? {
+        command.syntax.shape.keys.first > 0 ? key(command.syntax.shape.keys.first) : nil
+    }
+
+    func key(_ index: Int) -> DatabaseKey { DatabaseKey(self[index], in: database) }
+
+    package var byteCount: Int { storage.count }
+
+    /// Whether the call may visit all members of its keys.
+    var isBulk: Bool {
+        command.flags.contains(.bulk) || command.flags.contains(.random) && count > 2
+    }
+
+    /// How many ordinary commands this one counts as, in the limits of an entry and of a turn.
+    /// Copying and hashing the largest value takes about a millisecond.
+    package var weight: Int {
+        isBulk ? 1_024 : command.flags.contains(.copiesValue) ? 256 : 1 + count / 8
     }
 
     /// Returns whether an argument equals `keyword`, which is in upper case, ignoring case.
@@ -103,13 +124,16 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     // MARK: In the log
 
     package func encode(into writer: inout ByteWriter) {
+        writer.write(database)
         writer.writeCount(valueBytesMax)
         writer.writeCount(count)
         writer.writeLengthPrefixed(storage)
+        if command.flags.contains(.random) { writer.write(seed) }
     }
 
-    /// Reads a call of a write command, and checks all that its function relies on.
-    package init(from reader: inout ByteReader) throws(DecodeError) {
+    /// Reads a call, and checks all that its function relies on.
+    package init(from reader: inout ByteReader, allowsReads: Bool = false) throws(DecodeError) {
+        database = try reader.readUInt8()
         valueBytesMax = try reader.readCount(limit: KeyspaceLimits.valueBytes)
         endIndex = try reader.readCount(limit: KeyspaceLimits.keysPerCall + 1)
         storage = try reader.readLengthPrefixed(limit: KeyspaceLimits.callBytes)
@@ -127,10 +151,13 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
                 .init(rebasing: bytes[4 * count..<Self.end(of: 0, in: bytes)])
             )
         }
-        guard let found, found.isWrite, found.syntax.shape.allows(count) else {
+        guard let found, found.isWrite || allowsReads, found.syntax.shape.allows(count),
+            database < Database.selectable || database == Database.scripts
+        else {
             throw .invalid("not a write command")
         }
         command = found
+        if found.flags.contains(.random) { seed = try reader.readUInt32() }
         guard storage.count > KeyspaceLimits.keyBytes else { return }
         for position in keyPositions where self[position].count > KeyspaceLimits.keyBytes {
             throw .tooLarge(self[position].count)

@@ -12,7 +12,7 @@ enum Keys {
             [.fast, .splits],
             read: exists
         ),
-        .init("TYPE key", "Returns 'string' if a key exists, else 'none'.", [.fast], read: type),
+        .init("TYPE key", "Returns 'string', 'hash', 'set' or 'none'.", [.fast], read: type),
         expire("EXPIRE key seconds", "after a number of seconds"),
         expire("PEXPIRE key milliseconds", "after a number of milliseconds"),
         expire("EXPIREAT key unix-seconds", "at a Unix time given in seconds"),
@@ -20,24 +20,78 @@ enum Keys {
         .init("PERSIST key", "Removes the expiry of a key.", [.fast], write: persist),
         .init("TTL key", "Returns the seconds until a key expires.", [.fast], read: ttl),
         .init("PTTL key", "Returns the milliseconds until a key expires.", [.fast], read: ttl),
+        .init("EXPIRETIME key", "Returns when a key expires, in Unix seconds.", [.fast], read: ttl),
+        .init(
+            "PEXPIRETIME key",
+            "Returns when a key expires, in Unix milliseconds.",
+            [.fast],
+            read: ttl
+        ),
+        .init(
+            "TOUCH key...",
+            "Returns how many of the keys exist, as EXISTS does.",
+            [.fast, .splits],
+            read: exists
+        ),
+        .init(
+            "RENAME key newkey",
+            "Gives a key another name, and deletes the key that had it.",
+            [.copiesValue],
+            write: rename
+        ),
+        .init(
+            "RENAMENX key newkey",
+            "Gives a key another name, if no key has it.",
+            [.fast, .copiesValue],
+            write: rename
+        ),
+        .init(
+            "COPY source destination [DB database] [REPLACE]",
+            "Copies a key with its expiry.",
+            [.grows, .bulk],
+            differs: "The database must be the selected one. \(Sets.copyLimit)",
+            write: copy
+        ),
         .init(
             "SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]",
             "Returns a page of keys and the cursor for the next page.",
-            [.scansGroups],
+            [.wholeDatabase],
             differs: """
-                A page is from one shard group; on the cluster port only from groups that the node \
-                leads. COUNT is capped at \(KeyspaceLimits.scanKeys), and a pattern has at most \
-                \(KeyspaceLimits.patternBytes) bytes. No key is returned twice.
+                A page is from one shard group. COUNT is capped at \(KeyspaceLimits.scanKeys), \
+                and a pattern has at most \(KeyspaceLimits.patternBytes) bytes. No key is \
+                returned twice.
                 """,
             read: scan
         ),
         .init(
+            "KEYS pattern",
+            "Returns all keys that match a pattern.",
+            [.wholeDatabase],
+            differs:
+                "It is a whole SCAN, so it blocks no other client, and may miss a key that is "
+                + "renamed meanwhile.",
+            // `Join` turns it into calls of SCAN.
+            read: { _, _, _ throws(ErrorReply) in throw .syntax }
+        ),
+        .init("RANDOMKEY", "Returns any key.", [.wholeDatabase, .random], read: randomkey),
+        .init(
             "DBSIZE",
             "Returns the number of keys, not counting sessions.",
-            [.fast, .sumsGroups],
-            differs:
-                "The cluster port counts the groups that the node leads, the standalone port all.",
-            read: { keyspace, _, _ in .number(keyspace.index.count) }
+            [.fast, .wholeDatabase],
+            read: { keyspace, call, _ in .number(keyspace.databases[Int(call.database)].index.count)
+            }
+        ),
+        .init(
+            "FLUSHDB [ASYNC|SYNC]",
+            "Deletes all keys of the database, and no session.",
+            [.wholeDatabase],
+            write: flush
+        ),
+        .init(
+            "FLUSHALL [ASYNC|SYNC]",
+            "Deletes all keys of all databases, and no session.",
+            [.wholeDatabase],
+            write: flush
         ),
     ]
 
@@ -46,102 +100,145 @@ enum Keys {
     }
 
     static func del(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {
-        del(&keyspace, keys: call.dropFirst())
+        del(&keyspace, keys: call.keys)
     }
 
-    static func del(_ keyspace: inout Keyspace, keys: some Sequence<ArraySlice<UInt8>>) -> RESPValue
-    {
+    static func del(_ keyspace: inout Keyspace, keys: [DatabaseKey]) -> RESPValue {
         var removed: Int64 = 0
         for key in keys {
             guard let record = keyspace.entry(key).record else { continue }
-            keyspace.remove(record)
+            keyspace.delete(record)
             removed += 1
         }
         return .integer(removed)
     }
 
     static func exists(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
-        .number(call.dropFirst().count { keyspace.find($0) != nil })
+        .number(call.keys.count { keyspace.find($0) != nil })
     }
 
     static func type(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
-        .status(keyspace.find(call[1]) == nil ? "none" : "string")
+        .status(keyspace.find(call.key(1)).map { keyspace.records.kind($0).typeName } ?? "none")
     }
 
     static func expire(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        try SetExpiry(call).run(in: &keyspace)
+        try SetExpiry(call).run(in: &keyspace, call.database)
     }
 
     static func persist(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {
-        persist(&keyspace, key: call[1])
+        persist(&keyspace, key: call.key(1))
     }
 
-    static func persist(_ keyspace: inout Keyspace, key: ArraySlice<UInt8>) -> RESPValue {
+    static func persist(_ keyspace: inout Keyspace, key: DatabaseKey) -> RESPValue {
         guard let record = keyspace.entry(key).record, keyspace.records.deadline(record) != nil
         else { return .integer(0) }
         keyspace.change(.clear, of: record)
         return .integer(1)
     }
 
+    /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.
     static func ttl(_ keyspace: Keyspace, _ call: Call, _ now: MachineTime) -> RESPValue {
-        guard let record = keyspace.find(call[1]) else { return .integer(-2) }
+        guard let record = keyspace.find(call.key(1)) else { return .integer(-2) }
         guard let deadline = keyspace.records.deadline(record) else { return .integer(-1) }
         // At most `Int64.max`, so rounding to the nearest second cannot overflow.
-        let left = deadline.duration(since: now).count
-        return .number(call.command.name == "ttl" ? (left + 500) / 1_000 : left)
+        let left = deadline.duration(since: call.command.name.hasSuffix("ttl") ? now : .zero).count
+        return .number(call.command.name.hasPrefix("p") ? left : (left + 500) / 1_000)
     }
 
-    /// Returns the next position in this group, and the keys. The position is the low half of the
-    /// cursor; the RESP layer keeps the group in the high half.
+    static func rename(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        guard let record = keyspace.entry(call.key(1)).record else {
+            throw ErrorReply("ERR no such key")
+        }
+        let (target, replaces) = (keyspace.entry(call.key(2)), call.command.name == "rename")
+        guard target.record != record, replaces || target.record == nil else {
+            return replaces ? .ok : .integer(0)
+        }
+        keyspace.move(record, to: target, deadline: keyspace.records.deadline(record))
+        keyspace.notify("rename_from", call.key(1))
+        keyspace.notify("rename_to", call.key(2))
+        return replaces ? .ok : .integer(1)
+    }
+
+    static func copy(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        var (replaces, index) = (false, 3)
+        while index < call.count {
+            if call.equals(index, "REPLACE") {
+                replaces = true
+            } else {
+                guard call.equals(index, "DB"), index + 1 < call.count else { throw .syntax }
+                index += 1
+                guard try call.integer(index) == call.database else {
+                    throw ErrorReply(
+                        "ERR Copying to another database is not allowed in cluster mode"
+                    )
+                }
+            }
+            index += 1
+        }
+        guard call[1] != call[2] else {
+            throw ErrorReply("ERR source and destination objects are the same")
+        }
+        guard let source = keyspace.entry(call.key(1)).record else { return .integer(0) }
+        var target = keyspace.entry(call.key(2))
+        guard replaces || target.record == nil else { return .integer(0) }
+        try keyspace.check(copying: [source])
+        if let replaced = target.record.take() { keyspace.remove(replaced) }
+        let kind = keyspace.records.kind(source)
+        let payload = keyspace.payload(
+            kind.isString ? .string : kind,
+            target.key,
+            keyspace.value(of: source) ?? []
+        )
+        let copy = keyspace.insert(payload, target, deadline: keyspace.records.deadline(source))
+        for member in keyspace.members(of: source) {
+            keyspace.put(keyspace.name(of: member), keyspace.value(of: member) ?? [], in: copy)
+        }
+        keyspace.notify("copy_to", target.key)
+        return .integer(1)
+    }
+
     static func scan(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
         -> RESPValue
     {
-        var (count, isAnyType) = (10, true)
-        var pattern: GlobPattern?
-        for index in stride(from: 2, to: call.count, by: 2) {
-            guard index + 1 < call.count else { throw .syntax }
-            if call.equals(index, "MATCH") {
-                guard call[index + 1].count <= KeyspaceLimits.patternBytes else {
-                    throw ErrorReply(
-                        "ERR the pattern has more than \(KeyspaceLimits.patternBytes) bytes"
-                    )
-                }
-                pattern = GlobPattern(call[index + 1])
-            } else if call.equals(index, "COUNT") {
-                count = min(Int(clamping: try call.integer(index + 1)), KeyspaceLimits.scanKeys)
-                guard count >= 1 else { throw .syntax }
-            } else if call.equals(index, "TYPE") {
-                isAnyType = call.equals(index + 1, "STRING")
-            } else {
-                throw .syntax
+        let scan = try Scan(call, cursorAt: 1)
+        let type = scan.type.map {
+            String(decoding: call[$0].prefix(16), as: UTF8.self).lowercased()
+        }
+        return scan.page(of: keyspace.databases[Int(call.database)].index, in: keyspace) {
+            type == nil || type == keyspace.records.kind($0).typeName
+                ? [.bulk(keyspace.name(of: $0))] : []
+        }
+    }
+
+    static func randomkey(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
+        let index = keyspace.databases[Int(call.database)].index
+        for step in 0..<min(index.bucketCount, KeyspaceLimits.scanKeys) {
+            let bucket = index.bucket((Int(call.seed) + step) % index.bucketCount)
+            let live = bucket.filter { !keyspace.isExpired($0.record) }
+            if !live.isEmpty {
+                return .bulk(keyspace.name(of: live[Int(call.seed >> 16) % live.count].record))
             }
         }
-        let cursor = UInt64(String(decoding: call[1], as: UTF8.self)) ?? 0
-        let page = keyspace.scan(from: UInt32(truncatingIfNeeded: cursor), count: count)
-        let keys = page.keys.filter { isAnyType && pattern?.matches($0) != false }
-        return .array([.text("\(page.next)"), .array(keys.map(RESPValue.bulk))])
+        return .null
+    }
+
+    static func flush(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        guard
+            call.count == 1
+                || call.count == 2 && (call.equals(1, "ASYNC") || call.equals(1, "SYNC"))
+        else { throw .syntax }
+        let all = Array(0..<UInt8(Database.selectable))
+        for database in call.command.name == "flushall" ? all : [call.database] {
+            keyspace.flush(database)
+            // A repeat of the import would bring the keys back.
+            keyspace.endImport(database)
+        }
+        return .ok
     }
 }
 
-extension Keyspace {
-    /// Returns about `count` keys, in the order of their bit-reversed hashes (see `HashIndex`), and
-    /// the position of the next page: 0 after the last. A page ends at the end of a bucket, so it
-    /// may have more keys, or none.
-    func scan(from start: UInt32, count: Int) -> (keys: [ArraySlice<UInt8>], next: UInt32) {
-        var position = start
-        var keys: [ArraySlice<UInt8>] = []
-        // As in Redis, visit at most ten buckets per requested key, so that a sparse table cannot
-        // stall other requests.
-        for _ in 0..<count * 10 {
-            let step = index.scan(from: position)
-            for entry in step.entries where !isExpired(entry.record) {
-                keys.append(ValueLayout.key(of: records.payload(entry.record)))
-            }
-            position = step.next
-            if position == 0 || keys.count >= count { break }
-        }
-        return (keys, position)
-    }
+extension RecordKind {
+    fileprivate var typeName: String { self == .hash ? "hash" : self == .set ? "set" : "string" }
 }
 
 /// EXPIRE or one of its three variants, with its options.
@@ -165,8 +262,10 @@ package struct SetExpiry: Equatable, Sendable {
     package var time: ExpiryTime
     package var condition = Condition.always
 
-    func run(in keyspace: inout Keyspace) -> RESPValue {
-        guard let record = keyspace.entry(key).record else { return .integer(0) }
+    func run(in keyspace: inout Keyspace, _ database: UInt8) -> RESPValue {
+        guard let record = keyspace.entry(DatabaseKey(key, in: database)).record else {
+            return .integer(0)
+        }
         let (new, old) = (time.resolved(at: keyspace.time), keyspace.records.deadline(record))
         let isAllowed =
             switch condition {
@@ -184,7 +283,6 @@ package struct SetExpiry: Equatable, Sendable {
 
 extension SetExpiry {
     init(_ call: Call) throws(ErrorReply) {
-        _ = try call.integer(2)
         func has(_ option: StaticString) -> Bool {
             (3..<call.count).contains { call.equals($0, option) }
         }

@@ -1,5 +1,5 @@
 // The keys of one shard group with their values and deadlines, and the group's clock. The commands
-// change it only through the functions here.
+// change it only through the functions here and in `+Members`.
 //
 // It is deterministic, and a value: a copy is a snapshot (`PagedArray`). Sessions are records of
 // the same table, so that one timer wheel, one digest and one snapshot cover both.
@@ -9,16 +9,36 @@
 
 import HoldfastWire
 
+/// A key's name in a database.
+package struct DatabaseKey: Hashable, Sendable {
+    package var name: ArraySlice<UInt8>
+    package var database: UInt8
+
+    package init(_ name: ArraySlice<UInt8>, in database: UInt8 = 0) {
+        (self.name, self.database) = (name, database)
+    }
+}
+
 /// The Redis keys of one shard group.
 package struct Keyspace: Sendable {
     package let seed: HashSeed
     /// The latest time stamp of the applied entries. Never decreases.
     package var time = MachineTime.zero
     package var records = RecordTable()
-    /// The records of keys, including expired ones that are not removed yet.
-    package var index = HashIndex()
+    /// By number.
+    package var databases = [Database](repeating: Database(), count: Database.count)
+    var members = MemberTable()
     /// The number of keys that were removed because they had expired.
     package var expiredCount: UInt64 = 0
+    /// Whether new records have a version, which they do from cluster level 3 on.
+    package var isVersioned = true
+    /// Each change of a value takes the next version, so a key never has the same one twice.
+    var lastVersion = ValueLayout.firstVersion
+    var flushSweep: FlushSweep?
+    /// Counts the changes of any kind. Not replicated.
+    var changeCount: UInt64 = 0
+    /// The messages for this node's subscribers; `nil` if it has none. Not replicated.
+    package var publications: [Publication]?
 
     package init(seed: HashSeed) { self.seed = seed }
 
@@ -29,9 +49,20 @@ package struct Keyspace: Sendable {
     // MARK: Reading
 
     /// Returns the record of `key`, even if it has expired.
-    package func storedRecord(_ key: ArraySlice<UInt8>, hash: UInt32) -> RecordID? {
-        for entry in index.candidates(for: hash) where entry.hash == hash {
-            if ValueLayout.hasKey(records.payload(entry.record), key) { return entry.record }
+    package func storedRecord(_ key: DatabaseKey, hash: UInt32) -> RecordID? {
+        record(
+            named: key.name,
+            hash: hash,
+            among: databases[Int(key.database)].index.candidates(for: hash)
+        )
+    }
+
+    @inline(__always)
+    func record(named name: ArraySlice<UInt8>, hash: UInt32, among entries: [HashIndex.Entry])
+        -> RecordID?
+    {
+        for entry in entries where entry.hash == hash {
+            if ValueLayout.hasKey(records.payload(entry.record), name) { return entry.record }
         }
         return nil
     }
@@ -43,30 +74,44 @@ package struct Keyspace: Sendable {
     }
 
     /// Returns the record of `key`; `nil` if there is none, or it has expired.
-    package func find(_ key: ArraySlice<UInt8>) -> RecordID? {
-        guard let record = storedRecord(key, hash: hash(key)), !isExpired(record) else {
+    package func find(_ key: DatabaseKey) -> RecordID? {
+        guard let record = storedRecord(key, hash: hash(key.name)), !isExpired(record) else {
             return nil
         }
         return record
     }
 
-    /// Returns a record's value, which shares the record's storage.
+    /// Returns the value of a string or a member, which shares the record's storage.
     package func value(of record: RecordID?) -> ArraySlice<UInt8>? {
         record.map { ValueLayout.value(of: records.payload($0)) }
+    }
+
+    /// Returns the value of a key, which must be a string if it exists.
+    func string(of record: RecordID?) throws(ErrorReply) -> ArraySlice<UInt8>? {
+        if let record, !records.kind(record).isString { throw .wrongType }
+        return value(of: record)
+    }
+
+    func name(of record: RecordID) -> ArraySlice<UInt8> {
+        ValueLayout.key(of: records.payload(record))
+    }
+
+    func key(of record: RecordID) -> DatabaseKey {
+        DatabaseKey(name(of: record), in: ValueLayout.database(of: records.payload(record)))
     }
 
     // MARK: Writing
 
     /// A key that a command may change, and its record if it exists.
     struct Entry {
-        let key: ArraySlice<UInt8>
-        fileprivate let hash: UInt32
-        let record: RecordID?
+        let key: DatabaseKey
+        let hash: UInt32
+        var record: RecordID?
     }
 
     /// Looks a key up for one change. Removes it if it has expired.
-    mutating func entry(_ key: ArraySlice<UInt8>) -> Entry {
-        let hash = hash(key)
+    mutating func entry(_ key: DatabaseKey) -> Entry {
+        let hash = hash(key.name)
         var record = storedRecord(key, hash: hash)
         if let expired = record, isExpired(expired) {
             removeExpired(expired)
@@ -75,48 +120,99 @@ package struct Keyspace: Sendable {
         return Entry(key: key, hash: hash, record: record)
     }
 
-    /// Stores a value. A deadline in the past deletes the key instead.
-    mutating func store(
-        _ value: ArraySlice<UInt8>,
-        in entry: Entry,
-        _ expiry: ExpiryChange
-    ) throws(ErrorReply) {
+    /// Stores a string, whatever the key was. A deadline in the past deletes the key instead.
+    mutating func store(_ value: ArraySlice<UInt8>, in entry: Entry, _ expiry: ExpiryChange) {
         let deadline = deadline(after: expiry, of: entry.record)
         if let deadline, deadline <= time {
-            if let record = entry.record { remove(record) }
+            if let record = entry.record { delete(record) }
             return
         }
-        let payload = ValueLayout.payload(key: entry.key, value: value)
-        if let record = entry.record {
-            return records.replace(record, with: payload, deadline: deadline)
+        let payload = payload(.string, entry.key, value)
+        if let record = entry.record, records.kind(record).isString {
+            records.replace(record, with: payload, deadline: deadline)
+        } else {
+            if let record = entry.record { remove(record) }
+            insert(payload, entry, deadline: deadline)
         }
-        guard !records.isFull else { throw .recordLimit }
-        index.insert(records.insert(payload, deadline: deadline), hash: entry.hash)
+        if case .to = expiry { notify("expire", entry.key) }
+    }
+
+    /// Encodes a key with the next version.
+    mutating func payload(_ kind: RecordKind, _ key: DatabaseKey, _ value: ArraySlice<UInt8> = [])
+        -> [UInt8]
+    {
+        guard isVersioned else { return ValueLayout.payload(key: key.name, value: value) }
+        return ValueLayout.payload(kind, nextStamp(in: key.database), key.name, value)
+    }
+
+    mutating func nextStamp(in database: UInt8) -> UInt64 {
+        changeCount &+= 1
+        lastVersion += 1
+        return ValueLayout.stamp(database: database, version: lastVersion)
+    }
+
+    @discardableResult
+    mutating func insert(_ payload: [UInt8], _ entry: Entry, deadline: MachineTime?) -> RecordID {
+        let record = records.insert(payload, deadline: deadline)
+        databases[Int(entry.key.database)].index.insert(record, hash: entry.hash)
+        return record
     }
 
     /// Changes a key's expiry. A deadline in the past deletes the key.
     mutating func change(_ expiry: ExpiryChange, of record: RecordID) {
-        guard expiry != .keep else { return }
+        guard expiry != .keep, expiry != .clear || records.deadline(record) != nil else { return }
         let deadline = deadline(after: expiry, of: record)
-        if let deadline, deadline <= time { return remove(record) }
+        if let deadline, deadline <= time { return delete(record) }
+        changeCount &+= 1
         records.setDeadline(record, deadline)
+        notify(deadline == nil ? "persist" : "expire", key(of: record))
     }
 
-    mutating func remove(_ record: RecordID) {
-        index.remove(record, hash: hash(ValueLayout.key(of: records.payload(record))))
-        records.remove(record)
+    /// Gives a key another name, and removes the other key that had it. The members stay in place.
+    mutating func move(_ record: RecordID, to target: Entry, deadline: MachineTime?) {
+        if let replaced = target.record { remove(replaced) }
+        unlist(record)
+        let kind = records.kind(record)
+        let payload = payload(kind.isString ? .string : kind, target.key, value(of: record) ?? [])
+        records.replace(record, with: payload, deadline: deadline)
+        databases[Int(target.key.database)].index.insert(record, hash: target.hash)
     }
 
-    package mutating func removeExpired(_ record: RecordID) {
-        expiredCount &+= 1
+    /// Removes a key, and reports that to subscribers.
+    mutating func delete(_ record: RecordID) {
+        notify("del", key(of: record))
         remove(record)
     }
 
-    private func deadline(after change: ExpiryChange, of record: RecordID?) -> MachineTime? {
+    mutating func remove(_ record: RecordID) {
+        unlist(record)
+        discard(record)
+    }
+
+    package mutating func removeExpired(_ record: RecordID) {
+        guard !isFlushed(record) else { return discard(record) }
+        expiredCount &+= 1
+        notify("expired", key(of: record))
+        remove(record)
+    }
+
+    private mutating func unlist(_ record: RecordID) {
+        let key = key(of: record)
+        changeCount &+= 1
+        databases[Int(key.database)].index.remove(record, hash: hash(key.name))
+    }
+
+    func deadline(after change: ExpiryChange, of record: RecordID?) -> MachineTime? {
         switch change {
         case .clear: nil
         case .keep: record.flatMap { records.deadline($0) }
         case .to(let expiry): expiry.resolved(at: time)
         }
     }
+}
+
+extension ErrorReply {
+    static let wrongType = ErrorReply(
+        "WRONGTYPE Operation against a key holding the wrong kind of value"
+    )
 }

@@ -1,6 +1,7 @@
 // The limits of keys and their commands, with their reasons. Decoders enforce them on untrusted
 // bytes; the RESP layer checks requests earlier, and more strictly.
 
+package import Bytes
 package import HoldfastWire
 
 package enum KeyspaceLimits {
@@ -19,10 +20,34 @@ package enum KeyspaceLimits {
     /// Maximum total size of the values in one reply. Without a limit, a request of a few kilobytes
     /// could make a node build a reply of gigabytes.
     package static let replyBytes = 64 * 1024 * 1024
-    /// Maximum length of a SCAN pattern. Matching a key takes O(pattern length * key length) steps.
-    static let patternBytes = 256
+    /// Maximum length of a pattern. Matching a key takes O(pattern length * key length) steps.
+    package static let patternBytes = 256
+    /// Maximum length of a channel's name, which each pattern of a subscriber is matched against.
+    package static let channelBytes = 1_024
+    /// Maximum number of members of a hash or set: reading all takes some tens of milliseconds.
+    package static let members = 250_000
+    /// Maximum work of one command or transaction, in bytes that are read or copied.
+    static let work = 96 * 1024 * 1024
+    /// What visiting a member adds to that, besides its bytes.
+    static let workPerMember = 256
+    /// Maximum number of members that one step of the timer wheel frees.
+    static let membersPerStep = 64
+    /// Number of records that each entry checks after a flush: about 0.5 ms.
+    static let flushStepsPerEntry = 2_048
+    /// Maximum number of commands in a transaction or of writes in a script, and of their guards.
+    package static let callsPerTransaction = 16_384
+    /// Maximum size of their arguments: they are one log entry, like the largest value.
+    package static let transactionBytes = valueBytes + 1024 * 1024
+    /// Maximum number of writes in a transaction that copy whole collections.
+    static let bulkWritesPerTransaction = 8
+    /// Maximum number of scripts that SCRIPT LOAD keeps. Applications have a few dozen.
+    static let loadedScripts = 1_024
+    /// How long an import can be repeated. Meanwhile each key that is written leaves a record.
+    package static let importWindow = Milliseconds.seconds(3 * 86_400)
+    /// A page of a scan ends once its names and values have this size.
+    static let scanBytes = 1024 * 1024
     /// Maximum COUNT of a SCAN call; larger values are clamped, because the call blocks the group.
-    static let scanKeys = 1_000
+    package static let scanKeys = 1_000
     /// Number of records that share a digest sum and are checked together for memory corruption.
     /// The check takes about 1 ms with a cold CPU cache.
     static let recordsPerSum = 4_096
@@ -32,6 +57,25 @@ package enum KeyspaceLimits {
 }
 
 extension ErrorReply {
+    package static func oldLevel(needing level: ClusterLevel) -> ErrorReply {
+        notDone(
+            "OLDLEVEL this needs cluster level \(level)",
+            advice:
+                ". When all nodes run this release, 'holdfast upgrade finalize' raises the level"
+        )
+    }
+
+    package static let longPattern = ErrorReply(
+        "ERR the pattern has more than \(KeyspaceLimits.patternBytes) bytes"
+    )
+    package static let longChannel = ErrorReply(
+        "ERR the channel's name has more than \(KeyspaceLimits.channelBytes) bytes"
+    )
+    package static let largeTransaction = ErrorReply(
+        "ERR a transaction or script has at most \(KeyspaceLimits.callsPerTransaction) commands "
+            + "and keys, with "
+            + "\(KeyspaceLimits.transactionBytes) bytes; split it"
+    )
     package static let replyLimit = ErrorReply(
         "ERR the reply would have more than \(KeyspaceLimits.replyBytes) bytes; "
             + "ask for fewer keys at a time"

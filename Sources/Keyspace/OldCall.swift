@@ -16,6 +16,7 @@ package enum OldCall: Equatable, Sendable {
 
     /// Converts a call; `nil` if its command needs level 3. Throws the reply to invalid arguments.
     package init?(_ call: Call) throws(ErrorReply) {
+        guard call.database == 0 else { return nil }
         switch call.command.name {
         case "set", "setex", "psetex", "setnx": self = .set(try SetValue(call))
         case "getex": self = .getAndExpire(call[1], try Strings.getexOptions(call))
@@ -33,14 +34,19 @@ package enum OldCall: Equatable, Sendable {
     }
 
     package func run(in keyspace: inout Keyspace) -> RESPValue {
-        switch self {
-        case .set(let set):
-            do { return try set.run(in: &keyspace) } catch { return RESPValue(error) }
-        case .getAndExpire(let key, let change): return Strings.getex(&keyspace, key, change)
-        case .getAndDelete(let key): return Strings.getex(&keyspace, key, .to(.at(.zero)))
-        case .delete(let keys): return Keys.del(&keyspace, keys: keys)
-        case .expire(let expire): return expire.run(in: &keyspace)
-        case .persist(let key): return Keys.persist(&keyspace, key: key)
+        do throws(ErrorReply) {
+            switch self {
+            case .set(let set): return try set.run(in: &keyspace, 0)
+            case .getAndExpire(let key, let change):
+                return try Strings.getex(&keyspace, DatabaseKey(key), change)
+            case .getAndDelete(let key):
+                return try Strings.getex(&keyspace, DatabaseKey(key), .to(.at(.zero)))
+            case .delete(let keys): return Keys.del(&keyspace, keys: keys.map { DatabaseKey($0) })
+            case .expire(let expire): return expire.run(in: &keyspace, 0)
+            case .persist(let key): return Keys.persist(&keyspace, key: DatabaseKey(key))
+            }
+        } catch {
+            return RESPValue(error)
         }
     }
 

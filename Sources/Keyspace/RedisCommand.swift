@@ -15,9 +15,9 @@ package final class RedisCommand: Sendable {
     typealias Write = @Sendable (inout Keyspace, Call) throws(ErrorReply) -> RESPValue
 
     package struct Flags: OptionSet, Sendable {
-        package let rawValue: UInt8
+        package let rawValue: UInt16
 
-        package init(rawValue: UInt8) { self.rawValue = rawValue }
+        package init(rawValue: UInt16) { self.rawValue = rawValue }
 
         /// Redis reports the command as taking constant or logarithmic time.
         package static var fast: Flags { Flags(rawValue: 1) }
@@ -29,10 +29,14 @@ package final class RedisCommand: Sendable {
         package static var splits: Flags { Flags(rawValue: 8) }
         /// Without options it is a GET, and needs no log entry.
         package static var getsWithoutOptions: Flags { Flags(rawValue: 16) }
-        /// Has no key. The reply is the sum of all groups' replies.
-        package static var sumsGroups: Flags { Flags(rawValue: 32) }
-        /// Has no key. The first argument is a cursor, which names the group.
-        package static var scansGroups: Flags { Flags(rawValue: 64) }
+        /// Has no key, and concerns each group that has a part of the database (`Join`).
+        package static var wholeDatabase: Flags { Flags(rawValue: 32) }
+        /// Visits all members of its keys.
+        package static var bulk: Flags { Flags(rawValue: 64) }
+        /// Chooses by `Call.seed`.
+        package static var random: Flags { Flags(rawValue: 128) }
+        /// Is a step of an import, and does not count as a client's write.
+        package static var imports: Flags { Flags(rawValue: 256) }
     }
 
     package let syntax: CommandSyntax
@@ -66,10 +70,13 @@ package final class RedisCommand: Sendable {
 
     /// All commands, by their categories in Redis.
     package static let groups = [
-        (name: "string", commands: Strings.commands), (name: "generic", commands: Keys.commands),
+        (name: "string", commands: Strings.commands), (name: "hash", commands: Hashes.commands),
+        (name: "set", commands: Sets.commands), (name: "generic", commands: Keys.commands),
+        (name: "import", commands: Imports.commands),
+        (name: "pubsub", commands: Publications.commands),
     ]
 
-    private static let all = groups.flatMap(\.commands)
+    private static let all = groups.flatMap(\.commands) + InternalCommands.commands
     private static let index = CommandIndex(all.map(\.name))
 
     static func named(_ name: UnsafeRawBufferPointer) -> RedisCommand? {
@@ -87,6 +94,18 @@ extension Keyspace {
     /// Runs any command.
     package mutating func apply(_ call: Call) -> RESPValue {
         guard let write = call.command.write else { return read(call, now: time) }
-        do { return try write(&self, call) } catch { return RESPValue(error) }
+        if call.command.flags.contains(.grows), isNearlyFull { return RESPValue(.recordLimit) }
+        do {
+            let reply = try write(&self, call)
+            if isImporting(call.database) { markWritten(by: call) }
+            return reply
+        } catch {
+            return RESPValue(error)
+        }
+    }
+
+    /// Whether the largest command might find no free record numbers.
+    private var isNearlyFull: Bool {
+        records.count >= KeyspaceLimits.recordSlots - 4 * KeyspaceLimits.keysPerCall
     }
 }

@@ -51,78 +51,206 @@ enum Strings {
             write: append
         ),
         .init(
-            "INCRBY key increment",
-            "Adds to the number in a key, and returns the result.",
+            "GETSET key value",
+            "Sets the value of a key, and returns the previous one.",
             [.grows, .fast],
-            write: incrby
+            write: getset
+        ),
+        .init(
+            "MSET <key value>...",
+            "Sets the values of several keys at once.",
+            [.grows],
+            write: mset
+        ),
+        .init(
+            "MSETNX <key value>...",
+            "Sets the values of several keys if none of them exists.",
+            [.grows],
+            write: msetnx
+        ),
+        .init("GETRANGE key start end", "Returns a part of a value.", read: getrange),
+        .init(
+            "SUBSTR key start end",
+            "Returns a part of a value, as GETRANGE does.",
+            read: getrange
+        ),
+        .init(
+            "SETRANGE key offset value",
+            "Overwrites a part of a value, and returns the new length.",
+            [.grows, .copiesValue],
+            write: setrange
+        ),
+        .init(
+            "INCR key",
+            "Adds 1 to the number in a key, and returns the result.",
+            [.grows, .fast],
+            write: incr
+        ),
+        .init("DECR key", "Subtracts 1 from the number in a key.", [.grows, .fast], write: decr),
+        .init(
+            "INCRBY key increment",
+            "Adds to the number in a key.",
+            [.grows, .fast],
+            write: incr
+        ),
+        .init(
+            "DECRBY key decrement",
+            "Subtracts from the number in a key.",
+            [.grows, .fast],
+            write: decr
+        ),
+        .init(
+            "INCRBYFLOAT key increment",
+            "Adds a fraction to the number in a key.",
+            [.grows, .fast],
+            differs: Numbers.precision,
+            write: incrbyfloat
         ),
     ]
 
     private static let expiry =
         "EX seconds|PX milliseconds|EXAT unix-seconds|PXAT unix-milliseconds"
 
-    static func get(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
-        .bulkOrNull(keyspace.value(of: keyspace.find(call[1])))
+    static func get(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
+        -> RESPValue
+    {
+        .bulkOrNull(try keyspace.string(of: keyspace.find(call.key(1))))
     }
 
     static func mget(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
         -> RESPValue
     {
-        let values = call.dropFirst().map { keyspace.value(of: keyspace.find($0)) }
-        let bytes = values.reduce(0) { $0 + ($1?.count ?? 0) }
-        guard bytes <= KeyspaceLimits.replyBytes else { throw .replyLimit }
-        return .array(values.map(RESPValue.bulkOrNull))
+        try .values(call.keys.map { (try? keyspace.string(of: keyspace.find($0))) ?? nil })
     }
 
-    static func strlen(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
-        .number(keyspace.value(of: keyspace.find(call[1]))?.count ?? 0)
+    static func strlen(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
+        -> RESPValue
+    {
+        .number(try keyspace.string(of: keyspace.find(call.key(1)))?.count ?? 0)
+    }
+
+    static func getrange(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
+        -> RESPValue
+    {
+        let (from, to) = (Int(try call.integer(2)), Int(try call.integer(3)))
+        let value = try keyspace.string(of: keyspace.find(call.key(1))) ?? []
+        let start = max(0, from < 0 ? from + value.count : from)
+        let end = min(value.count - 1, max(0, to < 0 ? to + value.count : to))
+        guard start <= end, from >= 0 || to >= 0 || from <= to else { return .bulk([]) }
+        return .bulk(value.dropFirst(start).prefix(end - start + 1))
     }
 
     static func set(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        try SetValue(call).run(in: &keyspace)
+        try SetValue(call).run(in: &keyspace, call.database)
     }
 
     static func setnx(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .integer(try set(&keyspace, call) == .ok ? 1 : 0)
     }
 
+    static func getset(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        try SetValue(key: call[1], value: call[2], returnsOld: true).run(
+            in: &keyspace,
+            call.database
+        )
+    }
+
+    static func mset(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {
+        for index in call.keyPositions {
+            keyspace.store(call[index + 1], in: keyspace.entry(call.key(index)), .clear)
+        }
+        return .ok
+    }
+
+    static func msetnx(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {
+        guard call.keys.allSatisfy({ keyspace.find($0) == nil }) else { return .integer(0) }
+        _ = mset(&keyspace, call)
+        return .integer(1)
+    }
+
     static func getex(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        getex(&keyspace, call[1], try getexOptions(call))
+        try getex(&keyspace, call.key(1), try getexOptions(call))
     }
 
     static func getexOptions(_ call: Call) throws(ErrorReply) -> ExpiryChange {
         try call.expiryOptions(from: 2, "PERSIST", means: .clear) ?? .keep
     }
 
-    static func getex(_ keyspace: inout Keyspace, _ key: ArraySlice<UInt8>, _ expiry: ExpiryChange)
-        -> RESPValue
+    static func getex(_ keyspace: inout Keyspace, _ key: DatabaseKey, _ expiry: ExpiryChange)
+        throws(ErrorReply) -> RESPValue
     {
         guard let record = keyspace.entry(key).record else { return .null }
-        defer { keyspace.change(expiry, of: record) }
-        return .bulkOrNull(keyspace.value(of: record))
+        let value = try keyspace.string(of: record)
+        keyspace.change(expiry, of: record)
+        return .bulkOrNull(value)
     }
 
-    static func getdel(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {
-        getex(&keyspace, call[1], .to(.at(.zero)))
+    static func getdel(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        try getex(&keyspace, call.key(1), .to(.at(.zero)))
     }
 
     static func append(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        let entry = keyspace.entry(call[1])
-        let old = keyspace.value(of: entry.record) ?? []
+        let entry = keyspace.entry(call.key(1))
+        let old = try keyspace.string(of: entry.record) ?? []
         try call.check(valueBytes: old.count + call[2].count)
-        try keyspace.store(old + call[2], in: entry, .keep)
+        keyspace.store(old + call[2], in: entry, .keep)
         return .number(old.count + call[2].count)
     }
 
-    static func incrby(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        let increment = try call.integer(2)
-        let entry = keyspace.entry(call[1])
-        let text = keyspace.value(of: entry.record) ?? ArraySlice("0".utf8)
-        guard let old = DecimalText.parse(text) else { throw .notInteger }
-        let (sum, overflow) = old.addingReportingOverflow(increment)
-        guard !overflow else { throw ErrorReply("ERR increment or decrement would overflow") }
-        try keyspace.store(ArraySlice(String(sum).utf8), in: entry, .keep)
+    static func setrange(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        let offset = Int(min(try call.integer(2), Int64(Int32.max)))
+        guard offset >= 0 else { throw ErrorReply("ERR offset is out of range") }
+        let entry = keyspace.entry(call.key(1))
+        let old = try keyspace.string(of: entry.record) ?? []
+        guard !call[3].isEmpty else { return .number(old.count) }
+        let end = offset + call[3].count
+        try call.check(valueBytes: end)
+        var value = Array(old) + repeatElement(0, count: max(0, end - old.count))
+        value.replaceSubrange(offset..<end, with: call[3])
+        keyspace.store(value[...], in: entry, .keep)
+        return .number(value.count)
+    }
+
+    static func incr(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        try add(call.count == 2 ? 1 : try call.integer(2), &keyspace, call)
+    }
+
+    static func decr(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        let decrement = call.count == 2 ? 1 : try call.integer(2)
+        guard decrement != .min else { throw ErrorReply("ERR decrement would overflow") }
+        return try add(-decrement, &keyspace, call)
+    }
+
+    private static func add(_ increment: Int64, _ keyspace: inout Keyspace, _ call: Call)
+        throws(ErrorReply) -> RESPValue
+    {
+        let entry = keyspace.entry(call.key(1))
+        guard let old = DecimalText.parse(try keyspace.string(of: entry.record) ?? Numbers.zero)
+        else { throw .notInteger }
+        let sum = try Numbers.sum(old, increment)
+        keyspace.store(ArraySlice(String(sum).utf8), in: entry, .keep)
         return .integer(sum)
+    }
+
+    static func incrbyfloat(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply)
+        -> RESPValue
+    {
+        let entry = keyspace.entry(call.key(1))
+        guard let old = DecimalNumber(try keyspace.string(of: entry.record) ?? Numbers.zero),
+            let increment = DecimalNumber(call[2])
+        else { throw Numbers.notFloat }
+        let sum = try old.text(adding: increment)
+        keyspace.store(sum, in: entry, .keep)
+        return .bulk(sum)
+    }
+}
+
+extension RESPValue {
+    /// An array of strings and nulls, unless it is too large.
+    static func values(_ values: [ArraySlice<UInt8>?]) throws(ErrorReply) -> RESPValue {
+        let bytes = values.reduce(0) { $0 + ($1?.count ?? 0) }
+        guard bytes <= KeyspaceLimits.replyBytes else { throw .replyLimit }
+        return .array(values.map(RESPValue.bulkOrNull))
     }
 }
 
@@ -141,13 +269,19 @@ package struct SetValue: Equatable, Sendable {
     /// Whether the reply is the previous value, whether or not the new one is stored.
     package var returnsOld = false
 
-    func run(in keyspace: inout Keyspace) throws(ErrorReply) -> RESPValue {
-        let entry = keyspace.entry(key)
-        let old = returnsOld ? keyspace.value(of: entry.record) : nil
+    func run(in keyspace: inout Keyspace, _ database: UInt8) throws(ErrorReply) -> RESPValue {
+        let entry = keyspace.entry(DatabaseKey(key, in: database))
+        let old = returnsOld ? try keyspace.string(of: entry.record) : nil
         guard condition != (entry.record == nil ? .ifPresent : .ifAbsent) else {
             return .bulkOrNull(old)
         }
-        try keyspace.store(value, in: entry, expiry)
+        // An `OldCall` has not met the check in `apply`.
+        if keyspace.records.isFull, entry.record.map(keyspace.records.kind)?.isString != true,
+            keyspace.deadline(after: expiry, of: entry.record) ?? .latest > keyspace.time
+        {
+            throw .recordLimit
+        }
+        keyspace.store(value, in: entry, expiry)
         return returnsOld ? .bulkOrNull(old) : .ok
     }
 }

@@ -42,6 +42,8 @@ extension Replica {
         guard case .command(let payload) = entry.content else { return }
         do {
             var batch = try EntryPayload(decoding: payload)
+            if let publishesSince, batch.time >= publishesSince { machine.publications = [] }
+            defer { effects.publications += machine.publications.take() ?? [] }
             // Advance the state machine's clock to the entry's timestamp.
             machine.beginEntry(
                 at: batch.time,

@@ -52,9 +52,15 @@ extension Replica {
         return machine.isClosed || isNewCluster && startsInProtectedMode && isStartingUp
     }
 
+    /// Whether database 0 is together; `nil` while a new cluster has yet to log that.
+    package var isTogether: Bool? {
+        isNewCluster && startsTogether && machine.level == .first ? nil : machine.isTogether
+    }
+
     /// Raises the level of a new cluster, once all members are connected, to the highest that all
     /// support. That happens only once: a later upgrade must remain reversible. If the cluster
-    /// serves only local clients, logs that too. Call this only on the leader.
+    /// serves only local clients or keeps database 0 together, logs that too. Call this only on the
+    /// leader.
     mutating func raiseLevelIfNew() {
         guard isNewCluster, machine.level == .first, !raft.isTransferring,
             space != .exhausted
@@ -66,6 +72,7 @@ extension Replica {
         let isClosed = isClosed
         proposals.enqueue(
             bootstrapCommands: [.raiseLevel(level)] + (isClosed ? [.user(.close)] : [])
+                + (startsTogether && level >= .third ? [.keepTogether] : [])
         )
     }
 }

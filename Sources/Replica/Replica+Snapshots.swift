@@ -87,6 +87,7 @@ extension Replica {
         precondition(mark.position.index > applied, "a snapshot never moves the state back")
         receivedSnapshot = nil
         machine = received.machine
+        effects.hasSkippedEntries = true
         applied = mark.position.index
         committed = max(committed, applied)
         snapshots.recordRestored(at: applied)

@@ -56,6 +56,10 @@ package struct Replica: Sendable {
     package var isNewCluster = false
     /// Whether a new cluster serves only local clients until a user is created.
     package var startsInProtectedMode = false
+    /// Whether a new cluster keeps database 0 together. Set only for group 0.
+    package var startsTogether = false
+    /// Entries from this time on produce messages for subscribers; `nil` if the node has none.
+    package var publishesSince: MachineTime?
 
     /// Whether a leader refuses new entries because its proposals wait too long. Updated each tick.
     var isCommitBacklogged = false

@@ -4,6 +4,7 @@
 // inputs, ended by `Replica.endTurn`.
 
 package import Bytes
+package import Keyspace
 package import RaftCore
 package import StateMachine
 
@@ -67,6 +68,10 @@ package struct ReplicaEffects: Sendable {
     /// The batch to write to disk. Call `persisted` when it is durable.
     package var persist: PersistBatch?
     package var answers: [(token: RequestToken, answer: Answer)] = []
+    /// Messages for this node's subscribers.
+    package var publications: [Publication] = []
+    /// Whether a snapshot has replaced entries, so that their messages are lost.
+    package var hasSkippedEntries = false
     package var leadership: Leadership?
     /// Answers to `changeMembership`.
     package var changes: [(token: ChangeToken, answer: ChangeAnswer)] = []
@@ -104,6 +109,8 @@ package struct ReplicaEffects: Sendable {
         send.clear()
         persist = nil
         answers.clear()
+        publications.clear()
+        hasSkippedEntries = false
         leadership = nil
         changes.clear()
         membership = nil

@@ -11,6 +11,7 @@ extension StateMachine {
         // The other checks read records through their layout and would trap on a malformed one.
         guard violations.isEmpty else { return violations }
         checkRecords(&violations)
+        violations += keyspace.checkInvariants()
         checkIndexes(&violations)
         checkSubjects(&violations)
         violations.append(contentsOf: records.wheel.checkInvariants())
@@ -35,7 +36,8 @@ extension StateMachine {
     /// `false` if there is no value.
     package mutating func flipBit() -> Bool {
         let value = usedRecords.last {
-            records.kind($0) == .value && !ValueLayout.value(of: records.payload($0)).isEmpty
+            [.value, .string].contains(records.kind($0))
+                && !ValueLayout.value(of: records.payload($0)).isEmpty
         }
         guard let value else { return false }
         records.flipBit(records.payload(value).count * 8 - 1, of: value)
@@ -51,14 +53,15 @@ extension StateMachine {
         for id in usedRecords {
             let payload = records.payload(id)
             switch RecordKind(rawValue: payload[0]) {
-            case .value:
-                if !ValueLayout.isWellFormed(payload) { violations.append("value \(id) malformed") }
             case .session:
                 let isIntact = SessionLayout.isWellFormedSession(payload)
                 if !isIntact { violations.append("session \(id) malformed") }
             case .tombstone:
                 let isIntact = SessionLayout.isWellFormedTombstone(payload)
                 if !isIntact { violations.append("tombstone \(id) malformed") }
+            case let kind?:
+                let isIntact = keyspace.isWellFormed(payload, kind, deadline: records.deadline(id))
+                if !isIntact { violations.append("value \(id) malformed") }
             case nil: violations.append("record \(id) has an unknown kind")
             }
         }
@@ -72,7 +75,7 @@ extension StateMachine {
             let payload = records.payload(id)
             let sequence: UInt64
             switch records.kind(id) {
-            case .value: continue
+            case .value, .string, .hash, .set, .member, .remains: continue
             case .session:
                 let view = SessionView(payload: payload)
                 sequence = view.sequence
@@ -96,7 +99,7 @@ extension StateMachine {
             let payload = records.payload(id)
             bytes += payload.count
             switch records.kind(id) {
-            case .value: break
+            case .value, .string, .hash, .set, .member, .remains: break
             case .session:
                 let deadline = SessionView(payload: payload).timer
                 if records.deadline(id) != deadline { violations.append("session \(id): deadline") }
@@ -117,35 +120,23 @@ extension StateMachine {
         }
     }
 
-    /// Checks that every record is in the right bucket of the right index, once, and that the
-    /// indexes hold nothing else.
+    /// Checks that every session and tombstone is in the right bucket of the index, once, and that
+    /// the index holds nothing else.
     private func checkIndexes(_ violations: inout [String]) {
-        var countByKind = [0, 0, 0]
-        for id in usedRecords {
-            let payload = records.payload(id)
-            let kind = records.kind(id)
-            countByKind[Int(kind.rawValue) - 1] += 1
-            let found: RecordID?
-            switch kind {
-            case .value:
-                let key = ValueLayout.key(of: payload)
-                found = keyspace.storedRecord(key, hash: hash(key))
-            case .session, .tombstone:
-                let handle = SessionLayout.handle(of: payload)
-                found = storedRecord(handle, hash: hash(handle))
+        let listed = usedRecords.filter { [.session, .tombstone].contains(records.kind($0)) }
+        for id in listed {
+            let handle = SessionLayout.handle(of: records.payload(id))
+            if storedRecord(handle, hash: hash(handle)) != id {
+                violations.append("record \(id) is not found by its key")
             }
-            if found != id { violations.append("record \(id) is not found by its key") }
         }
-        if countByKind[0] != keyspace.index.count {
-            violations.append("the value index has other entries")
-        }
-        if countByKind[1] + countByKind[2] != sessions.count {
+        if listed.count != sessions.count {
             violations.append("the session index has other entries")
         }
-        if countByKind[2] != tombstones { violations.append("tombstones are miscounted") }
-        for index in [keyspace.index, sessions] {
-            violations.append(contentsOf: index.checkInvariants())
+        if listed.count(where: { records.kind($0) == .tombstone }) != tombstones {
+            violations.append("tombstones are miscounted")
         }
+        violations += sessions.checkInvariants()
     }
 
     /// Checks that the subject lists hold all sessions and nothing else, in order of sequence

@@ -128,6 +128,10 @@ package enum Limits {
     /// Memory overhead per record: array header (32), allocator (12), table slot (8), timer (16),
     /// index entry (13). Measured with 1,000,000 records.
     package static let recordOverheadBytes = 81
+    /// What remains of that when a record is freed: table slot, timer, and its number (4).
+    static let freeSlotBytes = 28
+    /// Memory of the index that each hash or set has: three arrays, and its entry in a table.
+    static let collectionOverheadBytes = 190
 
     /// Size at which a snapshot section is closed. A section holds at least one record.
     package static let snapshotSectionBytes = 256 * 1024

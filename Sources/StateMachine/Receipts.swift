@@ -172,6 +172,8 @@ extension StateMachine {
         let sender = receipts.position(of: id.sender, at: time)
         if let outcome = receipts[sender].check(id, at: time) { return outcome }
         let outcome = apply(command)
+        // The script's next run has the same id.
+        if case .refused(.keysChanged) = outcome { return outcome }
         receipts[sender].record(outcome, of: id)
         return outcome
     }
@@ -181,12 +183,13 @@ extension Command {
     /// Whether the command may have a `ForwardID`. Operators' commands are safe to repeat anyway.
     package var takesForwardID: Bool {
         switch self {
-        case .call, .create, .renew, .revoke, .revokeAll, .setFields, .unsetFields, .takeField,
+        case .call, .transaction, .script, .create, .renew, .revoke, .revokeAll, .setFields,
+            .unsetFields, .takeField,
             .rotate, .refresh, .handOver, .adopt, .changeSubject, .lock, .unlock, .challenge,
             .prove:
             true
         case .touch, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
-            .raiseLevel, .audited, .report, .forwarded:
+            .raiseLevel, .keepTogether, .audited, .report, .forwarded:
             false
         }
     }

@@ -1,14 +1,16 @@
 // Prefetches the records that a batch of requests will use; see `RecordTable.prefetch`.
 
 package import Bytes
-import Keyspace
+package import Keyspace
 
 extension StateMachine {
     /// The smallest batch that is worth prefetching: each key has to be hashed twice.
     package static let prefetchCountMin = 3
 
-    package func prefetch(values keys: [ArraySlice<UInt8>]) {
-        records.prefetch(keys.map { hash($0) }, in: keyspace.index)
+    package func prefetch(values keys: [DatabaseKey]) {
+        // Nearly always a batch has only one database.
+        guard let database = keys.first?.database else { return }
+        records.prefetch(keys.map { hash($0.name) }, in: keyspace.databases[Int(database)].index)
     }
 
     package func prefetch(sessions handles: [SessionHandle]) {
@@ -17,13 +19,13 @@ extension StateMachine {
 
     /// Prefetches the records of the most frequent kinds of commands.
     package func prefetch(for commands: [Command]) {
-        var keys: [ArraySlice<UInt8>] = []
+        var keys: [DatabaseKey] = []
         var handles: [SessionHandle] = []
         for var command in commands {
             if case .forwarded(let inner, _) = command { command = inner }
             switch command {
             case .call(let call): if let key = call.key { keys.append(key) }
-            case .oldCall(.set(let set)): keys.append(set.key)
+            case .oldCall(.set(let set)): keys.append(DatabaseKey(set.key))
             case .touch(let touched): handles += touched
             case .refresh(let refresh): handles.append(refresh.handle)
             default: break

@@ -1,4 +1,4 @@
-// The replicated state machine of one shard group: sessions, plain values, and the group's clock.
+// The replicated state machine of one shard group: sessions, Redis keys, and the group's clock.
 //
 //     entry -> beginEntry(time) -> apply(command) ... apply(command)
 //
@@ -22,7 +22,11 @@ package struct StateMachine: Sendable {
     package internal(set) var keyspace: Keyspace
     /// The cluster's feature version. Determines which commands are allowed and how they are
     /// applied.
-    package internal(set) var level: ClusterLevel
+    package internal(set) var level: ClusterLevel {
+        didSet { keyspace.isVersioned = level >= .third }
+    }
+    /// Whether all keys of database 0 are in group 0. Only that group has the answer.
+    package internal(set) var isTogether = false
     private var sessionCounters = Counters()
     /// Sessions and tombstones, by handle.
     var sessions = HashIndex()
@@ -41,6 +45,7 @@ package struct StateMachine: Sendable {
     /// Creates an empty group. All replicas must use the same seed and level.
     package init(seed: HashSeed, level: ClusterLevel = .first) {
         keyspace = Keyspace(seed: seed)
+        keyspace.isVersioned = level >= .third
         self.level = level
     }
 
@@ -48,6 +53,12 @@ package struct StateMachine: Sendable {
     package internal(set) var time: MachineTime {
         get { keyspace.time }
         set { keyspace.time = newValue }
+    }
+
+    /// See `Keyspace.publications`.
+    package var publications: [Publication]? {
+        get { keyspace.publications }
+        set { keyspace.publications = newValue }
     }
 
     var records: RecordTable {
@@ -66,7 +77,7 @@ package struct StateMachine: Sendable {
 
     /// Advances the clock to the time stamp of the entry at `index`, unless it is already ahead,
     /// and removes a limited number of expired records. Later entries remove the rest. Also
-    /// continues the policy sweep, if one is running.
+    /// continues the sweeps of policies and of flushed keys.
     package mutating func beginEntry(at stamp: MachineTime, commandCount: Int, index: UInt64) {
         if stamp > time {
             receipts.advance(from: time, to: stamp)
@@ -75,8 +86,15 @@ package struct StateMachine: Sendable {
         events.startNumbering(forEntryAt: index)
         let commands = min(max(commandCount, 0), Limits.commandsPerEntry)
         var budget = Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand
-        while let record = records.due(at: time, budget: &budget) { expireIfDue(record) }
+        while let record = records.due(at: time, budget: &budget) {
+            if records.kind(record) == .remains {
+                budget -= keyspace.free(remains: record)
+            } else {
+                expireIfDue(record)
+            }
+        }
         continueSweep()
+        keyspace.continueFlush()
     }
 
     /// Applies one command at machine time.
@@ -89,6 +107,12 @@ package struct StateMachine: Sendable {
         switch command {
         case .call(let call): return .reply(keyspace.apply(call))
         case .oldCall(let call): return .reply(call.run(in: &keyspace))
+        case .transaction(let transaction): return .reply(keyspace.apply(transaction))
+        case .script(let effects, let reply):
+            return keyspace.apply(effects: effects) ? .value(reply) : .refused(.keysChanged)
+        case .keepTogether:
+            isTogether = true
+            return .ok
         case .create(let create): return apply(create)
         case .touch(let handles): return touch(handles)
         case .renew(let renew): return apply(renew)
@@ -126,8 +150,10 @@ package struct StateMachine: Sendable {
 
     /// A lower bound on all deadlines; `nil` if no record has one. When the leader's clock passes
     /// this time, the leader must append an entry, even an empty one, and then check for the next
-    /// deadline. During a policy sweep it is `zero`, because only new entries advance the sweep.
-    package var nextDeadline: MachineTime? { sweep == nil ? records.wheel.earliestDeadline : .zero }
+    /// deadline. During a sweep it is `zero`, because only new entries advance the sweep.
+    package var nextDeadline: MachineTime? {
+        sweep == nil && !keyspace.isFlushing ? records.wheel.earliestDeadline : .zero
+    }
 
     /// Verifies the next block of records against its digest sum. Returns `false` if memory is
     /// corrupted, in which case no result from this replica can be trusted.
@@ -149,18 +175,22 @@ package struct StateMachine: Sendable {
             word = DigestFunction.mix(word, UInt64(level.rawValue))
             word = DigestFunction.mix(word, users.digest)
         }
+        if level >= .third {
+            word = (keyspace.words + [isTogether ? 1 : 0]).reduce(word, DigestFunction.mix)
+        }
         return StateDigest(rawValue: receipts.digest(after: word))
     }
 
     package var gauges: Gauges {
         Gauges(
-            values: keyspace.index.count,
+            values: keyspace.keyCount,
             sessions: sessions.count - tombstones,
             tombstones: tombstones,
             subjects: subjects.count,
             payloadBytes: records.payloadBytes,
-            memoryBytes: records.payloadBytes + records.slots * Limits.recordOverheadBytes
-                + events.byteCount
+            memoryBytes: records.payloadBytes + records.count * Limits.recordOverheadBytes + records
+                .free.count * Limits.freeSlotBytes
+                + keyspace.collectionCount * Limits.collectionOverheadBytes + events.byteCount
         )
     }
 }
@@ -173,7 +203,8 @@ extension StateMachine {
         guard keyspace.isExpired(record) else { return }
         guard isExpired(record) else { return erase(in: record) }
         switch records.kind(record) {
-        case .value: keyspace.removeExpired(record)
+        case .value, .string, .hash, .set: keyspace.removeExpired(record)
+        case .member, .remains: preconditionFailure("only keys and sessions expire")
         case .session:
             counters.sessionsExpired &+= 1
             end(record, .expired)

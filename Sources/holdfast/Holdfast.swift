@@ -28,7 +28,8 @@ struct Holdfast: AsyncParsableCommand {
             Leader.self, Nodes.self,
             Members.self,
             Keys.self, Verify.self,
-            Certs.self, Backup.self, RestoreCommand.self, Upgrade.self, SessionCommand.self,
+            Certs.self, Backup.self, RestoreCommand.self, ImportCommand.self, Upgrade.self,
+            SessionCommand.self,
             PolicyCommand.self, UsersCommand.self, AuditCommand.self, Tour.self,
         ]
     )

@@ -217,9 +217,10 @@ struct ConfigurationTests {
             ),
             (
                 "groups: 8", "shards: 8",
-                "c.yaml:2: 'shards' is not known; allowed here: at-rest, cluster-id, disk, "
-                    + "gateway, groups, limits, log-level, max-clock-drift, nodes, reactors, "
-                    + "reads, sentinel-name, snapshot, timing, transport"
+                "c.yaml:2: 'shards' is not known; allowed here: at-rest, cluster-id, "
+                    + "database-0, disk, gateway, groups, limits, listed-scripts, log-level, "
+                    + "max-clock-drift, nodes, reactors, "
+                    + "reads, scripts, sentinel-name, snapshot, timing, transport"
             ),
             (
                 "cluster-id", "cluster_id",

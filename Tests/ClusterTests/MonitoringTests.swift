@@ -71,7 +71,7 @@ struct MonitoringTests {
                 return client.all()
             }
             let requests = [
-                "SET a 1", "GET a", "SELECT 1", "GET a", "SESSION LIST x", "ACL HELP", "nonsense",
+                "SET a 1", "GET a", "SELECT 16", "GET a", "SESSION LIST x", "ACL HELP", "nonsense",
                 "MGET a b",
             ]
             _ = try replies(requests)

@@ -85,14 +85,14 @@ struct UnusualClientTests {
         }
     }
 
-    @Test("the commands behind a MULTI do not run one by one")
+    @Test("a transaction across the slots of a spread database does nothing")
     func transaction() async throws {
         try await TestCluster.with(nodeCount: 1) { cluster in
             let client = try RawClient(port: cluster.port(of: "n1"))
             client.send("MULTI\r\nSET a 1\r\nSET b 2\r\nEXEC\r\nEXISTS a b\r\n")
             let lines = (0..<5).map { _ in client.line() ?? "nothing" }
-            #expect(lines[0].hasPrefix("-ERR unknown command 'MULTI'"))
-            #expect(lines[1].hasPrefix("-ERR nothing was done"))
+            #expect(lines[0] == "+OK" && lines[1] == "+QUEUED")
+            #expect(lines[2].hasPrefix("-CROSSSLOT"))
             #expect(lines[3].hasPrefix("-EXECABORT"))
             #expect(lines[4] == ":0")
         }

@@ -84,37 +84,6 @@ struct ForeignTextTests {
     }
 }
 
-@Suite("A refused MULTI")
-struct RefusedTransactionTests {
-    private func refusals(_ lines: [String]) -> [String] {
-        var transaction = RefusedTransaction()
-        return lines.map { line in
-            let words = line.split(separator: " ").map { Array($0.utf8) }
-            do throws(ErrorReply) {
-                try transaction.check(RequestFrame(arguments: words))
-                return "run"
-            } catch {
-                return String(error.text.prefix { $0 != " " })
-            }
-        }
-    }
-
-    @Test("the commands of a transaction are refused, and later ones are executed")
-    func transaction() {
-        let lines = ["SET a 1", "multi", "SET a 2", "GET a", "EXEC", "SET a 3"]
-        #expect(refusals(lines) == ["run", "run", "ERR", "ERR", "EXECABORT", "run"])
-        #expect(
-            refusals(["MULTI", "SET a 1", "discard", "GET a"]) == ["run", "ERR", "ERR", "run"]
-        )
-        #expect(refusals(["MULTI", "RESET", "GET a"]) == ["run", "run", "run"])
-    }
-
-    @Test("MULTI is an unknown command, so that clients can work without it")
-    func multi() {
-        #expect(refusal("MULTI")?.hasPrefix("ERR unknown command 'MULTI'") == true)
-    }
-}
-
 @Suite("Commands that clients send first")
 struct GreetingTests {
     @Test(

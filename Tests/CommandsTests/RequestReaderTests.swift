@@ -84,7 +84,7 @@ struct RequestReaderTests {
             ("SCAN 18446744073709551615", "ERR invalid cursor"),
             ("CLIENT FOO", "ERR unknown subcommand 'FOO'. Try CLIENT HELP."),
             ("CLUSTER KEYSLOT", "ERR wrong number of arguments for 'cluster|keyslot' command"),
-            ("CONFIG SET a b", "ERR unknown subcommand 'SET'. Try CONFIG HELP."),
+            ("CONFIG LET a b", "ERR unknown subcommand 'LET'. Try CONFIG HELP."),
             ("HELLO x", "ERR Protocol version is not an integer or out of range"),
             ("PING a b", "ERR wrong number of arguments for 'ping' command"),
             ("SESSION CREATE alice ID abc", "ERR not a session id"),

@@ -60,7 +60,7 @@ final class Bench {
         )
         for reactor in reactors {
             reactor.reactors = reactors
-            reactor.loginRule = .notNeeded
+            (reactor.loginRule, reactor.isTogether) = (.notNeeded, false)
             if !isBootstrapping { reactor.isBootstrapping = false }
         }
         connection = ClientConnection(

@@ -28,8 +28,10 @@ struct TicketTests {
     private func forward(_ sequence: UInt64) throws -> Envelope {
         let request = try #require(connection.pipeline.running(sequence))
         guard case .keyed(let part) = request.operation else { throw ErrorReply.syntax }
-        return try #require(connection.ticket(for: part, bench.target(sequence), of: request))
-            .nextEnvelope()
+        return try #require(
+            connection.ticket(for: part, request.frame, bench.target(sequence), of: request)
+        )
+        .nextEnvelope()
     }
 
     /// Returns the commands that the next tick submits again.

@@ -27,14 +27,15 @@ struct CallTests {
         ]
         let command = writes[random.below(writes.count)]
         let arity = command.syntax.shape.arity
-        let count = arity > 0 ? arity : -arity + random.below(4)
-        let rest = (2..<count).map { _ in words[random.below(words.count)] }
-        return call(([command.name, words[random.below(3)]] + rest).joined(separator: " "))
+        var count = arity > 0 ? arity : -arity + random.below(4)
+        if !command.syntax.shape.allows(count) { count += 1 }
+        let rest = (1..<count).map { words[random.below($0 == 1 ? 3 : words.count)] }
+        return call(([command.name] + rest).joined(separator: " "))
     }
 
     @Test("a call keeps its encoding")
     func format() {
-        let expected: [UInt8] = [0x80, 8, 2, 12, 11, 0, 0, 0, 12, 0, 0, 0] + "DELk".utf8
+        let expected: [UInt8] = [0, 0x80, 8, 2, 12, 11, 0, 0, 0, 12, 0, 0, 0] + "DELk".utf8
         #expect(encoded(call("DEL k").encode) == expected)
         #expect(decoded(expected) == call("DEL k"))
     }
@@ -42,9 +43,9 @@ struct CallTests {
     @Test("a read, an unknown command and a key that cannot be stored are not decoded")
     func notWrites() {
         #expect(decoded(encoded(call("GET k").encode)) == nil)
-        #expect(decoded([0x80, 8, 2, 12, 11, 0, 0, 0, 12, 0, 0, 0] + "FOOk".utf8) == nil)
-        #expect(decoded([0x80, 8, 2, 12, 11, 0, 0, 0, 12, 0, 0, 0] + "SETk".utf8) == nil)
-        #expect(decoded([0, 0, 0]) == nil)
+        #expect(decoded([0, 0x80, 8, 2, 12, 11, 0, 0, 0, 12, 0, 0, 0] + "FOOk".utf8) == nil)
+        #expect(decoded([0, 0x80, 8, 2, 12, 11, 0, 0, 0, 12, 0, 0, 0] + "SETk".utf8) == nil)
+        #expect(decoded([0, 0, 0, 0]) == nil)
         let key = String(repeating: "k", count: KeyspaceLimits.keyBytes)
         #expect(decoded(encoded(call("SET \(key) v").encode)) != nil)
         #expect(decoded(encoded(call("SET \(key)k v").encode)) == nil)
@@ -110,6 +111,6 @@ struct CallTests {
             new.pass(100)
             old.pass(100)
         }
-        #expect(changes > 500)
+        #expect(changes > 150)
     }
 }

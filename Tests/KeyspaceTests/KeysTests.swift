@@ -79,7 +79,7 @@ struct KeysTests {
         "errors have the texts of Redis 7.0",
         arguments: [
             ("EXPIRE a 1 ZZ", "ERR Unsupported option ZZ"),
-            ("EXPIRE a x ZZ", "ERR value is not an integer or out of range"),
+            ("EXPIRE a x ZZ", "ERR Unsupported option ZZ"),
             (
                 "EXPIRE a 1 NX GT",
                 "ERR NX and XX, GT or LT options at the same time are not compatible"

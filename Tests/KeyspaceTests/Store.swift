@@ -37,6 +37,9 @@ struct Store {
         case .bulk(let value): "'\(String(decoding: value, as: UTF8.self))'"
         case .null: "nil"
         case .array(let values): "[\(values.map(text).joined(separator: " "))]"
+        case .set(let values): "{\(values.map(text).sorted().joined(separator: " "))}"
+        case .map(let pairs):
+            "{\(pairs.map { "\(text($0.key))=\(text($0.value))" }.sorted().joined(separator: " "))}"
         default: "\(reply)"
         }
     }

@@ -5,6 +5,23 @@ import Testing
 struct StringsTests {
     private var run = Store()
 
+    @Test(
+        "fractions are added exactly",
+        arguments: [
+            ("0.1", "0.2", "0.3"), ("5.0e3", "-2E2", "4800"), ("-.5", "+0.5", "0"),
+            ("1e-18", "5e-18", "0.00000000000000001"),
+            ("1e31", "1e-9", "10000000000000000000000000000000"),
+            ("17179869184", "-1.5", "17179869182.5"), ("0", "-1e-30", "0"),
+        ]
+    )
+    func fractions(old: String, increment: String, sum: String) {
+        var run = Store()
+        #expect(run("SET n \(old); INCRBYFLOAT n \(increment)") == "OK; '\(sum)'")
+        for text in ["", ".", "1e", "1x", "1.2.3", "nan", "1e9999"] {
+            #expect(run("INCRBYFLOAT n \(text)") == "ERR value is not a valid float")
+        }
+    }
+
     @Test("SET stores, and GET, MGET and STRLEN read it back")
     mutating func setAndGet() {
         #expect(run("GET a; SET a 12; GET a; STRLEN a; STRLEN b") == "nil; OK; '12'; 2; 0")

@@ -46,7 +46,7 @@ func store(_ name: String, _ value: String = "") -> Command { redis("SET", name,
 
 extension StateMachine {
     func get(_ key: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
-        keyspace.value(of: keyspace.find(key))
+        keyspace.value(of: keyspace.find(DatabaseKey(key)))
     }
 
     func validate(

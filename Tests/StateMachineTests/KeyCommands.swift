@@ -55,19 +55,35 @@ extension Command {
 }
 
 extension StateMachine {
-    func get(_ key: Key) -> ArraySlice<UInt8>? { keyspace.value(of: keyspace.find(key)) }
+    func get(_ key: Key) -> ArraySlice<UInt8>? {
+        keyspace.value(of: keyspace.find(DatabaseKey(key)))
+    }
 
-    func deadline(_ key: Key) -> MachineTime? { keyspace.find(key).flatMap(records.deadline) }
+    func deadline(_ key: Key) -> MachineTime? {
+        keyspace.find(DatabaseKey(key)).flatMap(records.deadline)
+    }
 
     /// Every key, in the order of a scan.
     func scanned(count: Int = 10) -> [Key] {
         var keys: [Key] = []
-        var cursor: UInt32 = 0
+        var cursor = bytes("0")
         repeat {
-            let page = keyspace.scan(from: cursor, count: count)
-            keys += page.keys
-            cursor = page.next
-        } while cursor != 0
+            guard let call = Call([bytes("SCAN"), cursor, bytes("COUNT"), bytes("\(count)")]),
+                case .array(let page) = keyspace.read(call, now: time),
+                case .bulk(let next) = page[0],
+                case .array(let found) = page[1]
+            else { return [] }
+            for case .bulk(let key) in found { keys.append(key) }
+            cursor = next
+        } while cursor != bytes("0")
         return keys
+    }
+}
+
+extension Keyspace {
+    /// The keys of database 0.
+    var index: HashIndex {
+        get { databases[0].index }
+        set { databases[0].index = newValue }
     }
 }

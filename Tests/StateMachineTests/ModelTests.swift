@@ -117,7 +117,8 @@ private struct Histories {
         case .prove(let proof): check(proof.handle)
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
         case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded: break
-        case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
+        case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
+            .keepTogether:
             Issue.record("the model is of level 1")
         }
         check(handle(random.below(source.names)))
@@ -234,7 +235,9 @@ private struct Histories {
             case .audited: "audited"
             case .forwarded: "forwarded"
             case .report: "report"
-            case .refresh, .firstUse, .handOver, .adopt, .changeSubject: "level 3"
+            case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
+                .keepTogether:
+                "level 3"
             }
         let word =
             switch outcome {

@@ -142,7 +142,11 @@ struct PlainMachine {
         case .takeField(let take):
             return change(take.handle, take.digest, take.request) { $0.take(take) }
         case .oldCall(let call): return .reply(reply(to: call))
-        case .call: preconditionFailure("the model takes parsed commands")
+        case .call, .transaction, .script, .keepTogether:
+            preconditionFailure(
+                "the model takes "
+                    + "parsed commands"
+            )
         case .misuse(let misuses):
             for misuse in misuses { report(misuse) }
             return .ok

@@ -1,6 +1,8 @@
 # The configuration of the three pods. It lacks 'cluster-id': append your own, as docs/operations/containers.md shows.
 at-rest: {keys-file: keys}
 
+database-0: together
+
 transport:
   peers: tls
   clients: tls

@@ -41,8 +41,12 @@ def send_all(port: int, commands: list[tuple[object, ...]], marker: bytes) -> tu
     return rate, bytes(replies)
 
 
-def log_in(port: int, name: str, count: int, *options: str) -> tuple[float, bytes]:
-    commands: list[tuple[object, ...]] = [("SESSION", "CREATE", f"{name}{n:07}", *options) for n in range(count)]
+def log_in(port: int, name: str, count: int, *options: str, has_agents: bool = False) -> tuple[float, bytes]:
+    """Agents of all usual lengths keep one size class of the allocator from deciding a measurement."""
+    agents = [("AGENT", "a" * length) if has_agents else () for length in range(32, 160)]
+    commands: list[tuple[object, ...]] = [
+        ("SESSION", "CREATE", f"{name}{n:07}", *options, *agents[n % len(agents)]) for n in range(count)
+    ]
     return send_all(port, commands, b"$69\r\n")
 
 
@@ -77,7 +81,8 @@ def memory(options: argparse.Namespace, *more: str) -> dict[str, int]:
     with running(SingleNode(options)) as node:
         empty = resident(*node.start().processes)
         say(f"creating {options.sessions} sessions {' '.join(more)} ...")
-        log_in(node.port, "user", options.sessions, "IP", "203.0.113.7", "DEVICE", "Pixel 9", "AAL", "1", *more)
+        client = ["IP", "203.0.113.7", "DEVICE", "Pixel 9", "AAL", "1"]
+        log_in(node.port, "user", options.sessions, *client, *more, has_agents=True)
         # A snapshot of each group empties its log. The rest of a log varies from run to run, and is no session's.
         connection = Connection(node.port - 1)
         for group in range(int(re.findall(r"(?m)^groups: (\d+)", options.configuration)[0])):

@@ -16,6 +16,7 @@ import memory  # noqa: E402
 import pipelines  # noqa: E402
 import snapshots  # noqa: E402
 import throughput  # noqa: E402
+import surface  # noqa: E402
 import tls  # noqa: E402
 import validates  # noqa: E402
 from servers import ROOT, Failed, say  # noqa: E402
@@ -45,7 +46,7 @@ def parse():
     for name in ("--all", "--clear", "--etcd", "--json"):
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
-    for module in (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api):
+    for module in (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface):
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     parser.set_defaults(module=throughput)
     options = parser.parse_args()
@@ -57,7 +58,8 @@ def parse():
 def configuration(options):
     """Returns the text of cluster-configs/three-node.yaml, changed as --reads and --clear require."""
     text = (ROOT / "cluster-configs/three-node.yaml").read_text()
-    changes = []
+    # The comparisons at the cluster ports need keys in all groups.
+    changes = [] if options.module is surface else [(r"^database-0: .*", "database-0: spread")]
     if options.reads:
         changes.append((r"^reads: .*", f"reads: {options.reads}"))
     if options.clear:

@@ -20,14 +20,17 @@ from common import CLUSTER_PORT, Skipped, Unfit, say  # noqa: E402
 from falsify import falsified  # noqa: E402
 from library import Library, LibraryClient  # noqa: E402
 from phones import Phone, set_policies  # noqa: E402
+from typed import Typed  # noqa: E402
 from workloads import Client, History, List, Lock, Register, Subject  # noqa: E402
 
 SCENARIOS = sorted(path.stem for path in (pathlib.Path(__file__).parent / "scenarios").glob("*.py"))
 APART = pathlib.Path(__file__).parent / "apart"
 SHORT = ("crash_leader", "partition")
 SHORT_SECONDS = 10
-# Clients of each kind, and how many objects they share. Every other client uses HoldfastClient, except for phones.
-CLIENTS = {Register: (4, 3), List: (3, 2), Lock: (2, 1), Subject: (4, 3), Phone: (2, 2)}
+# Clients of each kind, and how many objects they share. Every other client uses HoldfastClient, except for those
+# that need level 3.
+CLIENTS = {Register: (4, 3), List: (3, 2), Lock: (2, 1), Subject: (4, 3), Phone: (2, 2), Typed: (3, 2)}
+THIRD_LEVEL = (Phone, Typed)
 # Completed operations in each second below which a run shows nothing.
 FLOOR = 10
 # Seconds by which the checkers let correct clocks of nodes and clients differ.
@@ -75,6 +78,9 @@ class Run:
         options = self.options
         text = options.config.read_text() if options.config else SETTINGS
         wanted = settings(text + "\n", getattr(self.story, "SETTINGS", ""))
+        # Successive seeds alternate, and so do the scenarios of one run.
+        if getattr(self.story, "LEVEL", 3) == 3 and (options.seed + SCENARIOS.index(self.name)) % 2:
+            wanted.setdefault("database-0", "database-0: together")
         spare = getattr(self.story, "SPARE", 0)
         cluster = Cluster(self.folder, options.programs, count, options.seed, options.seconds, wanted, spare)
         if hasattr(self.story, "prepare"):
@@ -83,7 +89,7 @@ class Run:
             cluster.library = library
             kinds = dict(CLIENTS)
             if getattr(self.story, "LEVEL", 3) < 3:
-                del kinds[Phone]
+                kinds = {kind: counts for kind, counts in kinds.items() if kind not in THIRD_LEVEL}
             else:
                 cluster.wait(lambda: set_policies(cluster.members[0].host, CLUSTER_PORT), "no policy can be set")
             history = History(self.folder / "history.jsonl")
@@ -93,7 +99,8 @@ class Run:
             for kind, (number, _) in kinds.items():
                 for each in range(number):
                     details = (len(clients), kind, objects, cluster, history)
-                    clients.append(LibraryClient(library, *details) if each % 2 and kind is not Phone else Client(*details))
+                    uses_library = each % 2 and kind not in THIRD_LEVEL
+                    clients.append(LibraryClient(library, *details) if uses_library else Client(*details))
             problem = None
             try:
                 for client in clients:

@@ -351,6 +351,13 @@ class Client(threading.Thread):
 
     def ask(self, *words):
         """Asks the node that it is connected to, and goes where that one points to."""
+        if isinstance(words[0], list):
+            try:
+                return self.connection.ask_all([["MULTI"], *words, ["EXEC"]])[-1]
+            except Refused:
+                # Other replies may still follow.
+                self.disconnect()
+                raise
         for _ in range(5):
             try:
                 return self.connection.ask(*words)

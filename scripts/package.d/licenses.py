@@ -17,7 +17,11 @@ VENDORED = {"CNIOBoringSSL": "boringssl", "CCryptoBoringSSL": "boringssl", "CXKC
 NOT_VENDORED = re.compile(r".*Shims|CNIO(Darwin|FreeBSD|Linux|OpenBSD|Posix|WASI|Windows)|CSystem")
 
 # Static libraries of the system, each with a symbol that shows its presence, and its Debian package.
-STATIC = {"jemalloc": ("mallctl", "libjemalloc-dev"), "yaml": ("yaml_parser_initialize", "libyaml-dev")}
+STATIC = {
+    "jemalloc": ("mallctl", "libjemalloc-dev"),
+    "lua": ("lua_newstate", "liblua5.4-dev"),
+    "yaml": ("yaml_parser_initialize", "libyaml-dev"),
+}
 
 
 def output(*command: str | Path) -> str:

@@ -28,7 +28,7 @@ extension CommandTable {
         ),
         .init(
             "SELECT database",
-            "Selects a database; only database 0 exists.",
+            "Selects one of the databases 0 to 15.",
             .user,
             RequestReader.select,
             flags: "fast"
@@ -65,7 +65,7 @@ extension CommandTable {
         .init("QUIT [argument...]", "Closes the connection.", .anyone, local: .quit, flags: "fast"),
         .init(
             "RESET",
-            "Logs the connection out, clears its name and returns it to RESP2.",
+            "Logs the connection out, and makes it like a new one.",
             .anyone,
             local: .reset,
             flags: "fast"
@@ -112,6 +112,12 @@ extension CommandTable {
             "Returns the settings that match.",
             .user,
             RequestReader.configGet
+        ),
+        .init(
+            "CONFIG SET <setting value>...",
+            "Accepts a value of notify-keyspace-events within the fixed 'Egx'; changes nothing.",
+            .user,
+            RequestReader.configSet
         ),
         .init(
             "SLOWLOG subcommand [argument...]",
@@ -272,6 +278,20 @@ extension RequestReader {
     func configGet(_ frame: RequestFrame) -> Operation {
         let patterns = (2..<frame.count).map { GlobPattern(frame.bytes($0), ignoringCase: true) }
         return .local(.configGet(patterns))
+    }
+
+    func configSet(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard frame.count == 4, frame.equals(2, "NOTIFY-KEYSPACE-EVENTS") else {
+            throw ErrorReply(
+                "ERR Unsupported CONFIG parameter: settings are in the configuration file"
+            )
+        }
+        guard frame.bytes(3).allSatisfy("Egx".utf8.contains) else {
+            throw ErrorReply(
+                "ERR the events of keys are always those of 'Egx'; there are no others"
+            )
+        }
+        return .local(.reply(.ok))
     }
 
     /// The default count is 10, as in Redis, and -1 means all.

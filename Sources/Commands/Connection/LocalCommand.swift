@@ -3,13 +3,16 @@
 package import HoldfastWire
 package import Keyspace
 
-/// A request that is not routed by slot: the receiving node handles it. Only `members` and `backup`
-/// may have to wait for a group.
+/// A request that is not routed by slot: the receiving node handles it. Only `members`, `backup`,
+/// `transaction` and `script` may have to wait for a group.
 package enum LocalCommand: Sendable {
     /// A request whose reply is known already.
     case reply(RESPValue)
     case hello(HelloRequest)
     case select(Int64)
+    case transaction(TransactionCommand)
+    case script(ScriptCommand)
+    case subscription(SubscriptionCommand)
     case client(ClientCommand)
     case quit
     case reset

@@ -73,6 +73,9 @@ package struct NewCluster {
             # Never change the id: the nodes would refuse their data.
             cluster-id: \(id.text)
 
+            # Database 0 behaves like one Redis: transactions and scripts work on any keys.
+            database-0: together
+
             # Data on disk is encrypted with the keys in the file next to this one.
             at-rest:
               keys-file: \(Self.keysName)

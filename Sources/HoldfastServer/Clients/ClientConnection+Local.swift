@@ -10,23 +10,23 @@ import Transport
 
 extension ClientConnection {
     /// Returns the reply; `nil` if the command is answered later.
-    func start(_ command: LocalCommand, _ frame: RequestFrame) -> RESPValue? {
+    func start(_ command: LocalCommand, _ frame: RequestFrame) throws(ErrorReply) -> RESPValue? {
         switch command {
         case .reply(let reply):
             if reply == .unknownSession { recordMalformedID(frame) }
             return reply
-        case .select(0): return .ok
-        case .select:
-            return .error(
-                port == .cluster
-                    ? "ERR SELECT is not allowed in cluster mode" : "ERR DB index is out of range"
-            )
+        case .select(let number): return try select(number)
+        case .transaction(let command): return try start(command)
+        case .script(let command): try start(command)
+        case .subscription(let command): return try start(command)
         case .client(let command): return reply(to: command)
         case .quit:
             closeAfterRunningRequests()
             return .ok
         case .reset:
             (writer.version, name, identity) = (.two, [], .anonymous)
+            (database, transaction) = (0, ClientTransaction())
+            endSubscriptions()
             return .status("RESET")
         case .info(let sections):
             var info = NodeInfo(reactor.node, port: port)
@@ -107,16 +107,19 @@ extension ClientConnection {
     private var clientInfo: String {
         let name = String(decoding: name, as: UTF8.self)
         let version = writer.version.rawValue
-        return "id=\(number) addr=\(remoteEndpoint) name=\(name) db=0 user=\(user) resp=\(version)"
+        return
+            "id=\(number) addr=\(remoteEndpoint) name=\(name) db=\(database) user=\(user) "
+            + "resp=\(version)"
     }
 
     private func settings(matching patterns: [GlobPattern]) -> RESPValue {
         let limits = reactor.limits
         let values: [(String, String)] = [
             ("appendfsync", "always"), ("appendonly", "yes"),
-            ("cluster-enabled", port == .cluster ? "yes" : "no"), ("databases", "1"),
+            ("cluster-enabled", port == .cluster ? "yes" : "no"),
+            ("databases", "\(Database.selectable)"),
             ("maxclients", String(limits.clientsMax)), ("maxmemory", String(limits.memoryBytesMax)),
-            ("maxmemory-policy", "noeviction"), ("notify-keyspace-events", ""),
+            ("maxmemory-policy", "noeviction"), ("notify-keyspace-events", "gxE"),
             ("proto-max-bulk-len", String(limits.valueBytesMax)), ("save", ""), ("timeout", "0"),
         ]
         let found = values.filter { value in patterns.contains { $0.matches(value.0.utf8) } }

@@ -10,6 +10,7 @@ import Bytes
 import ClusterConfig
 import Commands
 import HoldfastWire
+import Keyspace
 import RaftCore
 import Routing
 import StateMachine
@@ -19,7 +20,7 @@ extension ClientConnection {
     func start(_ operation: MultiGroupOperation, _ frame: RequestFrame) {
         let directory = reactor.node.board.directory
         let led = directory.groups(ledBy: reactor.node.id)
-        var served = port == .cluster ? led : Array(directory.entries.indices)
+        var served = port == .cluster && database == 0 ? led : Array(directory.entries.indices)
         // For DBSIZE, each other leader counts all groups that it leads.
         var counters: [NodeID] = []
         do throws(ErrorReply) {
@@ -37,7 +38,8 @@ extension ClientConnection {
                 count: directory.entries.count,
                 served: served,
                 allowsManySlots: port == .standalone,
-                cluster: reactor.node.configuration.cluster.low
+                cluster: reactor.node.configuration.cluster.low,
+                scope: scope
             )
             var join = try Join(operation, frame, in: groups, now: WallClock.now())
             if let reply = join.reply { return answerFront(reply) }

@@ -39,7 +39,10 @@ extension ClientConnection {
         var place = Place.here
         var doubt = Doubt.none
         /// The identity under which another node has forwarded this write.
-        var forwardID: ForwardID?
+        var envelope: Envelope?
+        /// Takes the reply to `operation`. Returns the client's reply, or `nil` after it has
+        /// started the next step (`run`).
+        var continuation: ((RESPValue) -> RESPValue?)?
         private var ticket: ForwardTicket?
         private var partTickets: [Int: ForwardTicket] = [:]
 
@@ -76,6 +79,13 @@ extension Operation {
     var announcesNode: Bool {
         guard case .local(.hello(let hello)) = self else { return false }
         return isNodeHello || hello.name == Array(NodeProbe.clientName.utf8)
+    }
+
+    /// Whether the requests after this one are parsed only once it is answered, because it may
+    /// change their meaning, or take several steps that they must not overtake.
+    var holdsParsing: Bool {
+        guard case .local(let command) = self else { return false }
+        return if case .reply = command { false } else { true }
     }
 
     var isInfo: Bool { if case .local(.info) = self { true } else { false } }

@@ -1,6 +1,7 @@
 // Sends requests to their groups, and follows the routes of those that another node leads:
 //
-//     cluster port       replies MOVED; forwards only commands without a key, such as policies
+//     cluster port       replies MOVED; forwards only what has no slot of its own, such as policies
+//                        and the keys of a database that is together
 //     standalone port    forwards the request to the leader's cluster port
 //
 // A forwarded request that was certainly not executed is postponed and submitted again at the next
@@ -18,6 +19,7 @@ import Bytes
 import ClusterConfig
 import Commands
 import HoldfastWire
+import Keyspace
 import NIOCore
 import RaftCore
 import Routing
@@ -40,6 +42,16 @@ extension ClientConnection {
         ReplyTarget(reactor: reactor.index, connection: id, sequence: sequence, part: part)
     }
 
+    /// Lets the request in front, a local command, continue with a request to a group.
+    func run(
+        _ step: KeyedOperation,
+        then continuation: @escaping (RESPValue) -> RESPValue?
+    ) {
+        guard let request = pipeline.running(pipeline.front) else { return }
+        (request.operation, request.continuation) = (.keyed(step), continuation)
+        submit(target(of: pipeline.front))
+    }
+
     /// Sends a running request, or one part of it, to its group.
     func submit(_ target: ReplyTarget) {
         guard let request = pipeline.running(target.sequence), mayConfirm(request, target),
@@ -55,17 +67,18 @@ extension ClientConnection {
                 slot: part.slot,
                 action: action,
                 target: target,
-                elsewhere: elsewhere(target),
+                elsewhere: elsewhere(part, target),
                 ticksWaited: reactor.ticks - request.tick,
-                predecessor: predecessor(of: target)
+                predecessor: predecessor(of: part, target)
             )
         )
     }
 
-    /// Returns the place of the write that this one must follow. A client of the cluster port
+    /// Returns the place of the write that this one must follow. A client that follows MOVED
     /// orders its own repeats.
-    private func predecessor(of target: ReplyTarget) -> Place? {
-        port == .standalone ? pipeline.runningWrite(before: target.sequence)?.place : nil
+    private func predecessor(of part: KeyedOperation, _ target: ReplyTarget) -> Place? {
+        port == .standalone || part.isPinned
+            ? pipeline.runningWrite(before: target.sequence)?.place : nil
     }
 
     /// Returns the request for one group that `target` refers to; `nil` if there is none.
@@ -78,15 +91,21 @@ extension ClientConnection {
         return parts[index]
     }
 
-    private func elsewhere(_ target: ReplyTarget) -> Route.Elsewhere {
+    /// Whether a part is for the DBSIZE of a spread database, which depends on the node that
+    /// counts.
+    private func isCount(_ target: ReplyTarget) -> Bool {
+        if target.part != nil, case .count? = join?.operation { true } else { false }
+    }
+
+    private func elsewhere(_ part: KeyedOperation, _ target: ReplyTarget) -> Route.Elsewhere {
         switch target.part == nil ? nil : join?.operation {
-        // The result of DBSIZE depends on the node that counts.
         case .count: .refuse
         // There is no key for a MOVED reply.
         case .policy, .events, .raiseLevel, .users: .forward
         // Its steps have different leaders.
         case .login: .forward
-        case .keys, .scan, nil: port == .standalone ? .forward : .redirect
+        case .keys, .scan, .list, .database, nil:
+            port == .standalone || part.isPinned ? .forward : .redirect
         }
     }
 
@@ -96,15 +115,23 @@ extension ClientConnection {
         let part = part(target, of: request)
         switch route {
         case .forward(let leader):
-            let before = predecessor(of: target) ?? .here
+            let before = part.flatMap { predecessor(of: $0, target) } ?? .here
             guard let part, before == .here || before == .forwarded(leader),
                 let forwarder = reactor.forwarder(
-                    for: .init(peer: leader, isForWrites: part.isWrite)
+                    for: .init(
+                        peer: leader,
+                        isForWrites: part.isWrite,
+                        isForScripts: part.action.isScript
+                    )
                 )
             else { return retry(target) }
             request.place = .forwarded(leader)
-            let ticket = ticket(for: part, target, of: request)
-            forwarder.send((part.frame ?? request.frame).bytes, for: target, ticket: ticket)
+            let frame = part.forwarded(for: request.frame)
+            forwarder.send(
+                frame.bytes,
+                for: target,
+                ticket: ticket(for: part, frame, target, of: request)
+            )
         case .redirect(let leader):
             guard let part, let address = reactor.address(of: leader) else { return retry(target) }
             let host = reactor.node.members.advertised(address, to: channel?.localAddress).host
@@ -135,7 +162,7 @@ extension ClientConnection {
         let ticket = request[ticketOf: target]
         switch result {
         case .reply(let value):
-            guard let error = value.asError, elsewhere(target) != .refuse else {
+            guard let error = value.asError, !isCount(target) else {
                 return complete(target, with: value)
             }
             if error.isNotLeader {
@@ -152,6 +179,7 @@ extension ClientConnection {
                 // The group is at level 3, but a new leader may not have applied that yet.
                 if error.code == "OLDLEVEL" { retry(target) } else { complete(target, with: value) }
             } else if error.isUnknownCommand
+                || error.isUnknownSubcommand && part(target, of: request)?.isPinned == true
                 || error.code == "ERR" && needsHigherLevel(target, of: request)
             {
                 // The leader runs an earlier release.
@@ -159,7 +187,7 @@ extension ClientConnection {
             } else {
                 complete(target, with: value)
             }
-        case _ where elsewhere(target) == .refuse: fail(target, Self.countMoved)
+        case _ where isCount(target): fail(target, Self.countMoved)
         case .lost where ticket == nil && part(target, of: request)?.isWrite == true:
             fail(target, .unknown(ErrorReply.lostLeader))
         case .lost:
@@ -187,7 +215,7 @@ extension ClientConnection {
     /// request instead if it is older than the parking timeout; `isBusy` selects the error.
     func retry(_ target: ReplyTarget, isBusy: Bool = false) {
         guard let request = pipeline.running(target.sequence) else { return }
-        guard elsewhere(target) != .refuse else { return fail(target, Self.countMoved) }
+        guard !isCount(target) else { return fail(target, Self.countMoved) }
         // A write that has certainly not run starts afresh, so that its number does not stay open.
         if request[ticketOf: target]?.wasLost == false { request[ticketOf: target] = nil }
         guard isOverdue(target) else {
@@ -211,7 +239,7 @@ extension ClientConnection {
     /// tick.
     func tick() {
         // A request that waits for the list of users must be checked again, too.
-        if reactor.loginRule == .unknown { serveLater() }
+        if reactor.loginRule == .unknown || heldFrame != nil { serveLater() }
         // Restore request order: they may have been postponed out of order.
         let postponed = pipeline.takePostponed().sorted { $0.target.sequence < $1.target.sequence }
         guard !postponed.isEmpty else { return }

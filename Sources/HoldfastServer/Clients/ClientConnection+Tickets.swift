@@ -11,15 +11,20 @@ import StateMachine
 
 extension ClientConnection {
     /// Returns the ticket with which `part` is forwarded; `nil` if it cannot have one.
-    func ticket(for part: KeyedOperation, _ target: ReplyTarget, of request: Received)
+    func ticket(
+        for part: KeyedOperation,
+        _ frame: RequestFrame,
+        _ target: ReplyTarget,
+        of request: Received
+    )
         -> ForwardTicket?
     {
         if let ticket = request[ticketOf: target] { return ticket }
-        guard case .write(let command, _) = part.action, command.takesForwardID,
+        guard part.isWrite,
             let numbers = reactor.forwardNumbers(of: reactor.directory.group(ofSlot: part.slot))
         else { return nil }
         let lane = id &* UInt64(HashSlot.count) &+ UInt64(part.slot)
-        let ticket = ForwardTicket(for: command, part.frame ?? request.frame, lane: lane, numbers)
+        let ticket = ForwardTicket(for: part.action, frame, lane: lane, numbers)
         request[ticketOf: target] = ticket
         return ticket
     }
@@ -29,21 +34,16 @@ extension ClientConnection {
     func action(for part: KeyedOperation, _ target: ReplyTarget, of request: Received)
         throws(ErrorReply) -> Action
     {
-        var action = part.action
-        var id = target.part ?? 0 == 0 ? request.forwardID : nil
-        if let ticket = request[ticketOf: target] {
-            let envelope = ticket.nextEnvelope()
-            id = envelope.id
-            // The reply needs the secrets that the first attempt has derived.
-            if case .keyed(let again) = try reactor.reader.reader(for: envelope).read(ticket.frame)
-            {
-                action = again.action
-            }
+        guard let ticket = request[ticketOf: target] else {
+            guard target.part ?? 0 == 0, let envelope = request.envelope else { return part.action }
+            return envelope.applied(to: part.action)
         }
-        guard let id, case .write(let command, let reply) = action, command.takesForwardID else {
-            return action
-        }
-        return .write(.forwarded(command, id), reply: reply)
+        let envelope = ticket.nextEnvelope()
+        // The reply needs the secrets that the first attempt has derived.
+        guard envelope.hasSeed,
+            case .keyed(let again) = try reactor.reader.reader(for: envelope).read(ticket.frame)
+        else { return envelope.applied(to: part.action) }
+        return envelope.applied(to: again.action)
     }
 
     /// Whether a later write to the same slot was sent before this one, and may have taken effect.
@@ -65,7 +65,8 @@ extension ClientConnection.Received {
         guard let ticket = self[ticketOf: target] else { return reply }
         self[ticketOf: target] = nil
         guard ticket.wasLost, let error = reply.asError, error.effect == .notDone,
-            error != .unconfirmed, !["ERR", "WRONGTYPE", "CONFLICT", "LIMIT"].contains(error.code)
+            error != .unconfirmed,
+            !["ERR", "WRONGTYPE", "EXECABORT", "CONFLICT", "LIMIT"].contains(error.code)
         else { return reply }
         return RESPValue(.unknown(ErrorReply.lostLeader, detail: error.cause))
     }

@@ -7,6 +7,7 @@
 //
 // This file: serving, output, closing. `+MultiGroup`: requests that several groups answer.
 // `+Routing`: groups that other nodes lead. `+Login`, `+Permissions`: access control.
+// `+Transactions`, `+Scripts`, `+Subscriptions`: the commands with state.
 
 import ClusterConfig
 import Commands
@@ -74,11 +75,17 @@ final class ClientConnection {
     private(set) var hasUnsentReplies = false
     /// The tick since which a large, incomplete request waits for the list of users.
     var largeRequestTick: Int?
-    /// MULTI is not supported; this refuses the commands between it and EXEC.
-    private var transaction = RefusedTransaction()
+    var database: UInt8 = 0
+    var transaction = ClientTransaction()
+    var subscriptions = Subscriptions()
+    /// A request on keys that waits until the node knows where they are, and the tick of its
+    /// arrival.
+    var heldFrame: (frame: RequestFrame, tick: Int)?
+    /// Whether the last request in the pipeline `holdsParsing`.
+    private var hasBarrier = false
 
     /// Whether the connection closes once all replies are written. No further request is read.
-    private var isClosing = false
+    private(set) var isClosing = false
     /// Whether the client has closed its sending side: no more input follows.
     private(set) var hasInputEnded = false
     /// Whether the channel is closed.
@@ -131,7 +138,9 @@ final class ClientConnection {
 
     private func readIfNeeded() {
         guard needsRead, let channel, !isClosing, !hasInputEnded, !isPaused, hasCapacity,
-            largeRequestTick == nil, channel.isWritable
+            largeRequestTick == nil, channel.isWritable,
+            // Reading a little ahead notices the end of the connection (`+Confirm`).
+            !isParsingHeld || parser.bufferedBytes < Limits.readAheadMax
         else { return }
         needsRead = false
         channel.read()
@@ -159,7 +168,7 @@ final class ClientConnection {
         isQueued = false
         // After the end of the input, close unless a pause or a full pipeline has left requests
         // unparsed.
-        if hasInputEnded, !isClosing, !isPaused, hasCapacity { closeWhenDone() }
+        if hasInputEnded, !isClosing, !isPaused, !isParsingHeld, hasCapacity { closeWhenDone() }
         readIfNeeded()
         return false
     }
@@ -172,6 +181,8 @@ final class ClientConnection {
         return mustWaitForUsers(next)
     }
 
+    private var isParsingHeld: Bool { heldFrame != nil || hasBarrier && !pipeline.isEmpty }
+
     /// Starts a request, or parses one. Returns `false` if neither is possible now.
     private func step() -> Bool {
         guard !isPaused else { return false }
@@ -183,6 +194,9 @@ final class ClientConnection {
             return true
         }
         guard !isClosing, hasCapacity else { return false }
+        if let held = heldFrame { return resume(held.frame, since: held.tick) }
+        guard !isParsingHeld else { return false }
+        hasBarrier = false
         guard let parsed = parser.next() else { return skipLargeRequest() }
         largeRequestTick = nil
         switch parsed {
@@ -199,21 +213,42 @@ final class ClientConnection {
         return true
     }
 
+    private func resume(_ frame: RequestFrame, since tick: Int) -> Bool {
+        let isKnown = reactor.isTogether != nil
+        guard isKnown || reactor.ticks - tick > reactor.node.configuration.timing.parkingTicks
+        else { return false }
+        heldFrame = nil
+        if isKnown { process(frame) } else { refuse(waitedFor: frame) }
+        return true
+    }
+
     private func process(_ frame: RequestFrame) {
         var frame = frame
         do throws(ErrorReply) {
             let envelope = port == .cluster && isFromNode ? try Envelope(opening: &frame) : nil
-            try transaction.check(frame)
             let command = try reactor.reader.command(frame)
             guard port == .cluster || !command.access.requiresClusterPort else {
                 return refuse("ERR this command is for operators; send it to the cluster port")
             }
+            if command.usesKeys, reactor.isTogether == nil, !isFromNode {
+                return heldFrame = (frame, reactor.ticks)
+            }
             let reader = envelope.map(reactor.reader.reader) ?? reactor.reader
-            let operation = try reader.read(frame, of: command)
+            var operation = try reader.read(
+                frame,
+                of: command,
+                in: command.usesKeys ? scope : KeyScope()
+            )
+            if subscriptions.count > 0 {
+                operation = try restrictedForSubscriber(operation, frame, command)
+            }
             guard maySend(operation, command.access) else { return refuseConnection() }
-            served += 1
             let request = Received(operation, frame, command, tick: reactor.ticks)
-            request.forwardID = envelope?.id
+            if transaction.isOpen, try queue(request) { return answer(.status("QUEUED")) }
+            served += 1
+            request.envelope = envelope
+            if command.row.redis === Self.publish { countSubscribers(for: request) }
+            hasBarrier = operation.holdsParsing
             pipeline.append(request, operation.rule, byteCount: frame.byteCount)
         } catch {
             refuse(error.text)
@@ -252,24 +287,35 @@ final class ClientConnection {
     }
 
     /// Answers a request with an error, after the replies to earlier requests.
-    private func refuse(_ text: String) {
-        served += 1
+    func refuse(_ text: String) {
         measure(refusal: text)
+        transaction.fail()
+        answer(.error(text))
+    }
+
+    /// Answers a request that needs no start, after the replies to earlier requests.
+    private func answer(_ reply: RESPValue) {
+        served += 1
         var writer = ReplyWriter(buffer: ByteBuffer(), version: self.writer.version)
-        writer.value(.error(text))
+        writer.value(reply)
         pipeline.append(answered: writer.buffer)
         writeReplies()
     }
 
     private func start(_ request: Received, _ sequence: UInt64) {
         if let text = authorize(request) {
+            noteRefusal(of: request.frame, text)
             return complete(target(of: sequence), with: .error(text))
         }
         switch request.operation {
         case .keyed: submit(target(of: sequence))
         case .multiGroup(let operation): start(operation, request.frame)
         case .local(let command):
-            if let reply = start(command, request.frame) { answerFront(reply) }
+            do {
+                if let reply = try start(command, request.frame) { answerFront(reply) }
+            } catch {
+                answerFront(RESPValue(error))
+            }
         }
     }
 
@@ -279,9 +325,13 @@ final class ClientConnection {
     func complete(_ target: ReplyTarget, with reply: RESPValue) {
         guard let request = pipeline.running(target.sequence) else { return }
         if let error = reply.asError, withholds(error, target) { return }
-        let reply = request.endTicket(of: target, with: reply)
+        var reply = request.endTicket(of: target, with: reply)
         if let part = target.part { return complete(part: part, with: reply) }
         if case .error = reply, postponeToConfirm(request, target, reply) { return }
+        if let continuation = request.continuation.take() {
+            guard let last = continuation(reply) else { return }
+            reply = last
+        }
         if target.sequence == pipeline.front { return answerFront(reply) }
         let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
         var writer = ReplyWriter(buffer: buffer, version: writer.version)
@@ -316,7 +366,7 @@ final class ClientConnection {
         }
     }
 
-    private func flushLater() {
+    func flushLater() {
         guard !isFlushPending else { return }
         isFlushPending = true
         reactor.flushAtEnd(self)
@@ -381,6 +431,7 @@ final class ClientConnection {
     /// Handles the end of the channel. Groups finish the requests that they have started.
     func closed() {
         isClosed = true
+        endSubscriptions()
         reportMissingLogin()
     }
 }

@@ -4,7 +4,9 @@ import ClusterConfig
 import ClusterStatus
 import Commands
 import Glibc
+import Keyspace
 import NIOConcurrencyHelpers
+import RaftCore
 
 struct NodeInfo {
     /// The version of Redis whose behavior this node follows.
@@ -76,9 +78,20 @@ struct NodeInfo {
         case "Errorstats":
             return report.errors.sorted { $0.key < $1.key }
                 .map { "errorstat_\($0.key):count=\($0.value)" }
-        case "Cluster": return ["cluster_enabled:\(port == .cluster ? 1 : 0)"]
+        case "Cluster":
+            let placement = node.isTogether.withLockedValue {
+                $0.map { $0 ? "together" : "spread" }
+            }
+            return [
+                "cluster_enabled:\(port == .cluster ? 1 : 0)",
+                "database_0:\(placement ?? "unknown")",
+            ]
         case "Keyspace":
-            return report.values == 0 ? [] : ["db0:keys=\(report.values),expires=0,avg_ttl=0"]
+            let led = node.board.snapshot().filter { $0.role == .leader && !$0.keyCounts.isEmpty }
+            return (0..<Database.selectable).compactMap { number in
+                let count = led.reduce(0) { $0 + $1.keyCounts[number] }
+                return count == 0 ? nil : "db\(number):keys=\(count),expires=0,avg_ttl=0"
+            }
         case "Holdfast": return report.holdfastLines
         case "Latency": return report.latencyLines
         case "History": return node.history.withLockedValue(\.lines)

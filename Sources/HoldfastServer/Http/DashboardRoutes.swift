@@ -134,7 +134,8 @@ extension JSON {
                     return (String(decoding: key, as: UTF8.self), JSON(pair.value))
                 }
             )
-        case .null, .status, .error, .boolean, .double, .bigNumber, .verbatim, .set, .push:
+        case .null, .nullArray, .status, .error, .boolean, .double, .bigNumber, .verbatim, .set,
+            .push:
             self = .null
         }
     }

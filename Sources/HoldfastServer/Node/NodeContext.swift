@@ -38,6 +38,10 @@ final class NodeContext: Sendable {
     /// One for each reactor.
     let meters: [ReactorMeter]
     let slowLog = SlowLog()
+    let scripts = NIOLockedValueBox(ScriptCache())
+    let subscribers = NIOLockedValueBox(Subscribers())
+    /// Whether database 0 is together; `nil` until that is known. Reactors use their own copies.
+    let isTogether = NIOLockedValueBox<Bool?>(nil)
     let history = NIOLockedValueBox(NodeHistory())
     let keys: NodeKeys
     let encryption: Encryption

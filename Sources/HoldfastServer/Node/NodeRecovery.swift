@@ -267,6 +267,7 @@ struct NodeRecovery {
             )
             replica.isNewCluster = isNewCluster
             replica.startsInProtectedMode = startsInProtectedMode
+            replica.startsTogether = configuration.startsTogether && group.group.rawValue == 0
             admissions.reached(replica.machine.level)
             replicas.append(replica)
         }

@@ -24,6 +24,8 @@ struct GroupStatus: Sendable {
     /// The progress of each member; empty unless this node leads.
     var progress: [MemberProgress] = []
     var values = 0
+    /// The same by database.
+    var keyCounts: [Int] = []
     var sessions = 0
     var memoryBytes = 0
     /// The part of `memoryBytes` that is the content of records.

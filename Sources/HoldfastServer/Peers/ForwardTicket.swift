@@ -41,16 +41,18 @@ final class ForwardTicket {
     private var envelope: Envelope
     private let numbers: ForwardNumbers
 
-    init(for command: Command, _ frame: RequestFrame, lane: UInt64, _ numbers: ForwardNumbers) {
-        (self.frame, self.numbers) = (frame, numbers)
+    /// Returns `nil` if the action cannot be repeated under an id.
+    init?(for action: Action, _ frame: RequestFrame, lane: UInt64, _ numbers: ForwardNumbers) {
         let id = ForwardID(sender: numbers.sender, number: 0, oldest: 0, lane: lane)
-        envelope = Envelope(for: command, id)
+        guard let envelope = Envelope(for: action, id) else { return nil }
+        (self.frame, self.numbers, self.envelope) = (frame, numbers, envelope)
     }
 
     deinit { if let number { numbers.close(number) } }
 
     /// Returns the envelope for an attempt that is sent now.
     func nextEnvelope() -> Envelope {
+        envelope.isRepeat = number != nil
         envelope.id.number = number ?? numbers.open()
         (number, envelope.id.oldest) = (envelope.id.number, numbers.oldest)
         return envelope

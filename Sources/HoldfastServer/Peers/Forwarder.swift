@@ -1,6 +1,6 @@
 // Forwards client requests from one reactor to the cluster port of one peer. `ForwardQueue` decides
-// their order. Writes have a separate connection: the peer replies in order, and no read should
-// wait for a disk.
+// their order. Writes and scripts have separate connections: the peer replies in order, and no read
+// should wait for a disk, and no write for a queue of scripts.
 //
 //   idle -> connecting -> handshaking -> open -> idle
 //
@@ -22,6 +22,7 @@ final class Forwarder {
     struct Lane: Hashable {
         var peer: NodeID
         var isForWrites: Bool
+        var isForScripts = false
     }
 
     /// The client name in HELLO. Peers reserve some connections for clients with this name.

@@ -33,6 +33,8 @@ struct GroupRequest: Sendable {
     var ticksWaited = 0
     /// Where the client's previous write to this slot is, if that has no reply yet.
     var predecessor: ClientConnection.Place?
+    /// Set while the replica has a run of this script.
+    var script: ScriptRun?
 }
 
 /// The result of a request to a group.

@@ -11,6 +11,7 @@
 
 import Bytes
 import ClusterConfig
+import Keyspace
 import Logging
 import NIOCore
 import RaftCore
@@ -64,7 +65,9 @@ extension Reactor {
         status.isRepairing = raft.isRepairing
         if raft.isLeader { status.progress = raft.progress.map { MemberProgress($0, in: raft) } }
         status.level = group.replica.machine.level
-        status.values = gauges.values
+        (status.values, status.keyCounts) = (
+            gauges.values, group.replica.machine.keyspace.keyCounts
+        )
         status.sessions = gauges.sessions
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.counters = group.replica.machine.counters

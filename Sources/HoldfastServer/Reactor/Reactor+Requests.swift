@@ -22,6 +22,14 @@ extension Reactor {
 
     /// Passes a request to its group, here or on the reactor that owns it.
     func submit(_ request: GroupRequest) {
+        guard let local = groups[Int(request.group.rawValue)], local.scripts.holdsWrites,
+            request.action.isWrite
+        else { return dispatch(request) }
+        local.heldWrites.append(request)
+    }
+
+    /// Does the same for a request that no script holds back.
+    func dispatch(_ request: GroupRequest) {
         let local = groups[Int(request.group.rawValue)]
         var replica = Route.LocalReplica.absent
         if let local, local.memberState != .removed {
@@ -39,26 +47,28 @@ extension Reactor {
         case (.here, let local?) where couldOvertake(request, local):
             send(.route(.hold), to: request.target)
         case (.here, let local?):
-            let waiting: Request =
-                switch request.action {
-                case .write(let command, _): .write(command)
-                case .validate(let validate, _): .validate(validate)
-                case .readKeys, .read, .backup: .read
-                }
-            // The time already spent counts against the wait for a leader, up to that timeout.
-            let waited = min(request.ticksWaited, node.configuration.timing.parkingTicks)
-            local.replica.submit(
-                waiting,
-                requests.insert(request),
-                waited: waited,
-                into: &local.effects
-            )
-            markDirty(local)
+            switch request.action {
+            case .write(let command, _): submit(.write(command), for: request, to: local)
+            case .validate(let validate, _): submit(.validate(validate), for: request, to: local)
+            case .script(let program, let envelope)
+            where local.replica.isLeader && local.replica.machine.level >= .third:
+                queueScript(request, program, envelope, in: local)
+            // A script too waits for a leader, and for its state, as a read does.
+            case .readKeys, .readTransaction, .script, .read, .backup:
+                submit(.read, for: request, to: local)
+            }
         case (.reactor(let owner), _):
             outgoing[owner].requests.append(request)
             scheduleTurn()
         case (let route, _): send(.route(route), to: request.target)
         }
+    }
+
+    func submit(_ step: Request, for request: GroupRequest, to group: LocalGroup) {
+        // The time already spent counts against the wait for a leader, up to that timeout.
+        let waited = min(request.ticksWaited, node.configuration.timing.parkingTicks)
+        group.replica.submit(step, requests.insert(request), waited: waited, into: &group.effects)
+        markDirty(group)
     }
 
     /// A write that waits in the replica cannot be taken back if its predecessor has to be
@@ -89,6 +99,7 @@ extension Reactor {
         _ group: LocalGroup,
         _ now: MachineTime
     ) {
+        if let run = request.script, handle(answer, to: run, group) { return }
         var value = RESPValue.null
         var lease: Instant?
         switch (answer, request.action) {
@@ -105,6 +116,17 @@ extension Reactor {
         case (.readable(let validUntil), .readKeys(let call)):
             group.replica.withMachine { value = $0.keyspace.read(call, now: now) }
             lease = validUntil
+        case (.readable(let validUntil), .readTransaction(let transaction)):
+            group.replica.withMachine {
+                // Earlier levels have no versions, so WATCH would miss changes.
+                value =
+                    $0.level >= .third
+                    ? $0.keyspace.read(transaction, now: now)
+                    : RESPValue(.oldLevel(needing: .third))
+            }
+            lease = validUntil
+        case (.readable, .script(let program, let envelope)):
+            return queueScript(request, program, envelope, in: group)
         case (.readable(let validUntil), .read(let read)):
             group.replica.withMachine { value = read($0) }
             lease = validUntil
@@ -124,7 +146,7 @@ extension Reactor {
     }
 
     /// Called after the lookup: a lease that is valid now was also valid during the lookup.
-    private func hasEnded(_ lease: Instant?) -> Bool {
+    func hasEnded(_ lease: Instant?) -> Bool {
         lease.map { MonotonicClock.now() >= $0 } ?? false
     }
 
@@ -190,12 +212,4 @@ extension ErrorReply {
     static let removed = notDone(
         "UNAVAILABLE this node was removed from the cluster, connect to another one"
     )
-
-    static func oldLevel(needing level: ClusterLevel) -> ErrorReply {
-        notDone(
-            "OLDLEVEL this needs cluster level \(level)",
-            advice:
-                ". When all nodes run this release, 'holdfast upgrade finalize' raises the level"
-        )
-    }
 }

@@ -1,9 +1,9 @@
 // Runs a reactor's turns. A turn is one pass over the pending work:
 //
-//     1. Connections parse and start requests, in rotation.
+//     1. Connections parse and start requests, in rotation, and scripts run.
 //     2. Groups process their input.
 //     3. The groups' messages go to peers, and their log writes to the disk thread.
-//     4. The groups' answers are rendered as replies.
+//     4. The groups' answers are rendered as replies, and their messages for subscribers.
 //     5. Replies go to clients and to other reactors.
 //
 // Steps 1, 2 and 4 have time limits, and leftover work waits for the next turn. Between turns the
@@ -39,13 +39,21 @@ extension Reactor {
         let start = MonotonicClock.now()
         clock.read(wall: WallClock.now(), at: start)
         serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
+        if !scriptGroups.isEmpty {
+            runScripts(until: MonotonicClock.now().advanced(by: Limits.scriptTime))
+        }
         let isComplete = endTurns(at: clock.time)
         sendToPeersAndDisk()
         writeAnswers(at: clock.time)
-        isBehind = !isComplete || !answers.isEmpty
+        if !publications.isEmpty {
+            deliverPublications(until: MonotonicClock.now().advanced(by: Limits.deliveryTime))
+        }
+        isBehind = !isComplete || !answers.isEmpty || !publications.isEmpty
         sendToClients()
         isInTurn = false
-        guard !turnOrder.isEmpty || !answers.isEmpty || !dirtyGroups.isEmpty else { return }
+        guard !turnOrder.isEmpty || isBehind || !dirtyGroups.isEmpty || !scriptGroups.isEmpty else {
+            return
+        }
         // The event loop drains its task queue before it polls sockets. Without a pause, busy
         // clients would starve the messages from peers.
         isTurnScheduled = true
@@ -76,6 +84,7 @@ extension Reactor {
         let count = dirtyGroups.count
         guard count > 0 else { return true }
         let start = MonotonicClock.now()
+        let publishesSince = node.subscribers.withLockedValue(\.isEmpty) ? nil : startTime
         var processed = 0
         while processed < count {
             let clockNow = MonotonicClock.now()
@@ -86,6 +95,7 @@ extension Reactor {
             // A leader writes the clock's time into its log, so from now on the clock must not
             // jump.
             if !clock.isSteady, group.replica.isLeader { clock.markSteady() }
+            group.replica.publishesSince = publishesSince
             group.replica.endTurn(wallTime: now, monotonicTime: clockNow, into: &group.effects)
             clock.catchUp(to: group.replica.machine.time)
             executeEffects(of: group)
@@ -103,6 +113,7 @@ extension Reactor {
             diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
         }
         prefetchValues(of: group)
+        collectPublications(of: group)
         for (token, answer) in group.effects.answers {
             answers.append(PendingAnswer(group: group, token: token, answer: answer))
         }
@@ -130,7 +141,7 @@ extension Reactor {
     /// Prefetches into the CPU cache the values for the GETs that the group may now answer.
     private func prefetchValues(of group: LocalGroup) {
         guard group.effects.answers.count >= StateMachine.prefetchCountMin else { return }
-        let keys: [ArraySlice<UInt8>] = group.effects.answers.compactMap { token, answer in
+        let keys: [DatabaseKey] = group.effects.answers.compactMap { token, answer in
             guard case .readable = answer, case .readKeys(let call)? = requests.action(of: token)
             else { return nil }
             return call.key

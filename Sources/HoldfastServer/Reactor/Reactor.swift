@@ -18,6 +18,7 @@
 import ClusterConfig
 import Commands
 import HoldfastWire
+import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -48,6 +49,9 @@ final class LocalGroup {
     var lateReads: [GroupRequest] = []
     /// The backups that wait for a snapshot.
     var backups: [BackupWaiter] = []
+    var scripts = ScriptQueue<ScriptRun>()
+    /// The writes that wait while a script has the group to itself.
+    var heldWrites: [GroupRequest] = []
 
     /// This node's membership state, according to the group's log.
     ///
@@ -114,12 +118,21 @@ final class Reactor: @unchecked Sendable {
 
     /// Whether clients must log in; `unknown` until this node has the latest users (`UserWatch`).
     var loginRule = LoginRule.unknown
+    /// Whether database 0 is together; `nil` until that is known.
+    var isTogether: Bool?
+    /// Subscribers get no messages of entries from before this time, which a start replays.
+    let startTime = WallClock.now()
     /// Whether the cluster has not started yet: then messages to the groups are dropped, so no
     /// leader is elected.
     var isBootstrapping: Bool
 
     /// Groups that have received input since their last turn.
     var dirtyGroups: [LocalGroup] = []
+    /// Groups with scripts that may run.
+    var scriptGroups = CircularBuffer<LocalGroup>()
+    var scriptBrake = ScriptBrake()
+    /// Messages that are not delivered yet.
+    var publications = CircularBuffer<Publication>()
     /// Answers of the groups that are not written yet.
     var answers = CircularBuffer<PendingAnswer>()
     /// Connections with requests to read or start.
@@ -144,9 +157,11 @@ final class Reactor: @unchecked Sendable {
         var replies: [(ReplyTarget, GroupReply)] = []
         /// With the time at which each arrived.
         var messages: [(GroupID, Message, Instant)] = []
+        var deliveries: [Delivery] = []
 
         var isEmpty: Bool {
-            requests.isEmpty && replies.isEmpty && messages.isEmpty && changes.isEmpty
+            deliveries.isEmpty && requests.isEmpty && replies.isEmpty && messages.isEmpty
+                && changes.isEmpty
         }
     }
 
@@ -217,6 +232,11 @@ final class Reactor: @unchecked Sendable {
         for connection in connections.values { connection.tick() }
         endTrials()
         balanceLeaders()
+        if groups.contains(where: {
+            $0?.replica.raft.isPartitioned == true || $0?.memberState == .removed
+        }) {
+            closeSubscribers("this node reaches no majority, or was removed")
+        }
         guard self === reactors.first else { return }
         tickSentinels()
         watchDisk()
@@ -342,5 +362,6 @@ final class Reactor: @unchecked Sendable {
         for request in outbox.requests { submit(request) }
         for change in outbox.changes { submit(change) }
         for (target, reply) in outbox.replies { send(reply, to: target) }
+        for delivery in outbox.deliveries { deliver(delivery) }
     }
 }

@@ -51,6 +51,16 @@ extension ClientConnection {
         }
     }
 
+    /// Whether the client may get the messages that it has subscribed to.
+    var mayListen: Bool {
+        switch (reactor.loginRule, identity) {
+        case (_, .cluster), (.notNeeded, _): true
+        case (.neededUnlessLocal, _): isLocal
+        case (.needed, .user(let user)): user.role.allows(.app)
+        case (.needed, .anonymous), (.removed, _), (.unknown, _): false
+        }
+    }
+
     /// Returns the error for an unread request of a client that has not logged in.
     func refuseBeforeLogin() -> String {
         switch reactor.loginRule {
@@ -103,7 +113,8 @@ extension ClientConnection {
     private func authorizeOnRemovedNode(_ request: Received) -> String? {
         let isForOperators = request.access.requiresClusterPort
         switch request.operation {
-        case .keyed where port == .cluster: return nil
+        case .keyed(let keyed) where port == .cluster && !keyed.isPinned: return nil
+        case .local where request.usesData: return ErrorReply.removed.text
         case .local where !(isForOperators && reactor.node.users.isLoginRequired): return nil
         case .keyed, .local, .multiGroup:
             return isAnonymous && isForOperators ? Self.loginRequiredError : ErrorReply.removed.text
@@ -142,6 +153,14 @@ extension ClientConnection.Received {
         return if case .write(.audited(.user, by: _), _) = keyed.action { true } else { false }
     }
 
+    /// Whether a command that the node starts itself goes on to keys or their events.
+    fileprivate var usesData: Bool {
+        switch operation {
+        case .local(.transaction), .local(.script), .local(.subscription): true
+        default: false
+        }
+    }
+
     /// Whether the request must wait while the list of users may be outdated. Most commands that
     /// the node answers itself, such as PING and INFO, are served meanwhile.
     fileprivate var needsUsers: Bool {
@@ -149,7 +168,7 @@ extension ClientConnection.Received {
         case .local(.authenticate(let credentials)): !credentials.isClusterLogin
         case .local(.hello(let hello)): hello.credentials.map { !$0.isClusterLogin } ?? false
         case .local(.users): true
-        case .local: access == .admin
+        case .local: access == .admin || usesData
         case .keyed, .multiGroup: true
         }
     }

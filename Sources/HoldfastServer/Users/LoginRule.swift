@@ -33,6 +33,7 @@ extension Reactor {
         let haveUsersChanged = node.users.replace(with: group.replica.machine.userList)
         let rule = currentRule(isProtected: group.replica.isClosed)
         node.users.rule = rule
+        publishPlacement(of: group, isCurrent: rule != .unknown)
         guard haveUsersChanged || rule != loginRule else { return }
         logSecurityWarnings(for: rule)
         for other in reactors {

@@ -128,7 +128,7 @@ extension HashIndex {
 }
 
 extension UInt32 {
-    fileprivate var bitReversed: UInt32 {
+    var bitReversed: UInt32 {
         var value = byteSwapped
         value = (value >> 4) & 0x0f0f_0f0f | (value & 0x0f0f_0f0f) << 4
         value = (value >> 2) & 0x3333_3333 | (value & 0x3333_3333) << 2

@@ -1,5 +1,5 @@
-// Stores all records of a group: plain values, sessions and tombstones. A record has a number
-// (`RecordID`), a byte string (its payload), and optionally a deadline in the timer wheel.
+// Stores all records of a group: keys, their members, sessions and tombstones. A record has a
+// number (`RecordID`), a byte string (its payload), and optionally a deadline in the timer wheel.
 //
 // Payloads, deadlines, free numbers, the running digest and the byte count change together here.
 // The first byte of a payload is its `RecordKind`; the layouts interpret the rest. The number that
@@ -11,12 +11,23 @@
 
 /// The kind of a record: the first byte of its payload.
 package enum RecordKind: UInt8, Sendable {
-    /// A plain value of the Redis-compatible commands.
+    /// A string that was written below cluster level 3.
     case value = 1
     /// A session that has not ended; its deadline may have passed.
     case session = 2
     /// A marker for an ended session.
     case tombstone = 3
+    case string = 4
+    case hash = 5
+    case set = 6
+    /// A field of a hash, or a member of a set.
+    case member = 7
+    /// A deleted hash or set whose members are not all freed yet.
+    case remains = 8
+
+    package var isKey: Bool { isString || isCollection }
+    var isString: Bool { self == .value || self == .string }
+    var isCollection: Bool { self == .hash || self == .set }
 }
 
 package struct RecordTable: Sendable {
@@ -95,12 +106,12 @@ package struct RecordTable: Sendable {
         digestSums[block(of: id)] &+= contribution(of: id) &- old
     }
 
-    /// Overwrites eight bytes of a record and sets its deadline, for a touch.
+    /// Overwrites eight bytes of a record and sets its deadline.
     package mutating func setWord(
         _ word: UInt64,
         at offset: Int,
         of id: RecordID,
-        deadline: MachineTime
+        deadline: MachineTime?
     ) {
         let old = contribution(of: id)
         payloads[Int(id)].setWord(word, at: offset)

@@ -1,23 +1,67 @@
-// Encodes a plain value: kind (1), length of the key (2), key, value. Each record is one
+// Encodes the records of keys, and of the members of hashes and sets. Each record is one
 // allocation, and readers get a slice of it without a copy.
+//
+//     kind u8 | length of the name u16 | ... | name | value
+//
+// Between the length and the name there is:
+//
+//     value               nothing: a string of database 0, as levels 1 and 2 store it
+//     string, hash, set   database u8 | version u56
+//     member              the record number of its key, u32
+//
+// Only strings and the fields of hashes have a value.
 
 package enum ValueLayout {
-    package static let headerBytes = 3
+    package static let headerBytesMax = 11
+    static let stampOffset = 3
+    /// The version of a `value` record. All others are higher.
+    static let firstVersion: UInt64 = 1
 
     package static func payload(key: ArraySlice<UInt8>, value: ArraySlice<UInt8>) -> [UInt8] {
-        let keyLength = UInt16(truncatingIfNeeded: key.count)
-        let size = headerBytes + key.count + value.count
-        return [UInt8](unsafeUninitializedCapacity: size) { payload, count in
-            payload[0] = RecordKind.value.rawValue
-            payload[1] = UInt8(truncatingIfNeeded: keyLength)
-            payload[2] = UInt8(truncatingIfNeeded: keyLength >> 8)
-            let start = payload[headerBytes...].initialize(fromContentsOf: key)
+        payload(.value, 0, key, value)
+    }
+
+    /// `middle` is a `stamp`, or the owner of a member.
+    static func payload(
+        _ kind: RecordKind,
+        _ middle: UInt64,
+        _ name: ArraySlice<UInt8>,
+        _ value: ArraySlice<UInt8>
+    ) -> [UInt8] {
+        let header = headerBytes(kind.rawValue)
+        return [UInt8](unsafeUninitializedCapacity: header + name.count + value.count) {
+            payload,
+            count in
+            payload[0] = kind.rawValue
+            payload[1] = UInt8(truncatingIfNeeded: name.count)
+            payload[2] = UInt8(truncatingIfNeeded: name.count >> 8)
+            for index in stampOffset..<header {
+                payload[index] = UInt8(truncatingIfNeeded: middle >> (8 * (index - stampOffset)))
+            }
+            let start = payload[header...].initialize(fromContentsOf: name)
             count = payload[start...].initialize(fromContentsOf: value)
         }
     }
 
+    static func stamp(database: UInt8, version: UInt64) -> UInt64 {
+        version << 8 | UInt64(database)
+    }
+
+    static func database(of payload: [UInt8]) -> UInt8 {
+        payload[0] == RecordKind.value.rawValue ? 0 : payload[stampOffset]
+    }
+
+    static func version(of payload: [UInt8]) -> UInt64 {
+        payload[0] == RecordKind.value.rawValue ? firstVersion : payload.word(at: stampOffset) >> 8
+    }
+
+    static func owner(of member: [UInt8]) -> RecordID {
+        (0..<4).reduce(0) { $0 | RecordID(member[stampOffset + $1]) << (8 * $1) }
+    }
+
+    /// The name of a key or of a member.
     package static func key(of payload: [UInt8]) -> ArraySlice<UInt8> {
-        payload[headerBytes..<valueStart(payload)]
+        payload[headerBytes(payload[0])..<valueStart(payload)]
     }
 
     package static func value(of payload: [UInt8]) -> ArraySlice<UInt8> {
@@ -26,25 +70,31 @@ package enum ValueLayout {
 
     @inline(__always)
     package static func hasKey(_ payload: [UInt8], _ key: ArraySlice<UInt8>) -> Bool {
-        let start = valueStart(payload)
-        guard start - headerBytes == key.count else { return false }
+        let (start, end) = (headerBytes(payload[0]), valueStart(payload))
+        guard end - start == key.count else { return false }
         return payload.withUnsafeBytes { payload in
             key.withUnsafeBytes { key in
                 let all = payload.bytes
-                return all.extracting(headerBytes..<start).isEqual(to: key.bytes)
+                return all.extracting(start..<end).isEqual(to: key.bytes)
             }
         }
     }
 
-    /// Whether untrusted bytes are a valid value record.
+    /// Whether untrusted bytes, which begin with one of the kinds above, are a valid record.
     package static func isWellFormed(_ payload: [UInt8]) -> Bool {
-        guard payload.count >= headerBytes else { return false }
+        guard payload.count >= stampOffset else { return false }
         return valueStart(payload) <= payload.count
-            && valueStart(payload) - headerBytes <= KeyspaceLimits.keyBytes
+            && valueStart(payload) - headerBytes(payload[0]) <= KeyspaceLimits.keyBytes
+    }
+
+    @inline(__always)
+    private static func headerBytes(_ kind: UInt8) -> Int {
+        kind == RecordKind.value.rawValue
+            ? 3 : kind == RecordKind.member.rawValue ? 7 : headerBytesMax
     }
 
     @inline(__always)
     private static func valueStart(_ payload: [UInt8]) -> Int {
-        headerBytes + Int(payload[1]) + Int(payload[2]) << 8
+        headerBytes(payload[0]) + Int(payload[1]) + Int(payload[2]) << 8
     }
 }

@@ -39,6 +39,12 @@ package enum Command: Equatable, Sendable {
 
     /// Any Redis command that writes. Requires level 3.
     case call(Call)
+    /// The commands between MULTI and EXEC. This and the next two cases require level 3.
+    indirect case transaction(Transaction)
+    /// What a script has done at the leader. A forwarded one has its reply in RESP, for a repeat.
+    indirect case script(Transaction, reply: ArraySlice<UInt8>)
+    /// Puts database 0 of a new cluster into group 0.
+    case keepTogether
     /// A Redis command at levels 1 and 2.
     indirect case oldCall(OldCall)
 
@@ -63,6 +69,7 @@ extension Command {
     package var addsState: Bool {
         switch self {
         case .call(let call): call.command.flags.contains(.grows)
+        case .transaction(let transaction), .script(let transaction, _): transaction.grows
         case .forwarded(let command, _): command.addsState
         case .create, .oldCall(.set), .setFields, .rotate: true
         case .changeSubject(let change): !change.fields.isEmpty
@@ -71,17 +78,17 @@ extension Command {
         case .refresh, .firstUse, .handOver, .adopt: false
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
             .challenge, .prove, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
-            .raiseLevel,
+            .raiseLevel, .keepTogether,
             .audited, .report:
             false
         }
     }
 
     /// How many ordinary commands this one counts as, in the limits of an entry and of a turn.
-    /// Copying and hashing the largest value takes about a millisecond.
     package var weight: Int {
         switch self {
-        case .call(let call) where call.command.flags.contains(.copiesValue): 256
+        case .call(let call): call.weight
+        case .transaction(let transaction), .script(let transaction, _): transaction.weight
         case .changeSubject: 256
         case .forwarded(let command, _): command.weight
         default: 1
@@ -98,7 +105,8 @@ extension Command {
         case .rotate(let rotate): rotate.level
         case .revoke(let revoke): revoke.level
         case .setPolicy(let policy): policy.idLifetime == nil ? .first : .third
-        case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject, .forwarded:
+        case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject, .forwarded,
+            .transaction, .script, .keepTogether:
             .third
         case .user, .report: .second
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
@@ -138,12 +146,15 @@ enum CommandTag: UInt8 {
     case adopt = 24
     case changeSubject = 25
     case call = 38
+    case transaction = 39
+    case script = 40
     case time = 64
     case attest = 65
     case raiseLevel = 66
     case audited = 67
     case report = 68
     case forwarded = 69
+    case keepTogether = 70
 }
 
 extension Command {
@@ -174,6 +185,11 @@ extension Command {
         case .user(let fields): writer.write(.user, fields.encode)
         case .attest(let fields): writer.write(.attest, fields.encode)
         case .call(let call): writer.write(.call, call.encode)
+        case .transaction(let transaction): writer.write(.transaction, transaction.encode)
+        case .script(let effects, let reply):
+            writer.write(.script, effects.encode)
+            writer.writeLengthPrefixed(reply)
+        case .keepTogether: writer.write(.keepTogether) { _ in }
         case .oldCall(let call): call.encode(into: &writer)
         case .touch(let handles): writer.write(.touch, handles) { $0.write($1) }
         case .misuse(let misuses): writer.write(.misuse, misuses) { $1.encode(into: &$0) }
@@ -218,6 +234,13 @@ extension Command {
         case .user: self = .user(try .init(from: &reader))
         case .attest: self = .attest(try .init(from: &reader))
         case .call: self = .call(try .init(from: &reader))
+        case .transaction: self = .transaction(try .init(from: &reader))
+        case .script:
+            self = .script(
+                try .init(from: &reader),
+                reply: try reader.readLengthPrefixed(limit: KeyspaceLimits.transactionBytes)
+            )
+        case .keepTogether: self = .keepTogether
         case .touch:
             self = .touch(
                 try reader.readList(limit: Limits.handlesPerTouch, bytesMin: 16) {

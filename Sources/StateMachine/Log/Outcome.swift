@@ -15,7 +15,7 @@ package enum Outcome: Equatable, Sendable {
     case notStored
     /// How many fields UNSET removed. For UNLOCK and PROVE, 1 on success and otherwise 0.
     case integer(Int)
-    /// The field's value (TAKE); `nil` if there was none.
+    /// The field's value (TAKE), `nil` if there was none; or the logged reply of a script.
     case value(ArraySlice<UInt8>?)
 
     /// The result of a login or its retry. `evicted` is the number of sessions ended to stay within
@@ -101,6 +101,8 @@ package enum Refusal: Equatable, Sendable {
     case unconfirmed
     /// `Limits.subjectChangeBytes` is reached.
     case tooManyToChange
+    /// A key has changed since a script used it. The leader runs the script again.
+    case keysChanged
     /// A later write of the same client to the same slot was applied first.
     case overtaken
     /// An earlier attempt of this forwarded write may have been applied; its outcome is lost.

@@ -2,7 +2,7 @@
 // sections come in this order:
 //
 //     header    the cluster level (feature version), time, counters, policies and users
-//     records   each session, tombstone (an ended session) or plain value, by record number
+//     records   each session, tombstone (an ended session), key or member, by record number
 //     free      the unused record numbers, in the order of the free list
 //     timers    for each slot of the timer wheel, the numbers of the records that expire in it
 //     events    the event log
@@ -94,6 +94,9 @@ package struct SnapshotDecoder: Sendable {
             machine.restoreSubject(of: session.record)
         }
         try checkRotatedSequencesAreUnique()
+        guard machine.keyspace.areMembersOwned else {
+            throw .invalid("members do not match their keys")
+        }
         guard machine.events.isFullyRestored else { throw .invalid("events are missing") }
         guard machine.digest == digest else { throw .invalid("state digest mismatch") }
         return machine
@@ -175,6 +178,10 @@ package struct SnapshotDecoder: Sendable {
         machine.events = try EventLog(lastID: lastEventID, lastDroppedID: try body.readEventID())
         machine.policies = try PolicyTable(from: &body, at: clusterLevel)
         if clusterLevel > .first { machine.users = try UserTable(from: &body, at: clusterLevel) }
+        if clusterLevel >= .third {
+            machine.isTogether = try body.readFlag()
+            try machine.keyspace.restoreWords(from: &body, slots: announcedRecordCount)
+        }
         try body.expectEnd()
         self.machine = machine
     }
@@ -197,7 +204,7 @@ package struct SnapshotDecoder: Sendable {
         guard recordStates.count < announcedRecordCount else {
             throw .invalid("more records than announced")
         }
-        let limit = ValueLayout.headerBytes + KeyspaceLimits.keyBytes + KeyspaceLimits.valueBytes
+        let limit = ValueLayout.headerBytesMax + KeyspaceLimits.keyBytes + KeyspaceLimits.valueBytes
         let bytes = try body.readLengthPrefixed(limit: limit)
         guard !bytes.isEmpty else {
             machine?.records.restore(nil)
@@ -278,15 +285,8 @@ extension StateMachine {
     ) throws(DecodeError) -> UInt64? {
         guard let kind = RecordKind(rawValue: payload[0]) else { throw .unknownTag(payload[0]) }
         switch kind {
-        case .value:
-            guard ValueLayout.isWellFormed(payload) else { throw .invalid("malformed value") }
-            let key = ValueLayout.key(of: payload)
-            let hash = hash(key)
-            guard keyspace.storedRecord(key, hash: hash) == nil else {
-                throw .invalid("duplicate key")
-            }
-            records.restore((payload, deadline))
-            keyspace.index.insert(record, hash: hash)
+        case .value, .string, .hash, .set, .member, .remains:
+            try keyspace.restore(payload, kind, deadline: deadline)
             return nil
         case .session:
             guard SessionLayout.isWellFormedSession(payload) else {

@@ -67,6 +67,10 @@ package struct SnapshotEncoder: Sendable {
         body.write(machine.events.lastDroppedID)
         machine.policies.encode(into: &body)
         if machine.level > .first { machine.users.encode(into: &body) }
+        if machine.level >= .third {
+            body.write(machine.isTogether)
+            for word in machine.keyspace.words { body.writeVarint(word) }
+        }
         stage = .records
     }
 

@@ -31,6 +31,8 @@
 //     id of the newest dropped event
 //     policies
 //     users                            not in version 4
+//     database 0 is together, u8       from level 3 on
+//     state of the databases           from level 3 on: `Keyspace.words`
 //
 // The hash tables and the subject index are not stored: they are rebuilt from the records.
 //

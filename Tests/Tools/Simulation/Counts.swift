@@ -25,6 +25,8 @@ package enum Counter: Int, CaseIterable, Sendable {
     /// Upgrades of a node whose release was too old for the cluster level.
     case tooOld
     case levelsRaised
+    /// Scripts whose guards did not hold.
+    case scriptConflicts
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled
     case snapshotsDamaged, chunks
     case changesBegun, changesRefused, membershipsApplied, jointPhases, learnersPromoted

@@ -19,7 +19,7 @@ func wrapped(_ text: String, indent: String = "") -> String {
 }
 
 /// Returns the sentences that follow a command's summary.
-func notes(on row: CommandRow) -> [String] {
+func notes(on row: CommandRow, in group: String) -> [String] {
     guard let command = row.redis else {
         return switch row.access {
         case .anyone: ["Needs no login."]
@@ -34,7 +34,7 @@ func notes(on row: CommandRow) -> [String] {
     let arguments = [command.name] + Array(repeating: "1", count: abs(row.syntax.shape.arity) - 1)
     let call = Call(arguments.map { Array($0.utf8)[...] })
     let isNew =
-        if command.isWrite,
+        if command.isWrite, ["string", "generic"].contains(group),
             case .success(nil) = Result(catching: { try call.flatMap(OldCall.init) })
         { true } else { false }
     return [
@@ -60,15 +60,24 @@ print(
 
     Replies and error texts are those of Redis 7.0, except for these and the notes below:
 
-    - There are only strings, and only database 0. There is no `MULTI`: the commands after it are
-      refused until `EXEC` or `DISCARD`.
+    - There are no sorted sets, lists, streams or bitmaps. [The guide](../guides/redis.md) has the
+      limits of databases, hashes, sets, transactions, scripts and pub/sub; all need cluster \
+      level 3.
     - A write is answered when it is on the disks of a majority. It can also end with "the outcome
       is unknown"; see [errors](errors.md).
-    - The cluster port replies `MOVED` and `CROSSSLOT`, as Redis Cluster does. The standalone port
-      serves all keys, but a command with keys of several slots is atomic only within each slot.
+    - If database 0 is spread, the cluster port replies `MOVED` and `CROSSSLOT`, as Redis Cluster \
+    does.
+      The standalone port splits `MGET`, `DEL`, `UNLINK`, `EXISTS` and `TOUCH`, which are then \
+      atomic
+      only within each slot.
+    - On the cluster port, `SCAN`, `KEYS`, `RANDOMKEY` and `DBSIZE` cover only those groups of \
+    database
+      0 that the node leads, because cluster clients ask every node.
     - A key has at most \(RequestBounds.keyBytesMax) bytes, and a command at most \
-    \(KeyspaceLimits.keysPerCall) keys.
+    \(KeyspaceLimits.keysPerCall) arguments.
       The [setting](configuration.md) `limits.value-bytes` limits values.
+    - A key may be readable for up to `timing.tick` after its deadline. A time to live that would
+      overflow is accepted, and never ends.
     - The leader checks the options of a command on keys, before it looks the key up.
     - `CLIENT INFO` has only `id`, `addr`, `name`, `db`, `user` and `resp`. `COMMAND INFO` has no
       ACL categories or key specifications.
@@ -77,7 +86,11 @@ print(
       [guide](../guides/sessions.md) explains the options and replies of `SESSION`.
     """
 )
-let titles = ["string": "Strings", "generic": "Keys", "session": "Sessions"]
+let titles = [
+    "string": "Strings", "hash": "Hashes", "set": "Sets", "generic": "Keys",
+    "import": "Steps of `holdfast import`",
+    "pubsub": "Pub/sub", "session": "Sessions",
+]
 var group = ""
 for command in CommandTable.all {
     if command.group != group {
@@ -86,7 +99,7 @@ for command in CommandTable.all {
     }
     let standsAlone = command.row.syntax.shape.allows(1) || command.subcommands.isEmpty
     for row in ((standsAlone ? [command] : []) + command.leaves).map(\.row) {
-        let sentences = [row.summary] + notes(on: row)
+        let sentences = [row.summary] + notes(on: row, in: group)
         print(wrapped("- `\(row.syntax.text)`: \(sentences.joined(separator: " "))", indent: "  "))
     }
 }

@@ -138,7 +138,11 @@ extension Simulator {
             let token = process.newToken()
             process.requests[token] = request
             process.requests[token]?.submittedAt = now
-            process.replica.submit(request.request, token, into: &process.effects)
+            process.replica.submit(
+                request.request(at: process.replica.machine),
+                token,
+                into: &process.effects
+            )
         case .persisted(let mark): process.replica.persisted(mark)
         case .snapshotStored(let mark): process.replica.snapshotStored(mark)
         case .snapshotAbandoned: process.replica.snapshotAbandoned()
@@ -266,8 +270,11 @@ extension Simulator {
         case .applied(.refused(.forgotten)), .applied(.refused(.overtaken)):
             sendReply(.unknown, to: request)
         case .levelTooLow where request.forwardID != nil: sendReply(.noLeader, to: request)
+        case .applied(.refused(.keysChanged)):
+            counts[.scriptConflicts] += 1
+            sendReply(.overloaded, to: request)
         case .applied(let outcome):
-            guard let reply = request.work.reply(to: outcome) else {
+            guard let reply = request.work.reply(to: request.work.plain(outcome)) else {
                 return fail("\(request.work) had the outcome \(outcome)")
             }
             sendReply(.done(reply), to: request)

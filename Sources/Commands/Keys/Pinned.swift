@@ -1,0 +1,87 @@
+// Forwards a request whose slot does not follow from its arguments: a command in a database that is
+// together, a transaction, or a script.
+//
+//     HOLDFAST RUN slot part...
+//
+// The parts together are a kind and the request in the log's format. They are short, so that they
+// fit any `limits.value-bytes`. The receiver redirects the request if it does not lead the group.
+
+import Bytes
+package import HoldfastWire
+import Keyspace
+import StateMachine
+
+private enum PinnedKind: UInt8 {
+    case call = 1
+    case transaction = 2
+    case program = 3
+}
+
+extension CommandTable {
+    static let pinned: [CommandRow] = [
+        .init(
+            "HOLDFAST RUN slot part...",
+            "Runs a forwarded command, transaction or script.",
+            .node,
+            RequestReader.runPinned
+        )
+    ]
+}
+
+extension KeyedOperation {
+    static func pinned(to slot: UInt16, _ action: Action) -> KeyedOperation {
+        var operation = KeyedOperation(slot: slot, action: action)
+        operation.isPinned = true
+        return operation
+    }
+
+    /// Returns the request that means this operation to another node.
+    package func forwarded(for request: RequestFrame) -> RequestFrame {
+        guard isPinned else { return frame ?? request }
+        var writer = ByteWriter(capacity: request.byteCount + 32)
+        switch action {
+        case .readKeys(let call), .write(.call(let call), _):
+            writer.write(PinnedKind.call.rawValue)
+            call.encode(into: &writer)
+        case .readTransaction(let transaction), .write(.transaction(let transaction), _):
+            writer.write(PinnedKind.transaction.rawValue)
+            transaction.encode(into: &writer)
+        case .script(let program, _):
+            writer.write(PinnedKind.program.rawValue)
+            program.encode(into: &writer)
+        case .write, .read, .validate, .backup:
+            preconditionFailure("only requests on keys are pinned")
+        }
+        let (bytes, size) = (writer.bytes, 2_000)
+        let parts = stride(from: 0, to: bytes.count, by: size).map {
+            Array(bytes[$0...].prefix(size))
+        }
+        return RequestFrame(
+            arguments: ["HOLDFAST", "RUN", "\(slot)"].map { Array($0.utf8) } + parts
+        )
+    }
+}
+
+extension RequestReader {
+    func runPinned(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard let slot = UInt16(exactly: try integer(frame, 2)), slot < HashSlot.count else {
+            throw .notInteger
+        }
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(frame.byteCount)
+        for index in 3..<frame.count { frame.withBytes(index) { bytes += $0 } }
+        var reader = ByteReader(bytes)
+        do throws(DecodeError) {
+            let action: Action =
+                switch try reader.readEnum(PinnedKind.self) {
+                case .call: Action(try Call(from: &reader, allowsReads: true))
+                case .transaction: Action(try Transaction(from: &reader))
+                case .program: .script(try Program(from: &reader), nil)
+                }
+            try reader.expectEnd()
+            return .keyed(slot: slot, action: action)
+        } catch {
+            throw .syntax
+        }
+    }
+}

@@ -1,0 +1,151 @@
+// EVAL and SCRIPT. The client's node finds a script's text, so that the leader needs no cache and a
+// new leader causes no NOSCRIPT. SCRIPT LOAD stores texts in group 0: behind a balancer, the load
+// and the call reach different nodes.
+
+import Bytes
+import Crypto
+package import HoldfastWire
+import Keyspace
+
+/// One call of a script.
+package struct Script: Sendable {
+    /// SHA-1 of the source, in lower case.
+    package var sum: String
+    /// `nil` until the source of an EVALSHA is found.
+    package var source: [UInt8]?
+    /// KEYS, followed by ARGV.
+    package var values: [ArraySlice<UInt8>] = []
+    package var keyCount = 0
+    package var isReadOnly = false
+
+    /// Maximum length of a source, which is compiled for each run. Middlewares' have under 4 KiB.
+    static let bytesMax = 64 * 1024
+
+    package var keys: ArraySlice<ArraySlice<UInt8>> { values.prefix(keyCount) }
+
+    package static func sum(of source: [UInt8]) -> String {
+        Insecure.SHA1.hash(data: source).map(\.hexadecimal).joined()
+    }
+
+    /// Returns the read of these scripts from group 0. Its reply has a text or a null for each.
+    package static func lookup(_ sums: [String]) -> KeyedOperation { atGroupZero(["MGET"] + sums) }
+
+    package static var flush: KeyedOperation { atGroupZero(["FLUSHDB"]) }
+
+    /// The write that stores this script. Its reply is the sum.
+    package var load: KeyedOperation { Self.atGroupZero(["SCRIPT", sum], [(source ?? [])[...]]) }
+
+    private static func atGroupZero(_ words: [String], _ more: [ArraySlice<UInt8>] = [])
+        -> KeyedOperation
+    {
+        guard var call = Call(words.map { ArraySlice($0.utf8) } + more) else {
+            preconditionFailure("no such command")
+        }
+        call.database = Database.scripts
+        return .pinned(to: 0, Action(call))
+    }
+}
+
+package enum ScriptCommand: Sendable {
+    case run(Script)
+    case load(Script)
+    case exists([String])
+    case flush
+}
+
+extension CommandTable {
+    private static let values = "numkeys [argument...]"
+
+    static let scripts: [CommandRow] = [
+        .init("EVAL script \(values)", "Runs a Lua script.", .app, RequestReader.eval),
+        .init(
+            "EVALSHA sha1 \(values)",
+            "Runs a script that was loaded or run before.",
+            .app,
+            RequestReader.eval
+        ),
+        .init(
+            "EVAL_RO script \(values)",
+            "Runs a script that may only read.",
+            .app,
+            RequestReader.eval,
+            flags: "readonly"
+        ),
+        .init(
+            "EVALSHA_RO sha1 \(values)",
+            "Runs a known script that may only read.",
+            .app,
+            RequestReader.eval,
+            flags: "readonly"
+        ),
+        .init("SCRIPT subcommand [argument...]", "Manages the known scripts.", .app),
+        .init(
+            "SCRIPT LOAD script",
+            "Stores a script for all nodes, and returns its SHA-1 sum.",
+            .app,
+            RequestReader.loadScript
+        ),
+        .init(
+            "SCRIPT EXISTS sha1...",
+            "Returns whether each script is known.",
+            .app,
+            RequestReader.findScripts
+        ),
+        .init(
+            "SCRIPT FLUSH [ASYNC|SYNC]",
+            "Forgets the loaded scripts, and those that this node has run.",
+            .app,
+            local: .script(.flush)
+        ),
+        .init(
+            "SCRIPT KILL",
+            "Fails, because no script runs for long.",
+            .app,
+            local: .reply(.error("NOTBUSY No scripts in execution right now."))
+        ),
+    ]
+}
+
+extension RequestReader {
+    func eval(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let keyCount = try integer(frame, 2)
+        guard keyCount >= 0 else { throw ErrorReply("ERR Number of keys can't be negative") }
+        guard keyCount <= frame.count - 3 else {
+            throw ErrorReply("ERR Number of keys can't be greater than number of args")
+        }
+        guard frame.count <= KeyspaceLimits.keysPerCall else { throw .largeTransaction }
+        let hasSource = frame.equals(0, "EVAL") || frame.equals(0, "EVAL_RO")
+        var script = hasSource ? try script(frame, 1) : Script(sum: sum(frame, 1))
+        (script.values, script.keyCount) = (
+            (3..<frame.count).map { frame.bytes($0)[...] }, Int(keyCount)
+        )
+        script.isReadOnly = frame.equals(0, "EVAL_RO") || frame.equals(0, "EVALSHA_RO")
+        return .local(.script(.run(script)))
+    }
+
+    func loadScript(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(.script(.load(try script(frame, 2))))
+    }
+
+    func findScripts(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard frame.count <= 1_000 else { throw ErrorReply("ERR too many scripts in one command") }
+        return .local(.script(.exists((2..<frame.count).map { sum(frame, $0) })))
+    }
+
+    private func script(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> Script {
+        guard frame.byteCount(index) <= Script.bytesMax else {
+            throw ErrorReply("ERR the script is longer than \(Script.bytesMax) bytes")
+        }
+        let source = frame.bytes(index)
+        return Script(sum: Script.sum(of: source), source: source)
+    }
+
+    /// One byte more than a sum has, so that a longer text matches none.
+    private func sum(_ frame: RequestFrame, _ index: Int) -> String {
+        Self.excerpt(frame, index, 41).lowercased()
+    }
+}
+
+extension ErrorReply {
+    package static let noScript = ErrorReply("NOSCRIPT No matching script. Please use EVAL.")
+}

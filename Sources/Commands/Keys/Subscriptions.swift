@@ -1,0 +1,102 @@
+// SUBSCRIBE and its relatives. PUBLISH is a write, and has its row in `Keyspace`.
+
+import HoldfastWire
+package import Keyspace
+
+package enum SubscriptionCommand: Sendable {
+    case add(arePatterns: Bool, [[UInt8]])
+    /// No names mean all.
+    case remove(arePatterns: Bool, [[UInt8]])
+    case channels(GlobPattern?)
+    case countSubscribers([[UInt8]])
+    case countPatterns
+}
+
+extension CommandTable {
+    static let subscriptions: [CommandRow] = [
+        .init(
+            "SUBSCRIBE channel...",
+            "Listens to channels.",
+            .app,
+            RequestReader.subscribe,
+            flags: "pubsub"
+        ),
+        .init(
+            "PSUBSCRIBE pattern...",
+            "Listens to the channels that match.",
+            .app,
+            RequestReader.subscribe,
+            flags: "pubsub"
+        ),
+        .init(
+            "UNSUBSCRIBE [channel...]",
+            "Stops listening to channels.",
+            .user,
+            RequestReader.unsubscribe,
+            flags: "pubsub"
+        ),
+        .init(
+            "PUNSUBSCRIBE [pattern...]",
+            "Stops listening to patterns.",
+            .user,
+            RequestReader.unsubscribe,
+            flags: "pubsub"
+        ),
+        .init("PUBSUB subcommand [argument...]", "Describes the subscriptions at this node.", .app),
+        .init(
+            "PUBSUB CHANNELS [pattern]",
+            "Lists the channels with subscribers at this node.",
+            .app,
+            RequestReader.channels
+        ),
+        .init(
+            "PUBSUB NUMSUB [channel...]",
+            "Counts their subscribers at this node.",
+            .app,
+            RequestReader.countSubscribers
+        ),
+        .init(
+            "PUBSUB NUMPAT",
+            "Counts the patterns at this node.",
+            .app,
+            local: .subscription(.countPatterns)
+        ),
+    ]
+}
+
+extension RequestReader {
+    func subscribe(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let arePatterns = frame.equals(0, "PSUBSCRIBE")
+        let names = try names(frame, from: 1)
+        let longest = names.map(\.count).max() ?? 0
+        if arePatterns, longest > KeyspaceLimits.patternBytes { throw .longPattern }
+        if longest > KeyspaceLimits.channelBytes { throw .longChannel }
+        return .local(.subscription(.add(arePatterns: arePatterns, names)))
+    }
+
+    func unsubscribe(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(
+            .subscription(
+                .remove(arePatterns: frame.equals(0, "PUNSUBSCRIBE"), try names(frame, from: 1))
+            )
+        )
+    }
+
+    func channels(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard frame.count <= 3 else { throw .arity("pubsub|channels") }
+        guard frame.count == 3 else { return .local(.subscription(.channels(nil))) }
+        guard frame.byteCount(2) <= KeyspaceLimits.patternBytes else { throw .longPattern }
+        return .local(.subscription(.channels(GlobPattern(frame.bytes(2)))))
+    }
+
+    func countSubscribers(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(.subscription(.countSubscribers(try names(frame, from: 2))))
+    }
+
+    private func names(_ frame: RequestFrame, from start: Int) throws(ErrorReply) -> [[UInt8]] {
+        guard frame.count <= KeyspaceLimits.keysPerCall else {
+            throw ErrorReply("ERR more than \(KeyspaceLimits.keysPerCall) arguments in one command")
+        }
+        return (start..<frame.count).map(frame.bytes)
+    }
+}

@@ -1,0 +1,178 @@
+// Sends batches of commands to a Redis server or to a node's standalone port, and returns their
+// replies.
+
+import ClusterConfig
+import ClusterStatus
+import HoldfastTLS
+import HoldfastWire
+import NIOCore
+import NIOPosix
+import NIOSSL
+import Transport
+
+typealias Words = [[UInt8]]
+
+/// Returns the arguments of a command that begins with these words.
+func words(_ text: String, _ more: Words = []) -> Words {
+    text.utf8.split(separator: UInt8(ascii: " ")).map(Array.init) + more
+}
+
+struct BatchConnection: Sendable {
+    private let channel: any Channel
+    private let name: String
+
+    /// Longer than a node waits for a leader and a commit, by default.
+    private static let timeout = TimeAmount.seconds(30)
+
+    /// Connects and logs in to a server. `authority` is a PEM file, in place of the system's.
+    init(to url: RedisURL, authority: String?) async throws(ProbeError) {
+        name = "the source \(url.address)"
+        do {
+            var tls = TLSConfiguration.makeClientConfiguration()
+            tls.allowOnlyModernCiphers()
+            if let authority {
+                tls.trustRoots = .certificates(try PEMText(file: authority).certificates())
+            }
+            let context = url.usesTLS ? try NIOSSLContext(configuration: tls) : nil
+            channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .connect(host: url.host, port: url.port)
+                .flatMapThrowing { channel in
+                    if let context {
+                        try channel.pipeline.syncOperations.addTLSClient(context, host: url.host)
+                    }
+                    try channel.pipeline.syncOperations.addHandler(BatchHandler())
+                    return channel
+                }.get()
+        } catch {
+            throw ProbeError(
+                description: "\(name): \((error as? TLSProblem)?.description ?? "not reachable")"
+            )
+        }
+        if let password = url.password {
+            try await require(words("AUTH", (url.user.map { [$0] } ?? []) + [password]))
+        }
+        if url.database != 0 { try await require(words("SELECT \(url.database)")) }
+    }
+
+    /// Connects and logs in to a node.
+    init(to node: NodeConfiguration, of cluster: KnownCluster, database: Int)
+        async throws(ProbeError)
+    {
+        name = "node \(node.name)"
+        try await cluster.identify(node)
+        var standalone = node
+        standalone.clusterPort = node.standalonePort
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        guard
+            let opened = try? await cluster.encryption.connect(
+                to: standalone,
+                .clients,
+                on: loop,
+                { BatchHandler() }
+            ).get()
+        else { throw ProbeError(description: "\(name): its standalone port is not reachable") }
+        channel = opened
+        // A command on keys waits until the node knows whether it needs a login.
+        let first = ["TYPE", ""]
+        var (next, step): ([String]?, Login.Step) = (first, .sent)
+        while let command = next {
+            next = cluster.encryption.login.next(
+                after: try await send([command.map { Array($0.utf8) }])[0],
+                to: first,
+                &step
+            )
+        }
+        try await require(words("SELECT \(database)"))
+    }
+
+    func send(_ commands: [Words]) async throws(ProbeError) -> [RESPValue] {
+        guard !commands.isEmpty else { return [] }
+        let replies = channel.eventLoop.makePromise(of: [RESPValue].self)
+        let timeout = channel.eventLoop.scheduleTask(in: Self.timeout) {
+            replies.fail(ProbeError(description: "no reply in time"))
+        }
+        defer { timeout.cancel() }
+        channel.writeAndFlush(Batch(commands: commands, replies: replies)).cascadeFailure(
+            to: replies
+        )
+        do {
+            return try await replies.futureResult.get()
+        } catch {
+            close()
+            throw ProbeError(
+                description:
+                    "\(name): \((error as? ProbeError)?.description ?? "the connection was lost")"
+            )
+        }
+    }
+
+    /// Returns the reply, unless it is an error.
+    @discardableResult
+    func require(_ command: Words) async throws(ProbeError) -> RESPValue {
+        let reply = try await send([command])[0]
+        if let error = reply.asError { throw refusal(error) }
+        return reply
+    }
+
+    func refusal(_ error: ErrorReply) -> ProbeError {
+        ProbeError(description: "\(name) replied: \(error.text)")
+    }
+
+    func close() { channel.close(promise: nil) }
+}
+
+private struct Batch: Sendable {
+    var commands: [Words]
+    var replies: EventLoopPromise<[RESPValue]>
+}
+
+private final class BatchHandler: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = Batch
+    typealias OutboundOut = ByteBuffer
+
+    private var parser = ReplyParser()
+    private var batch: Batch?
+    private var replies: [RESPValue] = []
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        let next = unwrapOutboundIn(data)
+        var bytes = ByteBuffer()
+        for command in next.commands { RequestEncoder.encode(command, into: &bytes) }
+        (batch, replies) = (next, [])
+        context.write(wrapOutboundOut(bytes), promise: promise)
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        var bytes = unwrapInboundIn(data)
+        parser.feed(&bytes)
+        do {
+            while let reply = try parser.next() {
+                replies.append(reply)
+                if replies.count == batch?.commands.count { batch.take()?.replies.succeed(replies) }
+            }
+        } catch {
+            end("its reply is too large, or not in the protocol of Redis", context)
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        end(
+            TLSProblem(error, in: context.pipeline.syncOperations)?.description.replacing(
+                "the node's",
+                with: "its"
+            )
+                ?? "the connection was lost",
+            context
+        )
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        end("the connection was closed", context)
+    }
+
+    private func end(_ reason: String, _ context: ChannelHandlerContext) {
+        batch.take()?.replies.fail(ProbeError(description: reason))
+        context.close(promise: nil)
+    }
+}

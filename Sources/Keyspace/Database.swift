@@ -1,0 +1,69 @@
+// The numbered databases of a group, and how they are emptied.
+//
+// FLUSHDB only drops a database's index, and notes the latest version. A sweep over all records
+// then frees those of that version or below, some with each entry.
+
+/// One database's part in a group.
+package struct Database: Sendable {
+    /// The records of its keys, including expired ones that are not removed yet.
+    package var index = HashIndex()
+    /// Records of this version or below are in no index, and wait for the sweep.
+    var flushedVersion: UInt64 = 0
+    /// The latest version when an import began, and its end; zero without one (`Imports`).
+    var importVersion: UInt64 = 0
+    var importEndsAt = MachineTime.zero
+
+    /// The number of databases that clients can select. The others are internal.
+    package static let selectable = 16
+    /// The scripts of SCRIPT LOAD, by their SHA-1 sums. Only group 0 uses it.
+    package static let scripts: UInt8 = 16
+    /// The keys of a database that clients have written during its import.
+    static func marks(of database: UInt8) -> UInt8 { 17 + database }
+    /// The hashes and sets that an import has sent only in part.
+    static func stage(of database: UInt8) -> UInt8 { 33 + database }
+    static let count = 49
+}
+
+/// The progress of freeing flushed records.
+struct FlushSweep: Sendable {
+    var next = 0
+    /// Whether another flush has happened, behind `next`.
+    var repeats = false
+}
+
+extension Keyspace {
+    /// The number of keys in each database that clients can select.
+    package var keyCounts: [Int] { databases.prefix(Database.selectable).map(\.index.count) }
+    package var keyCount: Int {
+        databases.prefix(Database.selectable).reduce(0) { $0 + $1.index.count }
+    }
+    package var collectionCount: Int { members.count }
+    /// Whether the sweep needs more entries.
+    package var isFlushing: Bool { flushSweep != nil }
+
+    mutating func flush(_ database: UInt8) {
+        guard databases[Int(database)].index.count > 0 else { return }
+        databases[Int(database)].index = HashIndex()
+        databases[Int(database)].flushedVersion = lastVersion
+        if flushSweep == nil { flushSweep = FlushSweep() } else { flushSweep?.repeats = true }
+    }
+
+    /// Whether the record of a key was in its database at a flush.
+    func isFlushed(_ record: RecordID) -> Bool {
+        let payload = records.payload(record)
+        return ValueLayout.version(of: payload)
+            <= databases[Int(ValueLayout.database(of: payload))].flushedVersion
+    }
+
+    /// Frees the next flushed records.
+    package mutating func continueFlush() {
+        guard let sweep = flushSweep else { return }
+        let end = min(sweep.next + KeyspaceLimits.flushStepsPerEntry, records.slots)
+        for record in RecordID(sweep.next)..<RecordID(end)
+        where !records.isFree(record) && records.kind(record).isKey && isFlushed(record) {
+            discard(record)
+        }
+        flushSweep?.next = end
+        if end == records.slots { flushSweep = sweep.repeats ? FlushSweep() : nil }
+    }
+}

@@ -1,0 +1,122 @@
+// Restores and checks the keys of a group. From cluster level 3 on, a snapshot's header has the
+// `words` of this file as varints.
+
+package import Bytes
+
+extension Keyspace {
+    /// The replicated state besides the records: the latest version, the sweep's next record plus
+    /// one (0 for none) and whether it repeats, and three numbers for each database.
+    package var words: [UInt64] {
+        [
+            lastVersion, flushSweep.map { UInt64($0.next) + 1 } ?? 0,
+            flushSweep?.repeats == true ? 1 : 0,
+        ]
+            + databases.flatMap {
+                [$0.flushedVersion, $0.importVersion, $0.importEndsAt.millisecondsSince1970]
+            }
+    }
+
+    package mutating func restoreWords(from reader: inout ByteReader, slots: Int)
+        throws(DecodeError)
+    {
+        // Half of the 56 bits that a record has, so that counting cannot overflow.
+        let last = try reader.readCount(limit: 1 << 55)
+        let (sweep, repeats) = (try reader.readCount(limit: slots + 1), try reader.readFlag())
+        guard last >= ValueLayout.firstVersion else { throw .invalid("version out of range") }
+        lastVersion = UInt64(last)
+        flushSweep = sweep == 0 ? nil : FlushSweep(next: sweep - 1, repeats: repeats)
+        for number in databases.indices {
+            databases[number].flushedVersion = UInt64(try reader.readCount(limit: last))
+            databases[number].importVersion = UInt64(try reader.readCount(limit: last))
+            databases[number].importEndsAt = try reader.readTime()
+        }
+    }
+
+    /// Whether untrusted bytes are a valid record of a key, a member or remains.
+    package func isWellFormed(_ payload: [UInt8], _ kind: RecordKind, deadline: MachineTime?)
+        -> Bool
+    {
+        guard isVersioned || kind == .value else { return false }
+        if kind == .remains { return payload.count == Self.remainsBytes && deadline != nil }
+        guard ValueLayout.isWellFormed(payload) else { return false }
+        if kind == .member { return deadline == nil }
+        return ValueLayout.database(of: payload) < Database.count
+            && ValueLayout.firstVersion...lastVersion ~= ValueLayout.version(of: payload)
+    }
+
+    /// Appends a record of a snapshot. A member may come before its key.
+    package mutating func restore(_ payload: [UInt8], _ kind: RecordKind, deadline: MachineTime?)
+        throws(DecodeError)
+    {
+        guard isWellFormed(payload, kind, deadline: deadline) else {
+            throw .invalid("malformed value")
+        }
+        let record = RecordID(records.slots)
+        records.restore((payload, deadline))
+        guard kind == .member || kind.isKey && !isFlushed(record) else { return }
+        guard indexed(record) == nil else { throw .invalid("duplicate key") }
+        let hash = hash(name(of: record))
+        if kind == .member {
+            list(member: record, hash: hash, in: ValueLayout.owner(of: payload))
+        } else {
+            databases[Int(ValueLayout.database(of: payload))].index.insert(record, hash: hash)
+        }
+    }
+
+    /// Whether each collection has members, and each member a collection.
+    package var areMembersOwned: Bool {
+        var owners = 0
+        for record in 0..<RecordID(records.slots) where !records.isFree(record) {
+            guard records.kind(record).isCollection || records.kind(record) == .remains else {
+                continue
+            }
+            guard memberCount(of: record) > 0 else { return false }
+            owners += 1
+        }
+        return owners == members.count
+    }
+
+    /// Returns the record that an index has under the name of this key or member.
+    private func indexed(_ record: RecordID) -> RecordID? {
+        let name = name(of: record)
+        guard records.kind(record) == .member else {
+            return storedRecord(key(of: record), hash: hash(name))
+        }
+        return member(name, of: ValueLayout.owner(of: records.payload(record)))
+    }
+
+    /// Returns a description of each violation; empty if all invariants hold.
+    package func checkInvariants() -> [String] {
+        var violations = databases.flatMap { $0.index.checkInvariants() }
+        // Each counts up for a record, and down for an entry of an index.
+        var (keys, memberCount, memberBytes) = (0, 0, 0)
+        for record in 0..<RecordID(records.slots) where !records.isFree(record) {
+            let kind = records.kind(record)
+            if kind.isCollection || kind == .remains {
+                violations += members[record].index.checkInvariants()
+                memberCount -= members[record].index.count
+                memberBytes -= members[record].bytes
+            }
+            if kind.isKey, isFlushed(record) {
+                guard let sweep = flushSweep, sweep.repeats || sweep.next <= record else {
+                    violations.append("flushed record \(record) is never freed")
+                    continue
+                }
+            } else if kind.isKey || kind == .member {
+                keys += kind.isKey ? 1 : 0
+                memberCount += kind.isKey ? 0 : 1
+                memberBytes += kind.isKey ? 0 : records.payload(record).count
+                if indexed(record) != record {
+                    violations.append("record \(record) is not found by its key")
+                }
+            }
+        }
+        if keys != databases.reduce(0, { $0 + $1.index.count }) {
+            violations.append("the value index has other entries")
+        }
+        if memberCount != 0 || memberBytes != 0 || !areMembersOwned {
+            violations.append("the members do not add up")
+        }
+        return violations
+    }
+}

@@ -1,0 +1,92 @@
+// The arithmetic of the INCR commands, on numbers that are stored as text.
+
+import HoldfastWire
+
+enum Numbers {
+    static let zero = ArraySlice("0".utf8)
+    static let notFloat = ErrorReply("ERR value is not a valid float")
+    static let precision =
+        "The sum is decimal, with 30 digits, so it has no "
+        + "binary rounding errors."
+
+    static func sum(_ left: Int64, _ right: Int64) throws(ErrorReply) -> Int64 {
+        let (sum, overflow) = left.addingReportingOverflow(right)
+        guard !overflow else { throw ErrorReply("ERR increment or decrement would overflow") }
+        return sum
+    }
+}
+
+/// A number of INCRBYFLOAT. Redis uses `long double`, which differs between processors; replicas
+/// must not.
+struct DecimalNumber {
+    private var digits: Int128 = 0
+    /// The power of ten that `digits` is multiplied by.
+    private var exponent = 0
+    private(set) var isInfinite = false
+
+    private static let digitsMax: UInt128 = 1_000_000_000_000_000_000_000_000_000_000
+    /// About the range of `long double`.
+    private static let exponentMax = 4_932
+
+    /// Returns `nil` if the text is no number. Like Redis, refuses a long one.
+    init?(_ text: ArraySlice<UInt8>) {
+        guard text.count < 5_120 else { return nil }
+        var rest = text
+        let sign: Int128 = rest.first == UInt8(ascii: "-") ? -1 : 1
+        if sign < 0 || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
+        isInfinite = rest.withUnsafeBytes { $0.equals("INF") || $0.equals("INFINITY") }
+        guard !isInfinite else { return }
+        let parts = rest.split(maxSplits: 1, omittingEmptySubsequences: false) {
+            $0 | 0x20 == UInt8(ascii: "e")
+        }
+        let halves = parts[0].split(
+            separator: UInt8(ascii: "."),
+            maxSplits: 1,
+            omittingEmptySubsequences: false
+        )
+        guard let power = parts.count == 2 ? Int16(String(decoding: parts[1], as: UTF8.self)) : 0,
+            !halves.joined().isEmpty
+        else { return nil }
+        exponent = Int(power) - (halves.count == 2 ? halves[1].count : 0)
+        for byte in halves.joined() {
+            guard 0x30...0x39 ~= byte else { return nil }
+            if digits.magnitude < Self.digitsMax {
+                digits = 10 * digits + sign * Int128(byte - 0x30)
+            } else {
+                exponent += 1
+            }
+        }
+        if digits == 0 { exponent = 0 }
+        guard abs(exponent + String(digits.magnitude).count - 1) <= Self.exponentMax else {
+            return nil
+        }
+    }
+
+    /// Returns the sum as Redis formats it: without an exponent, and with at most 17 decimals.
+    func text(adding other: DecimalNumber) throws(ErrorReply) -> ArraySlice<UInt8> {
+        var (high, low) = exponent >= other.exponent ? (self, other) : (other, self)
+        while high.exponent > low.exponent, high.digits.magnitude < Self.digitsMax {
+            (high.digits, high.exponent) = (10 * high.digits, high.exponent - 1)
+        }
+        while low.exponent < high.exponent {
+            (low.digits, low.exponent) = (low.digits / 10, low.exponent + 1)
+        }
+        let sum = high.digits + low.digits
+        var (rest, decimals) = (sum.magnitude, -high.exponent)
+        while decimals > 17 || decimals > 0 && rest % 10 == 0 {
+            (rest, decimals) = ((rest + (decimals == 18 ? 5 : 0)) / 10, decimals - 1)
+        }
+        let zero = UInt8(ascii: "0")
+        var text =
+            Array(String(rest).utf8) + repeatElement(zero, count: rest == 0 ? 0 : max(0, -decimals))
+        guard !isInfinite, !other.isInfinite, text.count <= Self.exponentMax + 1 else {
+            throw ErrorReply("ERR increment would produce NaN or Infinity")
+        }
+        text.insert(
+            contentsOf: repeatElement(zero, count: max(0, decimals + 1 - text.count)),
+            at: 0
+        )
+        if decimals > 0 { text.insert(UInt8(ascii: "."), at: text.count - decimals) }
+        return ArraySlice((sum < 0 && rest > 0 ? [UInt8(ascii: "-")] : []) + text)
+    }
+}

@@ -1,0 +1,161 @@
+// Runs a script in `CLua`, and turns its result into a reply with the error texts of Redis 7.0.
+
+import CLua
+package import Commands
+import Glibc
+package import HoldfastWire
+import Keyspace
+import NIOCore
+
+/// The limits of one run.
+package struct ScriptLimits: Sendable {
+    /// Processor time. The node's event loop serves nothing else meanwhile, and a request needs a
+    /// few of its turns.
+    package var milliseconds = 10
+    /// Memory of the Lua state, and size of the result: several copies of the largest value.
+    package var bytes = 32 * 1024 * 1024
+
+    package init() {}
+}
+
+package final class Lua {
+    /// Runs a command. An error stops the script, which cannot catch it.
+    typealias Handler = (RequestFrame) throws(ErrorReply) -> RESPValue
+
+    private let handler: Handler
+    private let limits: ScriptLimits
+    private var stop: ErrorReply?
+    /// What the latest callback has returned.
+    private var returned = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+
+    private init(_ limits: ScriptLimits, _ handler: @escaping Handler) {
+        (self.limits, self.handler) = (limits, handler)
+    }
+
+    deinit { returned.deallocate() }
+
+    /// Returns the script's reply, which may be an error. Throws if its writes must be discarded.
+    static func run(_ script: Script, _ limits: ScriptLimits, _ handler: @escaping Handler)
+        throws(ErrorReply) -> RESPValue
+    {
+        try Lua(limits, handler).run(script, onlyCompiles: false)
+    }
+
+    /// Throws if the script does not compile.
+    package static func check(_ script: Script) throws(ErrorReply) {
+        _ = try Lua(ScriptLimits()) { _ in .null }.run(script, onlyCompiles: true)
+    }
+
+    private func run(_ script: Script, onlyCompiles: Bool) throws(ErrorReply) -> RESPValue {
+        var source = script.source ?? []
+        // The line of flags, which Redis 7 allows, becomes a comment.
+        if source.starts(with: "#!".utf8) { source.replaceSubrange(0..<2, with: "--".utf8) }
+        let result = Self.withBytes([source[...]] + script.values) { all in
+            var request = script_request(
+                source: all[0],
+                values: all + 1,
+                value_count: script.values.count,
+                key_count: script.keyCount,
+                only_compiles: onlyCompiles,
+                nanoseconds_max: UInt64(limits.milliseconds) * 1_000_000,
+                memory_max: limits.bytes,
+                context: Unmanaged.passUnretained(self).toOpaque(),
+                call: { Lua.of($0).call(UnsafeBufferPointer(start: $1, count: $2)) },
+                sha1: { Lua.of($0).keep(Array(Script.sum(of: $1.array).utf8)) }
+            )
+            return script_run(&request)
+        }
+        defer { free(result.output) }
+        let output = UnsafeRawBufferPointer(start: result.output, count: result.count)
+        let message =
+            result.status == .returned ? "" : String(decoding: output.prefix(1_024), as: UTF8.self)
+        switch result.status {
+        case .returned:
+            guard !onlyCompiles else { return .ok }
+            guard let reply = RESPValue(parsing: output) else { throw large }
+            return reply
+        case .raised:
+            return .error("\(message) script: \(script.sum), on @user_script:\(result.line).")
+        case .invalid: throw ErrorReply("ERR Error compiling script (new function): \(message)")
+        case .out_of_time:
+            throw .notDone("ERR the script ran for more than \(limits.milliseconds) ms")
+        case .out_of_memory:
+            throw .notDone("ERR the script needed more than \(limits.bytes) bytes of memory")
+        case .large_result, .stopped: throw stop ?? large
+        }
+    }
+
+    private var large: ErrorReply {
+        .notDone("ERR the script's result is too large or too deeply nested")
+    }
+
+    private static func of(_ context: UnsafeMutableRawPointer?) -> Lua {
+        guard let context else { preconditionFailure("each request has its context") }
+        return Unmanaged.fromOpaque(context).takeUnretainedValue()
+    }
+
+    private func call(_ arguments: UnsafeBufferPointer<script_bytes>) -> script_bytes {
+        var writer = ReplyWriter(buffer: ByteBuffer(), version: .two)
+        do throws(ErrorReply) {
+            // One long string may be given thousands of times.
+            guard arguments.reduce(0, { $0 + $1.count + 64 }) <= limits.bytes / 4 else {
+                throw .largeTransaction
+            }
+            let reply =
+                arguments.isEmpty
+                ? .error("ERR Please specify at least one argument for this redis lib call")
+                : try handler(RequestFrame(arguments: arguments.map(\.array)))
+            guard reply.work <= limits.bytes else {
+                throw .notDone("ERR a command's reply is too large for a script")
+            }
+            writer.value(reply)
+            return keep(writer.buffer.readableBytesView)
+        } catch {
+            stop = error
+            return script_bytes()
+        }
+    }
+
+    private func keep(_ bytes: some Collection<UInt8>) -> script_bytes {
+        returned.deallocate()
+        returned = .allocate(byteCount: bytes.count, alignment: 1)
+        let start = returned.initializeMemory(as: UInt8.self, fromContentsOf: bytes).baseAddress
+        return script_bytes(
+            start: UnsafeRawPointer(start)?.assumingMemoryBound(to: CChar.self),
+            count: bytes.count
+        )
+    }
+
+    private static func withBytes<Result>(
+        _ values: [ArraySlice<UInt8>],
+        _ body: (UnsafePointer<script_bytes>) -> Result
+    ) -> Result {
+        // The last byte gives even empty values an address.
+        var all: [UInt8] = []
+        for value in values { all += value }
+        all.append(0)
+        return all.withUnsafeBytes { bytes in
+            var start = bytes.assumingMemoryBound(to: CChar.self).baseAddress
+            return body(
+                values.map { value in
+                    defer { start = start?.advanced(by: value.count) }
+                    return script_bytes(start: start, count: value.count)
+                }
+            )
+        }
+    }
+}
+
+extension script_bytes {
+    fileprivate var array: [UInt8] { Array(UnsafeRawBufferPointer(start: start, count: count)) }
+}
+
+extension RESPValue {
+    /// Parses one whole reply; `nil` if it is beyond the parser's limits.
+    package init?(parsing bytes: some Sequence<UInt8>) {
+        var (parser, buffer) = (ReplyParser(), ByteBuffer(bytes: bytes))
+        parser.feed(&buffer)
+        guard let value = try? parser.next() else { return nil }
+        self = value
+    }
+}

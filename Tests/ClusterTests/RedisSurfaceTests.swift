@@ -1,0 +1,139 @@
+// Tests what databases, scripts, subscribers and imports need of several nodes. `scripts/compare`
+// has the replies of the commands.
+
+import Foundation
+import Testing
+
+@Suite("Databases, scripts and subscribers")
+struct RedisSurfaceTests {
+    /// Returns a reply's lines without those of lengths, joined by spaces.
+    private func ask(_ client: RawClient, _ words: String...) -> String {
+        client.send(command: words)
+        return reply(client)
+    }
+
+    private func reply(_ client: RawClient) -> String {
+        guard let line = client.line() else { return "closed" }
+        guard let count = Int(line.dropFirst()), count >= 0, !line.hasPrefix(":") else {
+            return line
+        }
+        return line.hasPrefix("$")
+            ? client.line() ?? "" : (0..<count).map { _ in reply(client) }.joined(separator: " ")
+    }
+
+    private func connect(_ cluster: TestCluster, _ name: String, database: Int = 0) async throws
+        -> RawClient
+    {
+        let client = try RawClient(port: cluster.port(of: name), seconds: 90)
+        try await cluster.wait {
+            ask(client, "SELECT", "\(database)") == "+OK"
+                && ask(client, "HDEL", "probe", "f") == ":0"
+        }
+        return client
+    }
+
+    @Test("scripts count once through a crash, all nodes publish, and the placement stays")
+    func together() async throws {
+        // An election on a slow machine must not end a request.
+        try await TestCluster.with(settings: [
+            "database-0: together", "timing: {parking: 60s, commit: 60s}",
+        ]) { cluster in
+            let writer = try await connect(cluster, "n3")
+            for name in ["n1", "n2"] {
+                let listener = try await connect(cluster, name)
+                #expect(ask(listener, "PSUBSCRIBE", "*") == "psubscribe * :1")
+                #expect(
+                    ask(writer, "SET", "a", "1") == "+OK"
+                        && ask(writer, "RENAME", "a", "b") == "+OK"
+                )
+                #expect(ask(writer, "PUBLISH", "news", name) == ":0")
+                let events = [
+                    "__keyevent@0__:rename_from a", "__keyevent@0__:rename_to b", "news \(name)",
+                ]
+                #expect((0..<3).map { _ in reply(listener) } == events.map { "pmessage * " + $0 })
+            }
+            let source =
+                "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', "
+                + "KEYS[1], n) return n"
+            let sum = ask(try await connect(cluster, "n2"), "SCRIPT", "LOAD", source)
+            // The three databases have different leaders.
+            var clients: [RawClient] = []
+            for number in 0..<12 {
+                clients.append(try await connect(cluster, "n3", database: number % 3))
+            }
+            for client in clients {
+                for _ in 0..<20 {
+                    client.send(command: ["EVALSHA", sum, "1", "n"])
+                    client.send(command: ["INCR", "n"])
+                }
+            }
+            var replies = clients.map { [reply($0)] }
+            try cluster.crash("n1")
+            for (index, client) in clients.enumerated() {
+                replies[index] += (1..<40).map { _ in reply(client) }
+            }
+            for database in 0..<3 {
+                let own = stride(from: database, to: 12, by: 3).flatMap { replies[$0] }
+                #expect(Set(own) == Set((1...160).map { ":\($0)" }), "\(own)")
+            }
+            try cluster.reconfigure("database-0: together", "database-0: spread")
+            try cluster.start("n1")
+            #expect(ask(try await connect(cluster, "n1"), "MGET", "b", "n") == "1 160")
+            try await cluster.wait(for: "database 0 keeps the placement", from: "n1")
+        }
+    }
+
+    @Test("an import copies, follows the source's deletions, and spares what was written here")
+    func importing() async throws {
+        try await TestCluster.with(nodeCount: 1) { cluster in
+            let (port, redis) = (try TestCluster.freePorts(1)[0], Process())
+            redis.executableURL = URL(filePath: "/usr/bin/redis-server")
+            redis.arguments = [
+                "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--logfile",
+                cluster.log("redis"),
+            ]
+            try redis.run()
+            defer { kill(redis.processIdentifier, SIGKILL) }
+            try await cluster.wait { (try? RawClient(port: port)) != nil }
+            let (source, target) = (try RawClient(port: port), try await connect(cluster, "n1"))
+            #expect(ask(source, "ACL", "SETUSER", "reader", "on", ">p@ss", "~*", "+@read") == "+OK")
+            source.send(command: ["SADD", "set"] + (0..<9_000).map(String.init))
+            #expect(
+                reply(source) == ":9000"
+                    && ask(source, "MSET", "gone", "1", "ended", "1", "changed", "1") == "+OK"
+            )
+            #expect(
+                ask(source, "HSET", "hash", "f", "v") == ":1"
+                    && ask(source, "PEXPIREAT", "hash", "4102444800123") == ":1"
+            )
+            func run(_ options: String...) throws -> String {
+                let words = [
+                    "import", "redis://reader:p@ss@127.0.0.1:\(port)", "--json", "--config",
+                    cluster.configurationPath,
+                ]
+                let result = try cluster.holdfast(words + options)
+                return "\(result.code) \(result.text.split(separator: "\n").last ?? "")"
+            }
+            #expect(try run() == #"0 {"copied":5,"deleted":0,"kept":0,"skipped":0}"#)
+            #expect(
+                try run("--compare")
+                    == #"0 {"equal":5,"different":0,"missing":0,"extra":0,"skipped":0}"#
+            )
+            #expect(
+                ask(target, "PEXPIRETIME", "hash") == ":4102444800123"
+                    && ask(target, "SCARD", "set") == ":9000"
+            )
+            #expect(
+                ask(target, "DEL", "ended") == ":1" && ask(target, "SET", "changed", "2") == "+OK"
+            )
+            #expect(ask(source, "DEL", "gone") == ":1" && ask(source, "RPUSH", "list", "a") == ":1")
+            #expect(try run() == #"1 {"copied":2,"deleted":1,"kept":2,"skipped":1}"#)
+            #expect(ask(target, "MGET", "gone", "ended", "changed") == "$-1 $-1 2")
+            #expect(
+                try run("--compare")
+                    == #"1 {"equal":2,"different":1,"missing":1,"extra":0,"skipped":1}"#
+            )
+            #expect(try run("--finish").hasPrefix("0") && run().contains("--again"))
+        }
+    }
+}

@@ -1,0 +1,122 @@
+import HoldfastWire
+import TestKit
+import Testing
+
+@testable import Keyspace
+
+@Suite("Transactions, and the effects of scripts")
+struct TransactionTests {
+    private var run = Store()
+
+    private func transaction(watching keys: [String] = [], _ lines: [String]) throws -> Transaction
+    {
+        var transaction = Transaction()
+        for key in keys { try transaction.add(run.keyspace.guard(of: DatabaseKey(bytes(key)))) }
+        for line in lines {
+            try transaction.add(call(line, valueBytesMax: KeyspaceLimits.valueBytes))
+        }
+        return transaction
+    }
+
+    @Test("a command that fails does not stop the others")
+    mutating func failure() throws {
+        let reply = run.keyspace.apply(
+            try transaction(["SET a x", "INCR a", "APPEND a y", "GET a"])
+        )
+        #expect(Store.text(reply) == "[OK ERR value is not an integer or out of range 2 'xy']")
+    }
+
+    @Test(
+        "any change of a watched key stops a transaction, even if the old value is back",
+        arguments: [
+            ("s", "SET s 2; SET s 1", true), ("s", "DEL s; SET s 1", true),
+            ("s", "PEXPIRE s 50", true),
+            ("s", "RENAME s t; RENAME t s", true), ("s", "FLUSHDB", true),
+            ("h", "HSET h f 1", true),
+            ("h", "HDEL h g", true), ("new", "SADD new a", true),
+            ("s", "SETNX s 2; GET s; SET t 1; PERSIST s", false),
+            ("h", "HDEL h other; HSETNX h f 2", false), ("m", "SADD m a; SREM m b", false),
+        ]
+    )
+    mutating func watch(key: String, change: String, isStopped: Bool) throws {
+        _ = run("SET s 1; HSET h f 1 g 2; SADD m a")
+        let watched = try transaction(watching: [key], ["SET done 1"])
+        _ = run(change)
+        #expect((run.keyspace.apply(watched) == .nullArray) == isStopped)
+        #expect(run("EXISTS done") == (isStopped ? "0" : "1"))
+    }
+
+    @Test("a watched key that expires stops a transaction")
+    mutating func expiry() throws {
+        _ = run("SET s 1 PX 10")
+        let watched = try transaction(watching: ["s"], ["GET s"])
+        run.pass(10)
+        #expect(run.keyspace.read(watched, now: run.keyspace.time) == .nullArray)
+    }
+
+    @Test("writes that would copy too much are refused together, and reads one by one")
+    mutating func work() throws {
+        let growth = ["SETRANGE big 1048575 x"]
+        let refused = run.keyspace.apply(
+            try transaction(growth + Array(repeating: "APPEND big y", count: 200))
+        )
+        #expect(refused.asError?.code == "EXECABORT" && run("EXISTS big") == "0")
+        guard
+            case .array(let replies) = run.keyspace.apply(
+                try transaction(growth + Array(repeating: "GET big", count: 200))
+            )
+        else { throw ErrorReply.syntax }
+        #expect(replies.count { $0.asError == nil } == 98)
+    }
+
+    @Test("a read that the log's decoder would refuse is not queued")
+    func undecodable() {
+        let long = String(repeating: "f", count: KeyspaceLimits.keyBytes + 1)
+        var transaction = Transaction()
+        #expect(throws: ErrorReply.self) { try transaction.add(call("HGET h \(long)")) }
+    }
+
+    @Test("a script's effects do what its commands did in the sandbox", arguments: 1...4)
+    mutating func sandbox(seed: UInt64) throws {
+        var random = SeededRandom(seed)
+        _ = run("SADD k0 " + (0..<100).map(String.init).joined(separator: " "))
+        let forms = [
+            "SET K V", "GET K", "INCR K", "DEL K", "HSET K V V", "HGETALL K", "HDEL K V",
+            "SADD K V V", "SPOP K 2",
+            "SMEMBERS K", "RENAME K K", "PEXPIRE K V", "PTTL K", "COPY K K", "SUNIONSTORE K K K",
+            "SETNX K V",
+        ]
+        var effects = 0
+        for _ in 0..<400 {
+            let calls = (0...random.below(5)).map { _ in
+                call(
+                    forms[random.below(forms.count)].split(separator: " ").map {
+                        $0 == "K"
+                            ? "k\(random.below(5))" : $0 == "V" ? "\(random.below(9))" : String($0)
+                    }.joined(separator: " ")
+                )
+            }
+            var (sandbox, direct) = (Sandbox(run.keyspace, now: run.keyspace.time), run)
+            for call in calls { #expect(try sandbox.run(call) == direct.keyspace.apply(call)) }
+            let isApplied = run.keyspace.apply(effects: sandbox.effects)
+            #expect(isApplied)
+            for key in (0..<5).map({ "k\($0)" }) {
+                let reads = "GET \(key); HGETALL \(key); SMEMBERS \(key); PTTL \(key)"
+                #expect(run(reads) == direct(reads))
+            }
+            effects += sandbox.effects.calls.count
+            run.pass(1)
+        }
+        #expect(effects > 200 && run.keyspace.checkInvariants().isEmpty)
+    }
+
+    @Test("a script's effects are dropped if a key that it has only read has changed")
+    mutating func conflict() throws {
+        var sandbox = Sandbox(run.keyspace, now: run.keyspace.time)
+        for line in ["GET lock", "DEL absent", "SET a 1"] { _ = try sandbox.run(call(line)) }
+        #expect(sandbox.effects.calls == [call("SET a 1")])
+        _ = run("SET lock other")
+        let isApplied = run.keyspace.apply(effects: sandbox.effects)
+        #expect(!isApplied && run("GET a") == "nil")
+    }
+}
