@@ -31,7 +31,7 @@ SINTER <set> <set>*; SUNION <set> <set>*; SDIFF <set> <set>*
 SINTERSTORE <set> <set> <set>*; SUNIONSTORE <set> <set> <set>*; SDIFFSTORE <set> <set> <set>*
 PING <value>?; ECHO <value>
 """
-# Integers above 2^53 stay in a key of their own: Redis rounds them in scripts, and Holdfast in INCRBYFLOAT.
+# Integers above 2^53 stay in a key of their own: Redis rounds them in scripts, and Holdfast does not.
 OVERFLOWS = {
     "SET <own> <extreme>": "INCR <own>; DECR <own>; INCRBY <own> <integer>; DECRBY <own> <integer>",
     "HSET <own> a <extreme>": "HINCRBY <own> a <integer>",
@@ -79,8 +79,8 @@ return undefined
 leaked = 1
 return nil
 return true
-return false
-return (""".splitlines()]
+return false""".splitlines()]
+BROKEN = b"return ("
 
 VALUES = [b"", b"a", b"hello world", b"\x00\xff\r\n", "größe".encode(), b"x" * 300, b"0", b"7", b"-3", b"1.5", b" 1", b"007"]
 BAD_NUMBERS = [b"", b"x", b"1.5", b" 1", b"1 ", b"+1", b"01", b"-0", b"0x10", b"1\x00", b"%d" % 2**63, b"%d" % (-2**63 - 1)]
@@ -88,7 +88,7 @@ EXTREMES = [b"%d" % (2**63 - 1), b"%d" % -2**63]
 CHOICES = {
     "value": VALUES,
     "field": [b"a", b"b", b"c", b"ab", b"1", b"2", b"", b"\x00\xff", b"f" * 100],
-    "float": [b"1", b"-2", b"0.5", b"-1.25", b"1e2", b".5", b"3.", b"+2", b"0", b"", b"x", b" 1", b"1 ", b"nan", b"inf"],
+    "float": [b"1", b"-2", b"0.1", b"-1.25", b"1e2", b".5", b"3.", b"+2", b"0", b"", b"x", b" 1", b"1 ", b"nan", b"inf"],
     "pattern": [b"*", b"*", b"a*", b"?", b"*[12]", b"*[^1]", b"*[a-h]?", b"*\\1", b"", b"[", b"*\xff*"],
     # Not the empty channel, which in Redis even the pattern * misses.
     "channel": [b"a", b"ab", b"c1", b"\x00\xff"],
@@ -140,7 +140,9 @@ class Generator:
         if name == "count":
             return b"%d" % self.random.randint(-3, 12)
         if self.chance(0.15):
-            return pick([b"0", b"-1", *EXTREMES, *([b"1000"] if name in ("at", "at-millis") else [])])
+            # If the present time plus a duration overflows, Redis refuses it, and Holdfast shortens it.
+            extremes = EXTREMES[1:] if name == "millis" else EXTREMES
+            return pick([b"0", b"-1", *extremes, *([b"1000"] if name in ("at", "at-millis") else [])])
         # No deadline passes during a run, and two are hardly ever so close that the clock decides between GT and LT.
         seconds = self.random.randrange(10**6, 10**9) + (self.now if name.startswith("at") else 0)
         return b"%d" % (seconds * 1000 + self.random.randrange(1000) if name.endswith("millis") else seconds)

@@ -1,6 +1,7 @@
 """Decides whether two replies are equal. Each exception has its reason."""
 import re
 
+from commands import BROKEN
 from wire import Command, Reply
 
 # Unordered: command -> elements per item.
@@ -13,7 +14,32 @@ TIMED = {b"TTL": 15, b"EXPIRETIME": 15, b"PTTL": 15_000, b"PEXPIRETIME": 15_000}
 ERRORS = {
     # Lua 5.4 words its syntax errors differently from 5.1.
     rb"(Error compiling script \(new function\): user_script:\d+:).*": rb"\1",
+    # Holdfast has one text for a wrong number of arguments.
+    rb"EXECABORT Transaction discarded because of: (wrong number of arguments for 'exec')": rb"ERR \1",
+    rb"unknown subcommand or (wrong number of arguments for )'CHANNELS'.*": rb"\1'pubsub|channels' command",
 }
+
+
+def is_queued_alike(command: Command) -> bool:
+    """Holdfast refuses a transaction with an odd MSET, a long PING or a script that cannot start; Redis runs the rest."""
+    name = command[0].upper()
+    if name == b"PING":
+        return len(command) <= 2
+    if name in (b"MSET", b"MSETNX"):
+        return len(command) % 2 == 1
+    return not name.startswith(b"EVAL") or command[1] != BROKEN and command[2] in [b"%d" % n for n in range(len(command) - 2)]
+
+
+def is_read_only_alike(command: Command) -> bool:
+    """GETEX without an option is a read in Holdfast, so a read-only script may call it."""
+    return command[0].upper() != b"GETEX" or len(command) != 2
+
+
+def flat(reply: Reply) -> Reply:
+    """HRANDFIELD WITHVALUES has no pairs in Holdfast's RESP3."""
+    if reply.is_list and all(element.is_list for element in reply.value):
+        return Reply(reply.kind, [half for pair in reply.value for half in pair.value])
+    return reply
 
 
 def items(reply: Reply, width: int) -> list[str]:
@@ -30,6 +56,9 @@ def is_equal(command: Command, expected: Reply, actual: Reply) -> bool:
     if expected.kind != actual.kind:
         return False
     if expected.kind == "-":
+        # In a script Holdfast has one text for a wrong number of arguments; Redis has another if the command counts them.
+        if actual.value.startswith(b"ERR Wrong number of args") and expected.value.startswith(b"ERR wrong number of arguments"):
+            return True
         return error(expected) == error(actual)
     if expected.is_list and actual.is_list:
         if name in UNORDERED or command[1:2] == [b"CHANNELS"]:

@@ -4,7 +4,7 @@ import contextlib
 import hashlib
 
 import commands
-from differences import is_equal, items, leaves, shape, subscription_replies
+from differences import flat, is_equal, is_queued_alike, is_read_only_alike, items, leaves, shape, subscription_replies
 from servers import NODES, REDIS
 from wire import Command, Connection, Reply
 
@@ -112,6 +112,7 @@ class Round:
             self.script_call() if chance(0.1) else make("MULTI; WATCH <key>; UNWATCH; NOSUCH" if chance(0.04) else commands.PLAIN)
             for _ in range(self.random.randint(0, 5))
         ]
+        body = list(filter(is_queued_alike, body))
         self.check(client, [b"MULTI"])
         self.send(client, *body)
         queued = []
@@ -134,17 +135,20 @@ class Round:
         make = self.generator.command
         name = b"EVAL_RO" if self.generator.chance(0.1) else b"EVAL"
         if self.generator.chance(0.5):
-            return [name, self.random.choice(commands.SCRIPTS), *make("2 <key> <key> <value> <value>", damage=0)]
+            source = self.random.choice([*commands.SCRIPTS, commands.BROKEN])
+            return [name, source, *make("2 <key> <key> <value> <value>", damage=0)]
         if self.generator.chance(0.1):
             return [name, b"return #KEYS", *make("<integer> <key>*", damage=0)]
+        command = make(commands.PLAIN)
+        name = name if is_read_only_alike(command) else b"EVAL"
         # In a spread database the declared key chooses the slot.
-        return [name, self.random.choice([commands.CALL, commands.PCALL]), *make("1 <key>", damage=0), *make(commands.PLAIN)]
+        return [name, self.random.choice([commands.CALL, commands.PCALL]), *make("1 <key>", damage=0), *command]
 
     def script(self) -> None:
         self.check(self.any_client(), self.script_call())
 
     def script_cache(self) -> None:
-        source = self.random.choice(commands.SCRIPTS)
+        source = self.random.choice([*commands.SCRIPTS, commands.BROKEN])
         digest = hashlib.sha1(source).hexdigest().encode()
         call = self.generator.command("2 <key> <key> <value> <value>", damage=0)
         self.check("first", [b"SCRIPT", b"LOAD", source])
@@ -162,7 +166,8 @@ class Round:
         expected, actual = self.read(client)
         chosen = leaves(actual)
         may_repeat = b"WITHVALUES" in command or command[-1].startswith(b"-")
-        if shape(expected) != shape(actual) or set(chosen) - set(candidates) or not may_repeat and len(set(chosen)) < len(chosen):
+        is_possible = set(chosen) <= set(candidates) and (may_repeat or len(set(chosen)) == len(chosen))
+        if shape(flat(expected)) != shape(actual) or not is_possible:
             raise Difference(command, expected, actual)
         if name == b"SPOP" and set(chosen) != set(leaves(expected)):
             # Makes redis-server follow Holdfast's choice.
@@ -213,6 +218,7 @@ class Round:
     def expiry(self) -> None:
         key = self.generator.argument("key")
         self.compare_events()
+        # Waits for the event: Holdfast may still return the key for some milliseconds after its deadline.
         if self.check("first", [b"PEXPIRE", key, b"20"]).value == b"1":
             for event in b"expire", b"expired":
                 self.expect([b"event", event], *self.read("events"))
