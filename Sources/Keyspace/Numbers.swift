@@ -73,8 +73,13 @@ struct DecimalNumber {
         }
         let sum = high.digits + low.digits
         var (rest, decimals) = (sum.magnitude, -high.exponent)
+        // Ties round to even, so that adding a number and its negative gives 0.
+        var isInexact = false
         while decimals > 17 || decimals > 0 && rest % 10 == 0 {
-            (rest, decimals) = ((rest + (decimals == 18 ? 5 : 0)) / 10, decimals - 1)
+            let last = rest % 10
+            (rest, decimals) = (rest / 10, decimals - 1)
+            if decimals == 17, last > 5 || last == 5 && (isInexact || rest % 2 == 1) { rest += 1 }
+            isInexact = isInexact || last != 0
         }
         let zero = UInt8(ascii: "0")
         var text =

@@ -9,7 +9,7 @@ struct Bench: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Runs a load test, and prints throughput and latencies.",
         discussion: """
-            Reads and writes values with keys that begin with 'bench:', in all shard groups, each \
+            Reads and writes values with keys that begin with 'bench:', in database 0, each \
             through the leader of its group. They expire after ten minutes. Do not run it on a \
             cluster that cannot tolerate the extra load.
 

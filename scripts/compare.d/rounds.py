@@ -213,7 +213,18 @@ class Round:
         expected, actual = (sorted(repr(pair[side]) for pair in messages) for side in (0, 1))
         if expected != actual:
             raise Difference(command, expected, actual)
+        if count.value == b"0":
+            self.await_delivery(command[1])
         self.check("first", self.generator.command(commands.PUBSUB))
+
+    def await_delivery(self, channel: bytes) -> None:
+        """A follower learns of a message after the reply to PUBLISH, and would hand it to a subscription made in between."""
+        with contextlib.closing(Connection(self.nodes[0])) as listener:
+            listener.ask(b"SUBSCRIBE", channel)
+            self.clients["first"][1].ask(b"PUBLISH", channel, b"delivered")
+            while listener.read().value[-1].value != b"delivered":
+                pass
+            listener.ask(b"UNSUBSCRIBE", channel)
 
     def expiry(self) -> None:
         key = self.generator.argument("key")

@@ -1,4 +1,4 @@
-// Tests a cluster under load: many clients use keys in all groups, and send each request to the
+// Tests a cluster under load: many clients use keys of database 0, and send each request to the
 // leader of the key's group.
 
 import ClusterConfig
@@ -40,15 +40,21 @@ package struct LoadTest: Sendable {
     package init(_ plan: LoadPlan, of cluster: KnownCluster) async throws(ProbeError) {
         self.plan = plan
         self.cluster = cluster
+        let status = await ClusterStatus.fetch(cluster)
+        let answering = Set(status.nodes.filter { $0.problem == nil }.map(\.id))
+        var isTogether = false
+        if let node = cluster.nodes.first(where: { answering.contains($0.number) }) {
+            isTogether =
+                (try? await InfoReply.fetch(node, using: cluster.encryption))?["database_0"]
+                == "together"
+        }
         var keys = [[[UInt8]]](repeating: [], count: cluster.groupCount)
         for number in 0..<plan.keyCount {
             let key = Array("bench:\(number)".utf8)
-            let slot = HashSlot.of(key)
+            let slot = isTogether ? 0 : HashSlot.of(key)
             keys[HashSlot.group(of: slot, groupCount: cluster.groupCount)].append(key)
         }
         self.keys = keys
-        let status = await ClusterStatus.fetch(cluster)
-        let answering = Set(status.nodes.filter { $0.problem == nil }.map(\.id))
         targets = cluster.nodes.filter { answering.contains($0.number) }.map { node in
             var node = node
             if plan.isStandalone { node.clusterPort = node.standalonePort }

@@ -60,19 +60,17 @@ print(
 
     Replies and error texts are those of Redis 7.0, except for these and the notes below:
 
-    - There are no sorted sets, lists, streams or bitmaps. [The guide](../guides/redis.md) has the
-      limits of databases, hashes, sets, transactions, scripts and pub/sub; all need cluster \
-      level 3.
+    - There are no sorted sets, lists, streams or bitmaps, and no `DUMP`, `LCS`, `OBJECT`,
+      `SINTERCARD` or `SORT`. No command reaches into another database, since each has its own log.
+    - Databases, hashes, sets, transactions, scripts and pub/sub need cluster level 3.
+      [The guide](../guides/redis.md) has their limits.
     - A write is answered when it is on the disks of a majority. It can also end with "the outcome
       is unknown"; see [errors](errors.md).
-    - If database 0 is spread, the cluster port replies `MOVED` and `CROSSSLOT`, as Redis Cluster \
-    does.
-      The standalone port splits `MGET`, `DEL`, `UNLINK`, `EXISTS` and `TOUCH`, which are then \
-      atomic
-      only within each slot.
-    - On the cluster port, `SCAN`, `KEYS`, `RANDOMKEY` and `DBSIZE` cover only those groups of \
-    database
-      0 that the node leads, because cluster clients ask every node.
+    - If database 0 is spread, the cluster port replies `MOVED` and `CROSSSLOT`, as Redis Cluster
+      does. The standalone port splits `MGET`, `DEL`, `UNLINK`, `EXISTS` and `TOUCH`, which are then
+      atomic only within each slot.
+    - On the cluster port, `SCAN`, `KEYS`, `RANDOMKEY` and `DBSIZE` cover only those groups of
+      database 0 that the node leads, because cluster clients ask every node.
     - A key has at most \(RequestBounds.keyBytesMax) bytes, and a command at most \
     \(KeyspaceLimits.keysPerCall) arguments.
       The [setting](configuration.md) `limits.value-bytes` limits values.
