@@ -26,7 +26,7 @@ enum MissingCommands {
             """
         ),
         ("bitmaps", "BITCOUNT BITFIELD BITOP BITPOS GETBIT SETBIT"),
-        ("functions, only scripts", "FCALL FCALL_RO FUNCTION"),
+        ("functions, only scripts", "FCALL_RO FCALL FUNCTION"),
         ("commands across databases", "MOVE SWAPDB"),
     ]
 
