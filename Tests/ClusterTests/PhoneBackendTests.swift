@@ -63,6 +63,7 @@ struct PhoneBackendTests {
             try password.write(toFile: file, atomically: true, encoding: .utf8)
             for words in [
                 ["policy", "set", "mobile", "--preset", "mobile"],
+                ["policy", "set", "strict", "--reuse", "end"],
                 ["users", "add", "app", "--role", "app", "--new-password-file", file],
             ] {
                 try await cluster.wait {
@@ -217,10 +218,6 @@ struct PhoneBackendTests {
 
     /// The same for a rotated id, whose reuse would end the session.
     private func lateValidations(_ cluster: TestCluster) async throws {
-        let policy = [
-            "policy", "set", "strict", "--reuse", "end", "--config", cluster.configurationPath,
-        ]
-        try await cluster.wait { try cluster.holdfast(policy).code == 0 }
         func call(_ path: String, _ body: String) async throws -> Reply {
             var reply = Reply(status: 0, text: "")
             try await cluster.wait {

@@ -24,6 +24,7 @@ struct RedisSurfaceTests {
     private func connect(_ cluster: TestCluster, _ name: String, database: Int = 0) async throws
         -> RawClient
     {
+        try await cluster.wait { (try? RawClient(port: cluster.port(of: name))) != nil }
         let client = try RawClient(port: cluster.port(of: name), seconds: 90)
         try await cluster.wait {
             ask(client, "SELECT", "\(database)") == "+OK"

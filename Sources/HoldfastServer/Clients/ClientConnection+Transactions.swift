@@ -77,6 +77,7 @@ extension ClientConnection {
             : ErrorReply.notDone("UNAVAILABLE a new cluster needs all its nodes once").text
         noteRefusal(of: frame, text)
         refuse(text)
+        if mayUseSentinels { closeWhenDone() }
     }
 
     /// Keeps the rest of a transaction from running on its own. Clients send it without waiting,

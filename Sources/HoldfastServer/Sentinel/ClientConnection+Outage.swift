@@ -12,10 +12,13 @@ import RaftCore
 import Routing
 
 extension ClientConnection {
+    var mayUseSentinels: Bool {
+        port == .standalone && channel != nil && reactor.node.localNode.sentinelPort != nil
+    }
+
     /// Returns whether `error` must not be sent, because the request waits or the connection ends.
     func withholds(_ error: ErrorReply, _ target: ReplyTarget) -> Bool {
-        guard port == .standalone, channel != nil, reactor.node.localNode.sentinelPort != nil,
-            error.code == "UNAVAILABLE",
+        guard mayUseSentinels, error.code == "UNAVAILABLE",
             let outage = reactor.node.board.directory.entries.compactMap(\.leaderlessSince).min()
         else { return false }
         if openedAt < outage {
