@@ -43,7 +43,8 @@ def rates(port: int, requests: int) -> dict[str, float]:
     }
     # Five locks for each request, so that nine of ten scripts find theirs, and write.
     locks = 5 * requests
-    fill(port, [("MSET", *(word for n in range(first, first + 50) for word in (f"lock:{n:012}", "t"))) for first in range(0, locks, 50)])
+    pairs = [word for number in range(locks) for word in (f"lock:{number:012}", "t")]
+    fill(port, [("MSET", *pairs[first : first + 100]) for first in range(0, len(pairs), 100)])
     found["script"] = rate(locks, "EVALSHA", connection.ask("SCRIPT", "LOAD", RELEASE), 1, "lock:__rand_int__", "t")
     connection.close()
     return found

@@ -30,7 +30,7 @@ class Typed(Register):
     def send(self, client: Client, kind: str) -> None:
         value = next(self.values)
         words = self.as_hash(kind, value) if self.number % 2 else self.as_set(kind, value)
-        call = [kind] if kind in ("get", "take") else [kind, value]
+        call: list[Any] = [kind] if kind in ("get", "take") else [kind, value]
         client.call(self, call, words, lambda reply: self.read(kind, self.plain(kind, reply)), is_write=kind != "get")
 
     def as_hash(self, kind: str, value: int) -> list[Any]:
