@@ -195,6 +195,8 @@ package struct ServerLimits: Hashable, Sendable {
     /// Maximum bytes that a node's sessions and values may use. Beyond this, commands that add data
     /// are refused; 0 for no limit.
     package var memoryBytesMax = 0
+    /// Milliseconds by which a key may outlive an EXPIRE, so that most need no write; 0 for none.
+    package var expireSlack = 0
 }
 
 /// How much of a disk must be free, in bytes.

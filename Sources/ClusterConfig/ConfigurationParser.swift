@@ -125,6 +125,7 @@ extension ClusterConfiguration {
         let memoryMax = 1 << 50
         limits.memoryBytesMax =
             try section.size("max-memory", in: 1024 * 1024...memoryMax) ?? limits.memoryBytesMax
+        limits.expireSlack = try section.duration("expire-slack", in: 0...3_600_000) ?? 0
         try section.finish()
         return limits
     }

@@ -71,6 +71,7 @@ extension ClusterConfiguration {
     private var numbers: [String: Int] {
         [
             "limits.clients": limits.clientsMax,
+            "limits.expire-slack": limits.expireSlack,
             "limits.http-connections": limits.httpConnectionsMax,
             "limits.max-memory": limits.memoryBytesMax,
             "limits.requests-per-client": limits.requestsPerClientMax,

@@ -56,11 +56,22 @@ package indirect enum Action: Sendable {
     /// A program with scripts, and its identity if it was forwarded.
     case script(Program, Envelope?)
     /// Any other read.
-    case read(@Sendable (StateMachine) -> RESPValue)
+    case read(@Sendable (StateMachine) -> RESPValue, suitsFollower: Bool = false)
     /// `reply` also gets the leader's clock.
     case validate(ValidateSession, reply: @Sendable (Validation, MachineTime) -> RESPValue)
     /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
     case backup
+
+    /// Whether this is a read whose reply is the same on every replica with the same entries.
+    package var suitsFollower: Bool {
+        switch self {
+        case .readKeys(let call): call.suitsFollower
+        case .readTransaction(let transaction): transaction.calls.allSatisfy(\.suitsFollower)
+        case .read(_, let suitsFollower): suitsFollower
+        case .validate: true
+        case .write, .script, .backup: false
+        }
+    }
 
     package var isScript: Bool { if case .script = self { true } else { false } }
 

@@ -64,7 +64,7 @@ struct InMemoryGroup {
         case .readKeys(let call): return machine.keyspace.read(call, now: now)
         case .readTransaction(let transaction): return machine.keyspace.read(transaction, now: now)
         case .script: return .error("ERR an in-memory store runs no scripts")
-        case .read(let read): return read(machine)
+        case .read(let read, _): return read(machine)
         case .validate(let request, let reply):
             // As on a leader: apply the entry that the validation requires, such as a restart of
             // the idle timeout, then validate again for the reply.

@@ -94,6 +94,9 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
 
     package var byteCount: Int { storage.count }
 
+    /// Whether a read has the same reply on every node.
+    package var suitsFollower: Bool { command.flags.isDisjoint(with: [.wholeDatabase, .scans]) }
+
     /// Whether the call may visit all members of its keys.
     var isBulk: Bool {
         command.flags.contains(.bulk) || command.flags.contains(.random) && count > 2

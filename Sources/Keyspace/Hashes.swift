@@ -59,6 +59,7 @@ enum Hashes {
         .init(
             "HSCAN key cursor [MATCH pattern] [COUNT count]",
             "Returns a page of fields with their values, and the next cursor.",
+            [.scans],
             read: hscan
         ),
     ]

@@ -37,6 +37,8 @@ package final class RedisCommand: Sendable {
         package static var random: Flags { Flags(rawValue: 128) }
         /// Is a step of an import, and does not count as a client's write.
         package static var imports: Flags { Flags(rawValue: 256) }
+        /// Returns a cursor into an index, whose order differs between nodes.
+        package static var scans: Flags { Flags(rawValue: 512) }
     }
 
     package let syntax: CommandSyntax

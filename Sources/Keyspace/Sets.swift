@@ -54,6 +54,7 @@ enum Sets {
             .init(
                 "SSCAN key cursor [MATCH pattern] [COUNT count]",
                 "Returns a page of members and the next cursor.",
+                [.scans],
                 read: sscan
             ),
             .init(

@@ -21,8 +21,10 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     /// Adds membership entries, snapshots, fingerprints, log repair, loss checks and notices, and
     /// combines the heartbeats of all groups in one frame.
     case v2 = 2
+    /// Adds the read requests of followers, and heartbeats that are not for a lease.
+    case v3 = 3
 
-    package static let latest = CodecVersion.v2
+    package static let latest = CodecVersion.v3
 
     package static func < (left: CodecVersion, right: CodecVersion) -> Bool {
         left.rawValue < right.rawValue
@@ -39,6 +41,8 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     /// Returns the first version that can encode `body`.
     init(neededBy body: Message.Body) {
         switch body {
+        case .readRequest, .readResponse:
+            self = .v3
         case .snapshotChunk, .snapshotResponse, .fingerprint, .repairRequest, .repairResponse,
             .lossCheckRequest, .lossCheckResponse:
             self = .v2

@@ -2,8 +2,8 @@
 //
 //      4 bytes   length of what follows the checksum
 //      4 bytes   CRC-32C of what follows
-//      1 byte    codec version: 1 or 2
-//      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (version 2)
+//      1 byte    codec version: 1 to 3
+//      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (from 2)
 //     16 bytes   cluster id
 //      ...       body, depending on the kind
 //
@@ -11,9 +11,10 @@
 //
 //     hello        node:8 | number of groups:2
 //     message      group:2 | the Raft message (MessageEncoding.swift)
-//     heartbeats   from | to | count | beats | count | answers
-//       beat       group | term | commit | round
+//     heartbeats   from | to | count | beats | count | answers, and from version 3: count | reads
+//       beat       group | term | commit | round, and from version 3: isForLease:1
 //       answer     group | term | round
+//       read       group | term | BodyTag:1 | the fields of a readRequest or readResponse
 //     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none)
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
@@ -58,9 +59,9 @@ package struct Notice: Hashable, Sendable {
     }
 }
 
-/// The heartbeats and heartbeat responses of many groups, coalesced into one frame. With a hundred
-/// groups, each pair of nodes would otherwise exchange a hundred tiny frames. Iterating yields the
-/// individual messages.
+/// The heartbeats, read requests and their responses of many groups, coalesced into one frame. With
+/// a hundred groups, each pair of nodes would otherwise exchange a hundred tiny frames. Iterating
+/// yields the individual messages.
 package struct Heartbeats: Hashable, Sendable {
     package struct Beat: Hashable, Sendable {
         package var group: GroupID
@@ -86,11 +87,25 @@ package struct Heartbeats: Hashable, Sendable {
         }
     }
 
+    /// A read request or its response.
+    package struct Read: Hashable, Sendable {
+        package var group: GroupID
+        package var term: Term
+        package var body: Message.Body
+
+        package init(group: GroupID, term: Term, body: Message.Body) {
+            self.group = group
+            self.term = term
+            self.body = body
+        }
+    }
+
     package var from: NodeID
     package var to: NodeID
-    /// At most `Limits.heartbeatsMax`; the same applies to `answers`.
+    /// At most `Limits.heartbeatsMax`; the same applies to `answers` and `reads`.
     package var beats: [Beat]
     package var answers: [Answer]
+    package var reads: [Read] = []
 
     package init(from: NodeID, to: NodeID, beats: [Beat] = [], answers: [Answer] = []) {
         self.from = from
@@ -102,13 +117,17 @@ package struct Heartbeats: Hashable, Sendable {
 
 extension Heartbeats: RandomAccessCollection {
     package var startIndex: Int { 0 }
-    package var endIndex: Int { beats.count + answers.count }
+    package var endIndex: Int { beats.count + answers.count + reads.count }
 
     package subscript(position: Int) -> (group: GroupID, message: Message) {
         if position < beats.count {
             let beat = beats[position]
             let body = Message.Body.heartbeat(beat.heartbeat)
             return (beat.group, Message(from: from, to: to, term: beat.term, body: body))
+        }
+        if position >= beats.count + answers.count {
+            let read = reads[position - beats.count - answers.count]
+            return (read.group, Message(from: from, to: to, term: read.term, body: read.body))
         }
         let answer = answers[position - beats.count]
         let body = Message.Body.heartbeatResponse(answer.response)

@@ -82,7 +82,7 @@ package struct FrameDecoder: Sendable {
             let group = GroupID(try reader.readUInt16())
             frame = .message(group, try reader.readMessage(version))
         case .heartbeats:
-            frame = .heartbeats(try readHeartbeats(&reader))
+            frame = .heartbeats(try readHeartbeats(&reader, version))
         case .notice:
             frame = .notice(
                 Notice(
@@ -113,7 +113,9 @@ package struct FrameDecoder: Sendable {
         )
     }
 
-    private func readHeartbeats(_ reader: inout ByteReader) throws(DecodeError) -> Heartbeats {
+    private func readHeartbeats(_ reader: inout ByteReader, _ version: CodecVersion)
+        throws(DecodeError) -> Heartbeats
+    {
         let from = NodeID(try reader.readVarint())
         var heartbeats = Heartbeats(from: from, to: NodeID(try reader.readVarint()))
         // Do not trust the counts when reserving memory: a beat takes at least four bytes of the
@@ -124,7 +126,8 @@ package struct FrameDecoder: Sendable {
             let group = try reader.readGroupID()
             let term = try reader.readTerm()
             let commit = try reader.readLogIndex()
-            let heartbeat = Heartbeat(commit: commit, round: try reader.readRound())
+            var heartbeat = Heartbeat(commit: commit, round: try reader.readRound())
+            if version >= .v3 { heartbeat.isForLease = try reader.readFlag() }
             heartbeats.beats.append(.init(group: group, term: term, heartbeat: heartbeat))
         }
         let answerCount = try reader.readCount(limit: Limits.heartbeatsMax)
@@ -134,6 +137,13 @@ package struct FrameDecoder: Sendable {
             let term = try reader.readTerm()
             let response = HeartbeatResponse(round: try reader.readRound())
             heartbeats.answers.append(.init(group: group, term: term, response: response))
+        }
+        guard version >= .v3 else { return heartbeats }
+        for _ in 0..<(try reader.readCount(limit: Limits.heartbeatsMax)) {
+            let (group, term) = (try reader.readGroupID(), try reader.readTerm())
+            let body = try reader.readTagged(version)
+            guard CodecVersion(neededBy: body) == .v3 else { throw .invalid("not a read message") }
+            heartbeats.reads.append(.init(group: group, term: term, body: body))
         }
         return heartbeats
     }

@@ -2,7 +2,7 @@
 // event loop, whose output is flushed together. Most messages are encoded at once. Heartbeats and
 // their responses are kept until the turn ends, for two reasons:
 //
-// - In version 2, the heartbeats of all groups share one frame.
+// - From version 2, the heartbeats of all groups share one frame. Read requests travel with them.
 // - They must not wait behind other messages of the same turn. An append can be half a megabyte,
 //   a turn can send several to one peer, and a late heartbeat causes an election or an expired
 //   lease. So they have a separate buffer, which the link passes to the socket first: inserting
@@ -73,6 +73,11 @@ package struct FrameEncoder: Sendable {
             flushHeartbeatsIfNeeded(for: message, into: &buffer)
             deferred.answers.append(.init(group: group, term: message.term, response: response))
             return .deferred
+        case .readRequest, .readResponse:
+            guard version >= .v3 else { return .unsupportedByPeer }
+            flushHeartbeatsIfNeeded(for: message, into: &buffer)
+            deferred.reads.append(.init(group: group, term: message.term, body: message.body))
+            return .deferred
         case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .appendRequest,
             .appendResponse, .timeoutNow, .snapshotChunk, .snapshotResponse, .fingerprint,
             .repairRequest, .repairResponse, .lossCheckRequest, .lossCheckResponse:
@@ -104,11 +109,13 @@ package struct FrameEncoder: Sendable {
     /// Appends any deferred heartbeats to `urgent`, which must be sent before the turn's other
     /// messages.
     package mutating func finishTurn(into urgent: inout ByteBuffer) {
+        // The version may have fallen since the reads were deferred.
+        if version < .v3 { deferred.reads.clear() }
         guard !deferred.isEmpty else { return }
         if version >= .v2 {
             begin(.heartbeats, version)
             scratch.write(cluster)
-            scratch.write(deferred)
+            scratch.write(deferred, version)
             finish(into: &urgent)
         } else {
             for (group, message) in deferred { write(message, group, version, into: &urgent) }
@@ -118,8 +125,9 @@ package struct FrameEncoder: Sendable {
 
     /// Drops the deferred heartbeats after their connection has closed.
     package mutating func discardDeferred() {
-        deferred.beats.removeAll(keepingCapacity: true)
-        deferred.answers.removeAll(keepingCapacity: true)
+        deferred.beats.clear()
+        deferred.answers.clear()
+        deferred.reads.clear()
     }
 
     /// Flushes the deferred heartbeats into `buffer` if `message` cannot join their frame, because
@@ -128,7 +136,8 @@ package struct FrameEncoder: Sendable {
         for message: Message,
         into buffer: inout ByteBuffer
     ) {
-        let isFull = max(deferred.beats.count, deferred.answers.count) >= Limits.heartbeatsMax
+        let longest = max(deferred.beats.count, deferred.answers.count, deferred.reads.count)
+        let isFull = longest >= Limits.heartbeatsMax
         if isFull || deferred.from != message.from || deferred.to != message.to {
             finishTurn(into: &buffer)
         }
@@ -176,7 +185,7 @@ extension ByteWriter {
         write(cluster.low)
     }
 
-    fileprivate mutating func write(_ heartbeats: Heartbeats) {
+    fileprivate mutating func write(_ heartbeats: Heartbeats, _ version: CodecVersion) {
         writeVarint(heartbeats.from.rawValue)
         writeVarint(heartbeats.to.rawValue)
         writeCount(heartbeats.beats.count)
@@ -185,12 +194,20 @@ extension ByteWriter {
             writeVarint(beat.term.rawValue)
             writeVarint(beat.heartbeat.commit.rawValue)
             writeVarint(beat.heartbeat.round.rawValue)
+            if version >= .v3 { write(beat.heartbeat.isForLease) }
         }
         writeCount(heartbeats.answers.count)
         for answer in heartbeats.answers {
             writeVarint(UInt64(answer.group.rawValue))
             writeVarint(answer.term.rawValue)
             writeVarint(answer.response.round.rawValue)
+        }
+        guard version >= .v3 else { return }
+        writeCount(heartbeats.reads.count)
+        for read in heartbeats.reads {
+            writeVarint(UInt64(read.group.rawValue))
+            writeVarint(read.term.rawValue)
+            writeTagged(read.body)
         }
     }
 }

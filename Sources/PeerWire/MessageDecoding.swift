@@ -12,12 +12,15 @@ extension ByteReader {
         let from = NodeID(try readVarint())
         let to = NodeID(try readVarint())
         let term = try readTerm()
+        return Message(from: from, to: to, term: term, body: try readTagged(version))
+    }
+
+    mutating func readTagged(_ version: CodecVersion) throws(DecodeError) -> Message.Body {
         let tag = try readUInt8()
         guard let kind = BodyTag(rawValue: tag), kind.isKnown(in: version) else {
             throw .unknownTag(tag)
         }
-        let body = try readBody(kind, version)
-        return Message(from: from, to: to, term: term, body: body)
+        return try readBody(kind, version)
     }
 
     private mutating func readBody(
@@ -70,6 +73,12 @@ extension ByteReader {
             return .lossCheckResponse(
                 LossCheckResponse(token: token, acknowledged: try readPosition())
             )
+        case .readRequest:
+            return .readRequest(ReadRequest(id: try readUInt64()))
+        case .readResponse:
+            let id = try readUInt64()
+            let commit = try readFlag() ? try readPosition() : nil
+            return .readResponse(ReadResponse(id: id, commit: commit, time: try readUInt64()))
         }
     }
 

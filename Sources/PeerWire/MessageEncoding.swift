@@ -26,6 +26,8 @@
 //     repairResponse      token:8 | last index
 //     lossCheckRequest    token:8
 //     lossCheckResponse   token:8 | @acknowledged
+//     readRequest         id:8
+//     readResponse        id:8 | isGranted:1 | @commit, if granted | time:8
 
 import Bytes
 import RaftCore
@@ -35,8 +37,12 @@ extension ByteWriter {
         writeVarint(message.from.rawValue)
         writeVarint(message.to.rawValue)
         writeVarint(message.term.rawValue)
-        write(BodyTag(message.body).rawValue)
-        writeBody(message.body)
+        writeTagged(message.body)
+    }
+
+    mutating func writeTagged(_ body: Message.Body) {
+        write(BodyTag(body).rawValue)
+        writeBody(body)
     }
 
     private mutating func writePosition(_ position: LogPosition) {
@@ -87,6 +93,13 @@ extension ByteWriter {
         case .lossCheckResponse(let response):
             write(response.token)
             writePosition(response.acknowledged)
+        case .readRequest(let request):
+            write(request.id)
+        case .readResponse(let response):
+            write(response.id)
+            write(response.commit != nil)
+            if let commit = response.commit { writePosition(commit) }
+            write(response.time)
         }
     }
 

@@ -37,6 +37,8 @@ enum BodyTag: UInt8 {
     case repairResponse = 14
     case lossCheckRequest = 15
     case lossCheckResponse = 16
+    case readRequest = 17
+    case readResponse = 18
 
     init(_ body: Message.Body) {
         self =
@@ -57,11 +59,14 @@ enum BodyTag: UInt8 {
             case .repairResponse: .repairResponse
             case .lossCheckRequest: .lossCheckRequest
             case .lossCheckResponse: .lossCheckResponse
+            case .readRequest: .readRequest
+            case .readResponse: .readResponse
             }
     }
 
     func isKnown(in version: CodecVersion) -> Bool {
-        rawValue < Self.snapshotChunk.rawValue || version >= .v2
+        if rawValue >= Self.readRequest.rawValue { return version >= .v3 }
+        return rawValue < Self.snapshotChunk.rawValue || version >= .v2
     }
 }
 

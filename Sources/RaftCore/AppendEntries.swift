@@ -91,6 +91,7 @@ extension RaftNode {
         // The leader caps `heartbeat.commit` at this node's match index. But this node may have
         // lost its log tail since then, and must not commit missing or outdated entries.
         advanceCommit(to: min(heartbeat.commit, heartbeatCommitLimit))
+        if heartbeat.isForLease { withholdVotes() }
         let answer = HeartbeatResponse(round: heartbeat.round)
         effects.send.append(envelope(to: sender, .heartbeatResponse(answer)))
     }

@@ -57,8 +57,16 @@ package struct Readable: Hashable, Sendable {
     /// The lease deadline on the node's clock, if a lease confirmed the barrier. Read the state
     /// first, then check the clock, then reply. If the deadline has passed, request a new barrier.
     package var validUntil: Instant?
+    /// The leader's `timeOfDay`, if this node is a follower.
+    package var leaderTime: UInt64?
 
-    package init(token: ReadToken, index: LogIndex, validUntil: Instant? = nil) {
+    package init(
+        token: ReadToken,
+        index: LogIndex,
+        validUntil: Instant? = nil,
+        leaderTime: UInt64? = nil
+    ) {
+        self.leaderTime = leaderTime
         self.token = token
         self.index = index
         self.validUntil = validUntil

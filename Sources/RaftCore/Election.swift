@@ -14,13 +14,14 @@ extension RaftNode {
             if electionElapsed >= electionTimeout { electionTimedOut(&effects) }
             checkForLoss(&effects)
             requestRepair(&effects)
+            forgetOldPreVote()
         }
         // Time spent waiting for free space does not count toward a disk stall.
         if durability.inFlight != nil, !isDiskFull { durability.ticksInFlight += 1 }
         snapshotBudget = configuration.limits.snapshotBytesPerTickMax
     }
 
-    private mutating func electionTimedOut(_ effects: inout Effects) {
+    mutating func electionTimedOut(_ effects: inout Effects) {
         // Do not campaign with a stalled or full disk: this node could not store its own vote. A
         // node that withholds its votes for a lease must not vote for itself either.
         guard canCampaign, canStore, !isWithholdingVotes else {
@@ -108,23 +109,13 @@ extension RaftNode {
 
     /// Chooses a new random timeout, which also undoes `suspectLeader`.
     package mutating func drawElectionTimeout() {
+        successorRank = nil
         let jitterTicks =
             switch configuration.priority {
             case .normal: configuration.electionTicks
             case .preferred: max(1, configuration.electionTicks / 2)
             }
         electionTimeout = configuration.electionTicks + random.below(jitterTicks)
-    }
-
-    /// Sets the election timeout after the connection to the leader broke, which suggests that the
-    /// leader's process died. The other voters notice too, so fixed timeouts avoid a split vote.
-    /// They are one tick apart and begin just after the shortest election timeout, when the voters
-    /// stop withholding votes. `rotation` shifts the order, so that groups elect different nodes.
-    package mutating func suspectLeader(rotation: Int) {
-        guard role == .follower, let leader else { return }
-        let otherVoters = membership.voters.filter { $0 != leader }
-        guard let rank = otherVoters.firstIndex(of: id) else { return }
-        electionTimeout = configuration.electionTicks + 1 + (rank + rotation) % otherVoters.count
     }
 
     // MARK: Roles
@@ -146,6 +137,7 @@ extension RaftNode {
 
     /// Asks the voters whether this node could win an election, before it starts a new term.
     private mutating func startPreVote(_ effects: inout Effects) {
+        isSucceeding = successorRank != nil
         resetElectionTimer()
         role = .preCandidate
         leader = nil
@@ -214,6 +206,11 @@ extension RaftNode {
         let granted = !hasLiveLeader && !isRepairing && request.proposedTerm > term && !isBehind
         let answer = PreVoteResponse(proposedTerm: request.proposedTerm, granted: granted)
         effects.send.append(envelope(to: candidate, .preVoteResponse(answer)))
+        if role == .follower, hasLiveLeader {
+            earlyPreVote = EarlyPreVote(request, from: candidate)
+        }
+        // The first successor lacks entries, so the second one need not wait for its turn.
+        if isBehind, role == .follower, successorRank == 1 { electionTimedOut(&effects) }
     }
 
     /// Records a request from a candidate whose log is behind this node's: see `canCampaign`.
@@ -235,11 +232,13 @@ extension RaftNode {
         _ effects: inout Effects
     ) {
         guard role == .preCandidate, response.proposedTerm == term.next else { return }
+        // A voter changes its answer when it learns that the leader has died (`Succession.swift`).
+        if response.granted { ballot.forgetRefusal(of: voter) }
         ballot.record(voter, granted: response.granted)
         switch quorum.outcome(of: ballot) {
         case .won: startElection(isTransfer: false, &effects)
-        case .lost: becomeFollower(term: term, leader: nil)
-        case .open: break
+        case .lost where !isSucceeding: becomeFollower(term: term, leader: nil)
+        case .lost, .open: break
         }
     }
 

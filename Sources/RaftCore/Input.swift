@@ -13,6 +13,9 @@ package enum Input: Sendable {
     /// Requests a barrier for linearizable reads; answered by `Effects.readable` or
     /// `Effects.unreadable`.
     case read(ReadToken)
+    /// Requests such a barrier from the leader (`FollowerReads.swift`). Replaces a request that has
+    /// no answer yet.
+    case readAtFollower(ReadToken)
     /// The latest batch of `Effects.persist` is durable.
     case persisted(PersistMark)
     /// Transfers leadership to `to` as soon as that node has the whole log.

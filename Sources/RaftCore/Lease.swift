@@ -1,11 +1,11 @@
 // Serves reads without a round trip while no other leader can have been elected: dissertation
 // section 6.4.1, with later corrections from practice.
 //
-// After each message from a leader, a follower refuses to vote for other nodes for a fixed period,
-// measured on its own clock. So does a node that has just started, because it may have responded to
-// a leader before the restart. Once a majority responds to a heartbeat, no other leader can be
-// elected until the first of these periods ends. The leader measures its lease from the time it
-// *sent* the heartbeat, and shortens it to allow for clock drift.
+// After each heartbeat that is for a lease, a follower refuses to vote for other nodes for a fixed
+// period, measured on its own clock. So does a node that has just started, because it may have
+// responded to a leader before the restart. Once a majority responds to a heartbeat, no other
+// leader can be elected until the first of these periods ends. The leader measures its lease from
+// the time it *sent* the heartbeat, and shortens it to allow for clock drift.
 //
 // There is no lease before the first commit of the term, because the leader does not know yet what
 // is committed. Nor is there one during a leadership transfer. Once TimeoutNow is sent, there is
@@ -74,7 +74,7 @@ extension RaftNode {
     /// Whether this node must not vote for other nodes yet.
     var isWithholdingVotes: Bool { now < votesWithheldUntil }
 
-    /// Restarts the period in which this node withholds votes, after a message from a leader.
+    /// Restarts the period in which this node withholds votes.
     mutating func withholdVotes() {
         votesWithheldUntil = max(
             votesWithheldUntil,

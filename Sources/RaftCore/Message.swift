@@ -34,6 +34,8 @@ package struct Message: Hashable, Sendable {
         case repairResponse(RepairResponse)
         case lossCheckRequest(LossCheckRequest)
         case lossCheckResponse(LossCheckResponse)
+        case readRequest(ReadRequest)
+        case readResponse(ReadResponse)
     }
 }
 
@@ -117,10 +119,14 @@ package struct Heartbeat: Hashable, Sendable {
     package var commit: LogIndex
     /// The read round that a response confirms.
     package var round: ReadRound
+    /// Whether the leader may derive a lease from the response: then the receiver withholds its
+    /// votes. Part of the message, so that the nodes can change their `ReadRule` one by one.
+    package var isForLease: Bool
 
-    package init(commit: LogIndex, round: ReadRound) {
+    package init(commit: LogIndex, round: ReadRound, isForLease: Bool = true) {
         self.commit = commit
         self.round = round
+        self.isForLease = isForLease
     }
 }
 
@@ -128,6 +134,29 @@ package struct HeartbeatResponse: Hashable, Sendable {
     package var round: ReadRound
 
     package init(round: ReadRound) { self.round = round }
+}
+
+/// Asks the leader from which entry on a follower may serve its waiting reads
+/// (`FollowerReads.swift`).
+package struct ReadRequest: Hashable, Sendable {
+    /// Echoed in the response.
+    package var id: UInt64
+
+    package init(id: UInt64) { self.id = id }
+}
+
+package struct ReadResponse: Hashable, Sendable {
+    package var id: UInt64
+    /// The leader's last committed entry; `nil` if it refuses.
+    package var commit: LogPosition?
+    /// The leader's `RaftNode.timeOfDay`.
+    package var time: UInt64
+
+    package init(id: UInt64, commit: LogPosition?, time: UInt64) {
+        self.id = id
+        self.commit = commit
+        self.time = time
+    }
 }
 
 /// What a snapshot covers: all entries up to `position`, and the members at that point.

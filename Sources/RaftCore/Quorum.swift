@@ -77,6 +77,8 @@ struct Ballot: Hashable, Sendable {
         if isGranted { granted.append(voter) } else { refused.append(voter) }
     }
 
+    mutating func forgetRefusal(of voter: NodeID) { refused.removeAll { $0 == voter } }
+
     func hasAnswer(of voter: NodeID) -> Bool { granted.contains(voter) || refused.contains(voter) }
 
     enum Outcome: Hashable {

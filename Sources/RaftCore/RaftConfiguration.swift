@@ -30,7 +30,7 @@ package struct RaftConfiguration: Sendable {
     /// (`LogRepair.swift`). It must differ between nodes and groups, or elections tie. Use a new
     /// seed after each restart, or an old response could match a new request.
     package var seed: UInt64
-    /// How long this node withholds its votes after startup and after each message from a leader,
+    /// How long this node withholds its votes after startup and after each heartbeat for a lease,
     /// in nanoseconds. Leases depend on this period, which must be the same on all nodes.
     package var votesWithheldFor: UInt64
     package var reads: ReadRule

@@ -12,11 +12,13 @@
 //     file                                topic                     Raft paper or dissertation
 //     Receive                             term checks               5.1
 //     Election                            PreVote, votes            5.2, 5.4.1
+//     Succession                          elections after a crash
 //     Replication, AppendEntries          log replication           5.3
 //     Commit                              commit index              5.4.2
 //     MembershipChanges                   joint consensus           6
 //     SnapshotTransfer, SnapshotInstall   snapshots                 7
 //     ReadIndex, Lease                    linearizable reads        dissertation 6.4
+//     FollowerReads                       reads at a follower       dissertation 6.4
 //     LeadershipTransfer                  TimeoutNow                dissertation 3.10
 //     Durability                          waiting for the disk
 //     LogRepair                           recovering lost entries
@@ -66,11 +68,23 @@ package struct RaftNode: Sendable {
 
     /// The votes received as a pre-candidate or candidate.
     var ballot = Ballot()
+    /// This follower's place among the successors of a leader that has died.
+    var successorRank: Int?
+    /// Whether the latest campaign began with a leader's death, so that refusals may be withdrawn.
+    var isSucceeding = false
+    var earlyPreVote: EarlyPreVote?
 
     /// The leader's state; empty in other roles.
     var leaderState = LeaderState()
     /// Read barriers of a leadership that ended; reported at the next flush.
     var failedReads: [ReadToken] = []
+    /// The read request of this follower that the leader has not answered.
+    var askedRead: AskedRead?
+    /// The id of the latest read request. It starts at a random value, because a response to an
+    /// earlier process may still arrive.
+    var lastReadID: UInt64
+    /// The time of day that a leader reports to reading followers; set by the driver, opaque here.
+    package var timeOfDay: UInt64 = 0
     /// Snapshot bytes that may still be sent in this tick.
     var snapshotBudget = 0
     /// The snapshot that this follower is receiving.
@@ -132,6 +146,8 @@ package struct RaftNode: Sendable {
         }
         quorum = Quorum(history.current)
         random = SplitMix64(configuration.seed)
+        var readIDs = SplitMix64(~configuration.seed)
+        lastReadID = readIDs.next()
         electionTimeout = configuration.electionTicks
         if hardState.isRepairing {
             repair = LogRepair(token: random.next())
@@ -191,6 +207,8 @@ package struct RaftNode: Sendable {
             propose(payload, token, &effects)
         case .read(let token):
             read(token, &effects)
+        case .readAtFollower(let token):
+            askLeader(token, &effects)
         case .persisted(let mark):
             persisted(mark, &effects)
         case .transferLeadership(let target):
@@ -224,6 +242,7 @@ package struct RaftNode: Sendable {
         endRepairIfComplete()
         replicate(&effects)
         fetchChunks(&effects)
+        answerReadRequests(&effects)
         startReadRoundIfNeeded(&effects)
         submitBatch(&effects)
         withdrawLeaseReads(&effects)

@@ -23,6 +23,8 @@ struct ReadQueue: Sendable {
     /// Requested before the first commit of the term, when the commit index may still be too low
     /// (section 8).
     var beforeFirstCommit: [ReadToken] = []
+    /// The latest unanswered read request of each follower.
+    var requests: [QueuedReadRequest] = []
 
     var count: Int { inRound.count + next.count + beforeFirstCommit.count }
 
@@ -60,7 +62,10 @@ extension RaftNode {
         }
         // A removed member may have reduced the majority since the round started.
         confirmReads(&effects)
-        guard leaderState.reads.inRound.isEmpty, !leaderState.reads.next.isEmpty else { return }
+        let isWanted =
+            leaderState.reads.inRound.isEmpty && !leaderState.reads.next.isEmpty
+            || hasCommittedInTerm && leaderState.isRoundWantedByFollower
+        guard isWanted else { return }
         // Each message costs both sides as much as the read itself. So send only to the followers
         // that were fastest to confirm the previous batch, if they still form a majority. If one of
         // them does not respond, the next regular heartbeat goes to all followers, confirms the
@@ -69,6 +74,16 @@ extension RaftNode {
         broadcastHeartbeat(toReadQuorumOnly: hasReadQuorum, &effects)
         // A leader that is the only voter is the majority.
         confirmReads(&effects)
+    }
+
+    /// Stops relying on a follower whose connection broke. Without a new round, the reads that wait
+    /// for its response would wait for the next regular heartbeat.
+    package mutating func excludeFromReadQuorum(_ follower: NodeID, into effects: inout Effects) {
+        guard let index = leaderState.progressIndex(of: follower),
+            leaderState.progress[index].isInReadQuorum
+        else { return }
+        leaderState.progress[index].isInReadQuorum = false
+        broadcastHeartbeat(&effects)
     }
 
     /// Reports the barriers in `inRound` as readable if a majority has confirmed their round.
@@ -96,6 +111,9 @@ extension LeaderState {
         rounds.start(at: now)
         if let leaderIndex = progressIndex(of: leader) {
             progress[leaderIndex].round = rounds.newest
+        }
+        for index in reads.requests.indices where reads.requests[index].round == nil {
+            reads.requests[index].round = rounds.newest
         }
         guard reads.inRound.isEmpty, !reads.next.isEmpty else { return }
         swap(&reads.inRound, &reads.next)

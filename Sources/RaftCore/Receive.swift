@@ -39,7 +39,7 @@ extension RaftNode {
             becomeFollower(term: message.term, leader: message.from)
         case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse, .timeoutNow,
             .snapshotResponse, .fingerprint, .repairRequest, .repairResponse, .lossCheckRequest,
-            .lossCheckResponse:
+            .lossCheckResponse, .readRequest, .readResponse:
             becomeFollower(term: message.term, leader: nil)
         }
         return true
@@ -69,6 +69,8 @@ extension RaftNode {
             countPreVote(response, from: message.from, &effects)
         case .voteResponse, .appendResponse, .heartbeatResponse, .timeoutNow, .snapshotResponse,
             .fingerprint, .repairRequest, .repairResponse, .lossCheckRequest, .lossCheckResponse:
+            break
+        case .readRequest, .readResponse:
             break
         }
     }
@@ -111,6 +113,10 @@ extension RaftNode {
             answerLossCheck(request, from: message.from, &effects)
         case .lossCheckResponse(let response):
             handleLossCheckResponse(response, from: message.from, &effects)
+        case .readRequest(let request):
+            queueReadRequest(request, from: message.from, &effects)
+        case .readResponse(let response):
+            handleReadResponse(response, &effects)
         }
     }
 
@@ -127,7 +133,7 @@ extension RaftNode {
         leader = sender
         sawStaleCandidate = false
         electionElapsed = 0
-        withholdVotes()
+        successorRank = nil
         return true
     }
 }

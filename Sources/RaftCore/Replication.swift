@@ -78,7 +78,11 @@ extension RaftNode {
         for follower in leaderState.progress
         where follower.id != id && (follower.isInReadQuorum || !toReadQuorumOnly) {
             let followerCommit = min(commit, follower.match)
-            let heartbeat = Heartbeat(commit: followerCommit, round: leaderState.rounds.newest)
+            let heartbeat = Heartbeat(
+                commit: followerCommit,
+                round: leaderState.rounds.newest,
+                isForLease: configuration.reads != .quorum
+            )
             effects.send.append(envelope(to: follower.id, .heartbeat(heartbeat)))
         }
     }

@@ -13,6 +13,9 @@ package enum Limits {
     /// quarter of the commit timeout (`Tuning.pendingTicks`). Accepted writes then finish in time
     /// even if they arrive four times as fast as they commit.
     static let backlogTimeoutDivisor = 4
+    /// Ticks after which a follower stops waiting for its leader's commit position, and redirects
+    /// the reads. The gateway gives up after less than three.
+    static let followerReadTicks = 2
 
     // MARK: Log entries
 

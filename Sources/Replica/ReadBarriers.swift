@@ -5,13 +5,14 @@
 import RaftCore
 import StateMachine
 
-/// The waiting reads of a leader.
+/// The waiting reads of a leader, or those of a follower.
 struct ReadBarriers: Sendable {
     /// One barrier (a ReadIndex request) and the reads that wait for it. Not a round of heartbeats:
     /// the Raft core may confirm several barriers with one of those, or with a lease.
     private struct Round: Sendable {
         var token: ReadToken
         var reads: [WaitingRequest]
+        var startedAtTick: Int
         /// Set when the barrier is confirmed.
         var barrier: Readable?
     }
@@ -20,9 +21,15 @@ struct ReadBarriers: Sendable {
     /// Oldest first. With a lease, a barrier can be confirmed before an older one that waits for a
     /// quorum.
     private var rounds: [Round] = []
-    private var lastToken: UInt64 = 0
+    private var lastToken: UInt64
+
+    /// The tokens start after `base`, so that those of two instances differ.
+    init(tokensAfter base: UInt64 = 0) { lastToken = base }
 
     var hasQueued: Bool { !queued.isEmpty }
+    var isEmpty: Bool { queued.isEmpty && rounds.isEmpty }
+    var hasUnconfirmed: Bool { rounds.contains { $0.barrier == nil } }
+    var oldestRoundTick: Int? { rounds.first?.startedAtTick }
 
     mutating func enqueue(_ waiting: WaitingRequest) { queued.append(waiting) }
 
@@ -37,11 +44,11 @@ struct ReadBarriers: Sendable {
     }
 
     /// Starts a barrier for the queued reads. Returns its token, or `nil` if there are no reads.
-    mutating func startRound() -> ReadToken? {
+    mutating func startRound(atTick tick: Int) -> ReadToken? {
         guard !queued.isEmpty else { return nil }
         lastToken += 1
         let token = ReadToken(rawValue: lastToken)
-        rounds.append(Round(token: token, reads: queued))
+        rounds.append(Round(token: token, reads: queued, startedAtTick: tick))
         queued.removeAll()
         return token
     }
@@ -60,6 +67,8 @@ struct ReadBarriers: Sendable {
         guard let index = rounds.firstIndex(where: { $0.token == barrier.token }) else { return }
         rounds[index].barrier = barrier
     }
+
+    func contains(_ token: ReadToken) -> Bool { rounds.contains { $0.token == token } }
 
     /// Removes a barrier that could not be confirmed and returns its reads.
     mutating func failed(_ token: ReadToken) -> [WaitingRequest] {
@@ -80,13 +89,12 @@ struct ReadBarriers: Sendable {
         return expired
     }
 
-    /// Removes and returns the reads of the oldest confirmed barrier whose index is applied, and
-    /// the end of its lease, if any.
-    mutating func takeServable(applied: LogIndex) -> (reads: [WaitingRequest], until: Instant?)? {
+    /// Removes and returns the oldest confirmed barrier whose index is applied, with its reads.
+    mutating func takeServable(applied: LogIndex) -> (reads: [WaitingRequest], barrier: Readable)? {
         for (index, round) in rounds.enumerated() {
             guard let barrier = round.barrier, barrier.index <= applied else { continue }
             rounds.remove(at: index)
-            return (round.reads, barrier.validUntil)
+            return (round.reads, barrier)
         }
         return nil
     }

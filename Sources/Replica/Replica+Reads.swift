@@ -14,7 +14,8 @@ extension Replica {
 
     /// Serves all reads that are ready. `now` is the time of day.
     mutating func serveReads(at now: MachineTime, _ effects: inout ReplicaEffects) {
-        while let (reads, validUntil) = barriers.takeServable(applied: applied) {
+        while let (reads, barrier) = barriers.takeServable(applied: applied) {
+            let validUntil = barrier.validUntil
             if let validUntil, validUntil <= clock {
                 // The lease ended while the read waited for the state machine: it needs a new
                 // barrier.

@@ -40,6 +40,13 @@ extension Replica {
         snapshots.request(through: index)
     }
 
+    package var logUse: LogUse {
+        LogUse(log: snapshots.logBytes(at: applied), state: machine.gauges.payloadBytes)
+    }
+
+    /// Makes a snapshot due, because the node's logs use too much memory.
+    package mutating func shrinkLog() { snapshots.isOverBudget = true }
+
     /// Requests a new snapshot, even at the same entry, because the newest is unreadable.
     package mutating func snapshotLost() { snapshots.requestReplacement() }
 

@@ -14,12 +14,13 @@
 //
 // This file has the state, the inputs and the turn. The extensions have the rest:
 //
-//   +Admission    accepts, redirects or parks requests
-//   +Applying     applies committed entries
-//   +Divergence   compares the state with that of the other replicas
-//   +Level        enforces and raises the cluster level (feature version)
-//   +Reads        serves reads and validations
-//   +Snapshots    creates and loads snapshots
+//   +Admission       accepts, redirects or parks requests
+//   +Applying        applies committed entries
+//   +Divergence      compares the state with that of the other replicas
+//   +FollowerReads   serves reads and validations while another node leads
+//   +Level           enforces and raises the cluster level (feature version)
+//   +Reads           serves reads and validations
+//   +Snapshots       creates and loads snapshots
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
 // confirmed and everything up to it is applied, read a clock, do I/O, or produce output once
@@ -84,6 +85,7 @@ package struct Replica: Sendable {
     var proposals = ProposalQueue()
     /// Reads that wait for their ReadIndex.
     var barriers = ReadBarriers()
+    var followerReads = FollowerReads()
     /// Decides when to create a snapshot.
     var snapshots: SnapshotPolicy
     /// A received snapshot that Raft will restore at the end of the turn.
@@ -130,10 +132,20 @@ package struct Replica: Sendable {
 
     /// Records that the connection to a node broke. If that node leads, it may have died.
     package mutating func lostContact(with node: NodeID) {
+        raft.excludeFromReadQuorum(node, into: &raftEffects)
         guard raft.leader == node else { return }
         suspectedLeader = node
         // Rotate by group id, so that the lost node's groups do not all elect the same successor.
         raft.suspectLeader(rotation: Int(group.rawValue))
+    }
+
+    /// Records that a node's process seems to have died: all its connections have closed, and a new
+    /// one has failed. The driver may repeat this while that lasts.
+    package mutating func peerDied(_ node: NodeID, at now: Instant) {
+        guard raft.leader == node else { return }
+        suspectedLeader = node
+        setClock(now)
+        raft.succeedLeader(rotation: Int(group.rawValue), into: &raftEffects)
     }
 
     /// Processes a message that arrived at monotonic time `now`.
@@ -189,6 +201,7 @@ package struct Replica: Sendable {
         }
         for token in proposals.expire(before: pendingCutoff) { effects.answer(token, .unknown) }
         for token in barriers.expire(before: pendingCutoff) { effects.answer(token, .noLeader) }
+        checkFollowerReads(&effects)
         if !tally.isEmpty {
             proposeAttestationIfDecided()
             if let index = tally.takeDispute(among: raft.membership, atTick: ticks) {
@@ -213,6 +226,8 @@ package struct Replica: Sendable {
         into effects: inout ReplicaEffects
     ) {
         setClock(monotonicTime)
+        raft.timeOfDay = wallTime.millisecondsSince1970
+        followerReads.ownTime = wallTime
         applyBudget = tuning.appliedPerTurnMax
         if stopReason == nil { runTurn(at: wallTime, &effects) }
         guard let stopReason else { return }
@@ -229,7 +244,7 @@ package struct Replica: Sendable {
         runPass(at: now, &effects)
         // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
         // a second pass so that this work does not wait for the next turn.
-        if proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported {
+        if proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported || canAskLeader {
             runPass(at: now, &effects)
         }
         startSnapshotIfDue(&effects)
@@ -248,8 +263,11 @@ package struct Replica: Sendable {
             proposeQueued(at: now, &effects)
             // All reads wait for the first commit of the term, so one barrier is enough until then.
             if !raft.hasCommittedInTerm { barriers.mergeIntoUnconfirmedRound() }
-            if let token = barriers.startRound() { raft.step(.read(token), into: &raftEffects) }
+            if let token = barriers.startRound(atTick: ticks) {
+                raft.step(.read(token), into: &raftEffects)
+            }
         }
+        askLeaderIfNeeded(&effects)
         raft.flush(into: &raftEffects)
         processRaftEffects(at: now, &effects)
     }
@@ -315,11 +333,16 @@ package struct Replica: Sendable {
         if let mark = raftEffects.restore { restore(mark, &effects) }
         if let through = raftEffects.applyThrough { committed = through }
         applyCommitted(&effects)
-        for barrier in raftEffects.readable { barriers.confirmed(barrier) }
+        for barrier in raftEffects.readable {
+            barriers.confirmed(barrier)
+            followerReads.barriers.confirmed(barrier)
+        }
         for token in raftEffects.unreadable {
+            if followerReads.barriers.contains(token) { pauseFollowerReads(&effects) }
             for waiting in barriers.failed(token) { handle(waiting, &effects) }
         }
         serveReads(at: now, &effects)
+        serveFollowerReads(&effects)
         for (node, fingerprint) in raftEffects.fingerprints {
             recordReportedDigest(fingerprint, from: node)
         }
@@ -344,6 +367,7 @@ package struct Replica: Sendable {
         _ effects: inout ReplicaEffects
     ) {
         tally.removeAll()
+        abandonFollowerReads(&effects)
         if leadership.role != .leader {
             for waiting in barriers.takeAll() { handle(waiting, &effects) }
             parkQueued(&effects)

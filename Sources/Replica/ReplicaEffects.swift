@@ -68,6 +68,8 @@ package struct ReplicaEffects: Sendable {
     /// The batch to write to disk. Call `persisted` when it is durable.
     package var persist: PersistBatch?
     package var answers: [(token: RequestToken, answer: Answer)] = []
+    /// The leader's time, if a follower has answered reads. Their replies must use it as the clock.
+    package var leaderTime: MachineTime?
     /// Messages for this node's subscribers.
     package var publications: [Publication] = []
     /// Whether a snapshot has replaced entries, so that their messages are lost.
@@ -109,6 +111,7 @@ package struct ReplicaEffects: Sendable {
         send.clear()
         persist = nil
         answers.clear()
+        leaderTime = nil
         publications.clear()
         hasSkippedEntries = false
         leadership = nil

@@ -1,10 +1,11 @@
 // Decides when a replica creates a snapshot of its state machine, so that it can compact its log.
 //
-// A snapshot is due in two cases:
+// A snapshot is due in three cases:
 //
 //   - It was requested: a backup needs it, or the newest snapshot is unusable.
 //   - The log has grown enough since the last snapshot (see `isDue`). After a restart, growth still
 //     counts from that snapshot, so frequent restarts cannot make the log grow forever.
+//   - The logs of all groups exceed the node's budget, and this is the largest (`LogBudget.swift`).
 //
 // A leader may postpone a due snapshot while a slow follower needs the log (see `canPostpone`).
 //
@@ -32,6 +33,8 @@ struct SnapshotPolicy: Sendable {
     private var isStoring = false
     /// Whether the newest snapshot is unusable, and no replacement has been started.
     private var needsReplacement = false
+    /// Whether this log is the largest of a node whose logs exceed their budget.
+    var isOverBudget = false
     /// The highest entry that a backup has asked a snapshot to cover.
     private var requestedThrough = LogIndex.zero
     /// The tick from which a requested snapshot may be retried. `nil` if no snapshot was abandoned
@@ -82,15 +85,15 @@ struct SnapshotPolicy: Sendable {
         // The log is kept in memory. A periodic check, by default once a minute, uses a lower byte
         // threshold so that quiet groups free their log too.
         let isPeriodicCheck = tick > 0 && tick % Limits.periodicSnapshotTicks == periodicCheckOffset
-        let bytesNeeded =
+        var bytesNeeded =
             isPeriodicCheck ? min(bytesThreshold, Limits.periodicSnapshotBytes) : bytesThreshold
+        if isOverBudget { bytesNeeded = 0 }
         let entries = applied.distance(from: baseIndex)
         guard entries >= entriesThreshold || (appliedBytes >= bytesNeeded && entries > 0) else {
             return false
         }
 
-        // A snapshot writes the whole state. Do not rewrite a large state to free a small log.
-        return logBytes(at: applied) >= stateBytes / Limits.snapshotCostRatio
+        return LogUse(log: logBytes(at: applied), state: stateBytes).isWorthSnapshot
     }
 
     /// Returns whether a due snapshot may be postponed for a follower that still needs the log.
@@ -111,7 +114,7 @@ struct SnapshotPolicy: Sendable {
     }
 
     /// Estimates the memory that the entries after `baseIndex` use.
-    private func logBytes(at applied: LogIndex) -> Int {
+    func logBytes(at applied: LogIndex) -> Int {
         appliedBytes + applied.distance(from: baseIndex) * Limits.entryOverheadBytes
     }
 
@@ -165,5 +168,6 @@ struct SnapshotPolicy: Sendable {
     private mutating func measureGrowth(from index: LogIndex) {
         baseIndex = index
         appliedBytes = 0
+        isOverBudget = false
     }
 }

@@ -33,6 +33,28 @@ struct RedisSurfaceTests {
         return client
     }
 
+    @Test("with expire-slack, a refreshed timeout is written once, at any node")
+    func slack() async throws {
+        try await TestCluster.with(settings: [
+            "database-0: together", "limits: {expire-slack: 3600s}",
+        ]) { cluster in
+            for name in ["n1", "n2", "n3"] {
+                let client = try await connect(cluster, name)
+                #expect(ask(client, "EXPIRE", name, "64000") == ":0")
+                let pipeline = [
+                    ["SET", name, "1"], ["EXPIRE", name, "64000"], ["PEXPIRETIME", name],
+                    ["EXPIRE", name, "64010"], ["PEXPIRETIME", name], ["TTL", name],
+                    ["EXPIRE", name, "1600"], ["TTL", name],
+                ]
+                for command in pipeline { client.send(command: command) }
+                let numbers = pipeline.map { _ in Int(reply(client).dropFirst()) ?? 0 }
+                for index in [1, 3, 6] { #expect(numbers[index] == 1) }
+                #expect(numbers[2] > 0 && numbers[2] == numbers[4])
+                #expect(67_500...67_600 ~= numbers[5] && 1_601...1_700 ~= numbers[7])
+            }
+        }
+    }
+
     @Test("scripts count once through a crash, all nodes publish, and the placement stays")
     func together() async throws {
         // An election on a slow machine must not end a request.

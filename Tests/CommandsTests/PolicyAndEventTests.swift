@@ -71,7 +71,7 @@ struct PolicyAndEventTests {
             ),
             case .keyed(let events) = try read(
                 frame("SESSION", "EVENTS", "*", "AFTER", "12-3", "COUNT", "9", "SLOT", "16383")
-            ), case .read(let page) = events.action
+            ), case .read(let page, _) = events.action
         else {
             Issue.record("not of one group")
             return

@@ -45,6 +45,23 @@ struct RequestPipelineTests {
         return started
     }
 
+    @Test("a read that may write runs only beside reads of other keys")
+    func updates() {
+        func rule(_ key: Int?, mayWrite: Bool = false) -> Pipeline.Rule {
+            .init(isWrite: false, isExclusive: false, mayWrite: mayWrite, key: key)
+        }
+        let update = rule(1, mayWrite: true)
+        for other in [rule(1), rule(nil), update, Self.write] {
+            #expect(Self.started(Self.pipeline([update, other])) == [0])
+            let pipeline = Self.pipeline([other, update])
+            #expect(Self.started(pipeline) == [0])
+            pipeline.removeFront()
+            #expect(Self.started(pipeline) == [1])
+        }
+        let several = [rule(2), update, rule(2), rule(3, mayWrite: true)]
+        #expect(Self.started(Self.pipeline(several)) == [0, 1, 2, 3])
+    }
+
     @Test("reads run beside reads and writes beside writes, and neither overtakes the other")
     func kinds() {
         let pipeline = Self.pipeline([Self.read, Self.read, Self.write, Self.write, Self.read])

@@ -6,7 +6,10 @@ import Testing
 
 @Suite("Peer frames")
 struct FrameTests {
-    @Test("every kind of frame is decoded as it was encoded", arguments: [CodecVersion.v1, .v2])
+    @Test(
+        "every kind of frame is decoded as it was encoded",
+        arguments: [CodecVersion.v1, .v2, .v3]
+    )
     func roundTrip(_ version: CodecVersion) throws {
         var buffer = encode(samples(version), version)
         let decoder = FrameDecoder(cluster: cluster)
@@ -17,7 +20,7 @@ struct FrameTests {
         #expect(buffer.readableBytes == 0)
     }
 
-    @Test("a frame cut at any byte waits for the rest", arguments: [CodecVersion.v1, .v2])
+    @Test("a frame cut at any byte waits for the rest", arguments: [CodecVersion.v1, .v2, .v3])
     func everySplit(_ version: CodecVersion) throws {
         let decoder = FrameDecoder(cluster: cluster)
         for frame in samples(version) {
@@ -35,7 +38,7 @@ struct FrameTests {
 
     @Test(
         "a stream split at any byte is decoded to the same frames",
-        arguments: [CodecVersion.v1, .v2]
+        arguments: [CodecVersion.v1, .v2, .v3]
     )
     func everyCutOfTheStream(_ version: CodecVersion) throws {
         let frames = samples(version)
@@ -54,7 +57,7 @@ struct FrameTests {
         #expect(cuts > 600)
     }
 
-    @Test("every damaged byte is detected", arguments: [CodecVersion.v1, .v2])
+    @Test("every damaged byte is detected", arguments: [CodecVersion.v1, .v2, .v3])
     func damagedBytes(_ version: CodecVersion) {
         let decoder = FrameDecoder(cluster: cluster)
         var random = SplitMix64(11)

@@ -86,7 +86,7 @@ struct HeartbeatTests {
     @Test("one frame for a thousand groups is far smaller than a frame each")
     func size() throws {
         var sizes: [Int] = []
-        for version in [CodecVersion.v1, .v2] {
+        for version in [CodecVersion.v1, .v2, .v3] {
             var turn = Turn(version)
             _ = turn.send((0..<UInt16(1_000)).map(heartbeat))
             turn.encoder.finishTurn(into: &turn.urgent)
@@ -95,7 +95,10 @@ struct HeartbeatTests {
         #expect(sizes[1] * 4 < sizes[0])
     }
 
-    @Test("a heartbeat leaves before the appends of its turn", arguments: [CodecVersion.v1, .v2])
+    @Test(
+        "a heartbeat leaves before the appends of its turn",
+        arguments: [CodecVersion.v1, .v2, .v3]
+    )
     func beforeAppends(_ version: CodecVersion) throws {
         var turn = Turn(version)
         #expect(turn.send([append, heartbeat(4), append]) == [.written, .deferred, .written])

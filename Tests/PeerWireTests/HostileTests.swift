@@ -196,7 +196,7 @@ struct HostileTests {
 
     @Test(
         "random changes with a valid checksum are an error or a frame, never a trap",
-        arguments: [CodecVersion.v1, .v2]
+        arguments: [CodecVersion.v1, .v2, .v3]
     )
     func fuzz(_ version: CodecVersion) throws {
         let decoder = FrameDecoder(cluster: cluster)
@@ -264,7 +264,7 @@ struct HostileTests {
 
     /// Checks that a decoded frame can be encoded and decoded again.
     private func expectStable(_ frame: Frame) throws {
-        var again = encode([frame], .v2)
+        var again = encode([frame], .latest)
         let frames = try decodeAll(&again)
         #expect(frames.flatMap(messages) == messages(of: frame))
     }

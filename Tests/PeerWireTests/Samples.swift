@@ -98,9 +98,22 @@ func bodiesOfVersionTwo() -> [Message.Body] {
     ]
 }
 
+/// Returns every body that only version 3 can encode.
+func bodiesOfVersionThree() -> [Message.Body] {
+    [
+        .heartbeat(
+            Heartbeat(commit: LogIndex(5), round: ReadRound(rawValue: 7), isForLease: false)
+        ),
+        .readRequest(ReadRequest(id: .max)),
+        .readResponse(ReadResponse(id: 1, commit: position, time: 1_797_547_000_000)),
+        .readResponse(ReadResponse(id: 0, commit: nil, time: 0)),
+    ]
+}
+
 /// Returns one frame of every kind, as `version` encodes it.
 func samples(_ version: CodecVersion) -> [Frame] {
-    let bodies = bodiesOfVersionOne() + (version == .v1 ? [] : bodiesOfVersionTwo())
+    var bodies = bodiesOfVersionOne() + (version == .v1 ? [] : bodiesOfVersionTwo())
+    if version >= .v3 { bodies += bodiesOfVersionThree() }
     let greeting = version == .v1 ? hello(version: .v1, incarnation: nil) : hello()
     let messages = bodies.map { body in
         let frame = Frame.message(GroupID(11), message(body))
@@ -130,6 +143,8 @@ private func coalesced(_ frame: Frame) -> Frame {
         heartbeats.beats = [.init(group: group, term: message.term, heartbeat: heartbeat)]
     case .heartbeatResponse(let response):
         heartbeats.answers = [.init(group: group, term: message.term, response: response)]
+    case .readRequest, .readResponse:
+        heartbeats.reads = [.init(group: group, term: message.term, body: message.body)]
     default:
         return frame
     }

@@ -267,8 +267,10 @@ struct VersionTests {
             var buffer = sealed(relabelled)
             #expect(throws: DecodeError.unknownTag(tag)) { try decoder.next(from: &buffer) }
         }
+        var read = crafted(version: 2, kind: 2) { $0.write([0, 0, 1, 2, 9, 17]) }
+        #expect(throws: DecodeError.unknownTag(17)) { try decoder.next(from: &read) }
         for (version, kind, tag) in [
-            (1, 3, 3), (1, 4, 4), (2, 1, 1), (2, 0, 0), (2, 5, 5), (0, 2, 0), (3, 2, 3),
+            (1, 3, 3), (1, 4, 4), (2, 1, 1), (2, 0, 0), (2, 5, 5), (0, 2, 0), (4, 2, 4),
         ] {
             var buffer = crafted(version: UInt8(version), kind: UInt8(kind)) { writer in
                 writer.write([0, 0, 0, 0])

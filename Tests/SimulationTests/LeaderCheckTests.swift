@@ -15,10 +15,8 @@ struct LeaderCheckTests {
         var verdict: String? { simulator.checkLeader(raft, raft, leader) }
     }
 
-    /// Returns a group of three without faults, whose leader has a lease and acknowledgements from
-    /// all followers.
-    private func scene() throws -> Scene {
-        var options = Options(seed: 1)
+    private static func calmOptions(seed: UInt64) -> Options {
+        var options = Options(seed: seed)
         options.nodes = 3
         options.reads = .lease(driftPermille: 100)
         options.votesWithheldFor = options.electionTimeout
@@ -31,6 +29,13 @@ struct LeaderCheckTests {
         options.faults = FaultOptions()
         options.aimed.leaderPermille = 0
         options.aimed.scenarioInterval = nil
+        return options
+    }
+
+    /// Returns a group of three without faults, whose leader has a lease and acknowledgements from
+    /// all followers.
+    private func scene() throws -> Scene {
+        let options = Self.calmOptions(seed: 1)
         let simulator = Simulator(options: options, trace: nil)
         simulator.begin()
         while simulator.failure == nil, simulator.now < 20 * Time.second,
@@ -46,6 +51,34 @@ struct LeaderCheckTests {
             }
         }
         throw NoScene(failure: simulator.failure)
+    }
+
+    @Test(
+        "reset links, and refused ones at one node, cause no election",
+        arguments: 1...5 as ClosedRange<UInt64>
+    )
+    func falseAlarms(seed: UInt64) {
+        var options = Self.calmOptions(seed: seed)
+        options.reads = .quorum
+        options.clocks.driftPPMMax = 0
+        options.disk.slowOneIn = 0
+        options.diskStallTicks = .max
+        options.network.corruptPermille = 0
+        options.stalls.readOneIn = 0
+        options.faults.falseAlarm = Fault(
+            interval: 10 * Time.millisecond...200 * Time.millisecond,
+            length: Time.millisecond...Time.second
+        )
+        options.faults.misledNode = 1 + Int(seed % 3)
+        let simulator = Simulator(options: options, trace: nil)
+        simulator.begin()
+        func run(until end: UInt64) -> UInt64 {
+            while simulator.failure == nil, simulator.now < end, simulator.handleNextEvent() {}
+            return simulator.counts[.elections]
+        }
+        let elections = run(until: 5 * Time.second)
+        #expect(run(until: 25 * Time.second) == elections && simulator.failure == nil)
+        #expect(simulator.counts[.falseAlarms] > 100 && simulator.counts[.leaders] == 1)
     }
 
     private struct NoScene: Error { var failure: String? }

@@ -3,6 +3,7 @@
 Scenarios inject faults through its parts, such as `cluster.network`. The kernel ends all nodes and namespaces when this
 process ends.
 """
+import contextlib
 import json
 import os
 import random
@@ -152,6 +153,17 @@ class Cluster:
             if groups and groups[0]["role"] == "leader":
                 leaders.append((int(groups[0]["term"]), node.number, node))
         return max(leaders)[2] if leaders else None
+
+    @contextlib.contextmanager
+    def keeping_leader(self):
+        """Yields the leader of the first group, and fails if an election begins in that group meanwhile."""
+        first = self.members[0]
+        self.wait(lambda: self.is_ready() and self.find_leader() is first, "the preferred leader does not lead")
+        term = first.groups()[0]["term"]
+        yield first
+        self.wait_until_ready()
+        if first.groups()[0]["term"] != term:
+            raise Unfit("a healthy leader was disturbed")
 
     def follower(self):
         return self.chance.choice(self.others(self.leader()))

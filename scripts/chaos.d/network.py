@@ -5,7 +5,7 @@ a cut can have one direction.
 """
 import re
 
-from common import HAS_NETWORK, Part, Skipped, run
+from common import HAS_NETWORK, PEER_PORT, Part, Skipped, run
 
 
 class Network(Part):
@@ -45,6 +45,19 @@ class Network(Part):
         whose = f"ip saddr {source.host}" if source else "meta iif != lo"
         some = "" if percent == 100 else f"numgen random mod 100 < {percent}"
         self.nft(target, f"add rule ip chaos in {whose} {some} counter drop")
+
+    def reject(self, source, target, ports=()):
+        """Resets the connections that `source` opens to the peer port of `target`; only those from `ports`, if given."""
+        which = f"tcp sport {{ {', '.join(ports)} }}" if ports else ""
+        match = f"ip saddr {source.host} tcp dport {PEER_PORT} {which}"
+        self.nft(target, f"add rule ip chaos in {match} counter reject with tcp reset")
+
+    def reset(self, source, target):
+        """Resets the open links from `source` to `target` at their next packet. New ones are accepted."""
+        command = ["ss", "-Htn", "state", "established", "dst", f"{target.host}:{PEER_PORT}"]
+        sockets = run("ip", "netns", "exec", source.name, *command).stdout
+        if ports := re.findall(rf"{re.escape(source.host)}:(\d+)", sockets):
+            self.reject(source, target, ports)
 
     def nft(self, node, rule):
         return run("ip", "netns", "exec", node.name, "nft", rule).stdout

@@ -25,7 +25,7 @@ extension RequestReader {
         guard frame.count > 3 else {
             return .keyed(
                 slot: frame.slot(2),
-                action: .read { .array($0.list(subject[...]).map(\.listed)) }
+                action: .read({ .array($0.list(subject[...]).map(\.listed)) }, suitsFollower: true)
             )
         }
         var after: UInt64 = 0
@@ -43,7 +43,7 @@ extension RequestReader {
                 throw .syntax
             }
         }
-        let action = Action.read { [after, count] machine in
+        let page: @Sendable (StateMachine) -> RESPValue = { [after, count] machine in
             let rest = machine.list(subject[...]).drop { $0.sequence <= after }
             let page = rest.prefix(count)
             let last = rest.count > count ? page.last : nil
@@ -52,7 +52,7 @@ extension RequestReader {
                 .init("sessions", .array(page.map(\.listed))),
             ])
         }
-        return .keyed(slot: frame.slot(2), action: action)
+        return .keyed(slot: frame.slot(2), action: .read(page, suitsFollower: true))
     }
 
     /// Reads the number after `COUNT`.

@@ -38,6 +38,7 @@ extension ClientConnection {
         var wasPostponed = false
         var place = Place.here
         var doubt = Doubt.none
+        var lazyExpire: LazyExpire?
         /// The identity under which another node has forwarded this write.
         var envelope: Envelope?
         /// Takes the reply to `operation`. Returns the client's reply, or `nil` after it has

@@ -2,12 +2,14 @@
 //
 //     cluster port       replies MOVED; forwards only what has no slot of its own, such as policies
 //                        and the keys of a database that is together
-//     standalone port    forwards the request to the leader's cluster port
+//     standalone port    forwards the request to the leader's cluster port, unless this node's
+//                        replica can answer it as a follower
 //
-// A forwarded request that was certainly not executed is postponed and submitted again at the next
-// tick (period of the Raft timer), until the parking timeout: the time that a request may wait for
-// a leader. If the connection to the leader breaks, a read is retried in the same way. So is a
-// write that has a ticket (`+Tickets`). Any other write fails, because it may have been executed.
+// A forwarded request that was certainly not executed is postponed and submitted again when a group
+// gets a leader and at each tick (period of the Raft timer), until the parking timeout: the time
+// that a request may wait for a leader. If the connection to the leader breaks, a read is retried
+// in the same way. So is a write that has a ticket (`+Tickets`). Any other write fails, because it
+// may have been executed.
 //
 // A write must not overtake an earlier one of its client and slot, which could then not be
 // repeated. So it is postponed if it would go to another place, or wait for a leader.
@@ -235,11 +237,14 @@ extension ClientConnection {
         return reactor.ticks - request.tick > reactor.node.configuration.timing.parkingTicks
     }
 
-    /// Submits postponed requests again, keeping the order of writes to each slot. Called each
-    /// tick.
     func tick() {
         // A request that waits for the list of users must be checked again, too.
         if reactor.loginRule == .unknown || heldFrame != nil { serveLater() }
+        submitPostponed()
+    }
+
+    /// Submits postponed requests again, keeping the order of writes to each slot.
+    func submitPostponed() {
         // Restore request order: they may have been postponed out of order.
         let postponed = pipeline.takePostponed().sorted { $0.target.sequence < $1.target.sequence }
         guard !postponed.isEmpty else { return }

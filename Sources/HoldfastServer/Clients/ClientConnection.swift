@@ -249,7 +249,7 @@ final class ClientConnection {
             request.envelope = envelope
             if command.row.redis === Self.publish { countSubscribers(for: request) }
             hasBarrier = operation.holdsParsing
-            pipeline.append(request, operation.rule, byteCount: frame.byteCount)
+            pipeline.append(request, rule(of: request), byteCount: frame.byteCount)
         } catch {
             refuse(error.text)
         }
@@ -308,7 +308,9 @@ final class ClientConnection {
             return complete(target(of: sequence), with: .error(text))
         }
         switch request.operation {
-        case .keyed: submit(target(of: sequence))
+        case .keyed:
+            if let expire = request.lazyExpire { return start(expire, target(of: sequence)) }
+            submit(target(of: sequence))
         case .multiGroup(let operation): start(operation, request.frame)
         case .local(let command):
             do {

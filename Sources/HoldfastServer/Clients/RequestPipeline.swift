@@ -7,6 +7,7 @@
 //
 //   - reads run beside reads and writes beside writes; a read waits for the writes before it, and a
 //     write for the reads;
+//   - a read that may continue with a write runs only beside reads of other keys;
 //   - a request that several groups or the node itself answer waits for everything before it.
 //
 // Memory stays bounded even if the client floods the connection or stops reading. A byte limit is
@@ -24,6 +25,10 @@ final class RequestPipeline<Request> {
         var isExclusive: Bool
         /// The slot, if the request is for one.
         var slot: UInt16?
+        /// Whether this read may continue with a write to its key.
+        var mayWrite = false
+        /// A hash of a read's only key; set only if some reads `mayWrite`.
+        var key: Int?
     }
 
     struct Bounds {
@@ -67,6 +72,8 @@ final class RequestPipeline<Request> {
     private var next = 0
     private var runningReads = 0
     private var runningWrites = 0
+    /// The running reads that `mayWrite`.
+    private var runningUpdates = 0
     private var requestBytes = 0
     private var replyBytes = 0
     private var postponed: [Postponed] = []
@@ -116,6 +123,7 @@ final class RequestPipeline<Request> {
             (next == 0 ? 0 : replyBytes) + unsentBytes < bounds.replyBytesMax
         else { return nil }
         if entries[offset: next].rule.isWrite { runningWrites += 1 } else { runningReads += 1 }
+        if entries[offset: next].rule.mayWrite { runningUpdates += 1 }
         entries[offset: next].state = .running
         next += 1
         return (front + UInt64(next - 1), request)
@@ -123,8 +131,18 @@ final class RequestPipeline<Request> {
 
     private func mayRun(_ rule: Rule) -> Bool {
         if rule.isExclusive, next > 0 { return false }
+        if rule.mayWrite || runningUpdates > 0, sharesKeyWithUpdate(rule) { return false }
         // A write must not overtake one that is submitted again.
         return rule.isWrite ? runningReads == 0 && postponed.isEmpty : runningWrites == 0
+    }
+
+    private func sharesKeyWithUpdate(_ rule: Rule) -> Bool {
+        (0..<next).contains { offset in
+            guard case .running = entries[offset: offset].state else { return false }
+            let other = entries[offset: offset].rule
+            return (rule.mayWrite || other.mayWrite)
+                && (rule.key == other.key || rule.key == nil || other.key == nil)
+        }
     }
 
     /// The request with this number; `nil` unless it is running.
@@ -218,5 +236,6 @@ final class RequestPipeline<Request> {
 
     private func endRunning(_ rule: Rule) {
         if rule.isWrite { runningWrites -= 1 } else { runningReads -= 1 }
+        if rule.mayWrite { runningUpdates -= 1 }
     }
 }

@@ -5,6 +5,7 @@
 import Bytes
 import NIOConcurrencyHelpers
 import RaftCore
+import Replica
 import Routing
 import StateMachine
 
@@ -30,6 +31,7 @@ struct GroupStatus: Sendable {
     var memoryBytes = 0
     /// The part of `memoryBytes` that is the content of records.
     var datasetBytes = 0
+    var logUse = LogUse()
     /// Counted since the group was created; the same on every node.
     var counters = Counters()
 }

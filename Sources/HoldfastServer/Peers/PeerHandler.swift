@@ -257,6 +257,7 @@ final class PeerHandler: ChannelInboundHandler {
                 other.peers[peer]?.version = admissions.version(of: peer)
                 let level = admissions.level(of: peer)
                 for case let group? in other.groups { group.replica.setLevel(level, of: peer) }
+                other.checkDeath(of: peer)
             }
         }
     }

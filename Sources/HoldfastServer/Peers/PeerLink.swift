@@ -1,7 +1,7 @@
 // Sends the messages of a reactor's groups to one peer, and reconnects whenever the connection
 // breaks. The peer answers on its own link, unless it has no address for this node (`ReturnPaths`).
 //
-//   idle -> connecting -> open -> idle    after a failure, the next attempt waits a few ticks
+//   idle -> connecting -> open -> idle    after a failed attempt, the next one waits a few ticks
 //   any state -> closed                   final
 //
 // A peer may have several addresses (`MemberDirectory`): an attempt tries each of them in turn.
@@ -37,6 +37,8 @@ final class PeerLink {
     private static let refusalTicks = 4
     /// The number of consecutive, immediately closed connections that triggers a log message.
     private static let refusalsToReport = 5
+    /// Attempts without a wait after a connection broke. A dying process may accept the first.
+    private static let promptAttempts = 2
 
     /// The peer, at the address that this link tries or has reached.
     private(set) var peer: NodeConfiguration
@@ -47,8 +49,9 @@ final class PeerLink {
     private var buffer = ByteBuffer()
     /// Sent before `buffer`: the hello, heartbeats and their responses.
     private var urgent = ByteBuffer()
-    /// Whether the peer was already logged as unreachable.
-    private var isReportedOffline = false
+    /// Whether the latest attempt to connect has failed.
+    private(set) var isUnreachable = false
+    private var promptAttemptsLeft = 0
     /// Connections in a row that the peer has closed soon after the hello.
     private var refusals = 0
     /// The tick at which the current connection opened.
@@ -217,12 +220,14 @@ final class PeerLink {
 
     private func failed(_ error: any Error) {
         guard case .connecting = state else { return }
-        if !isReportedOffline {
+        if !isUnreachable {
             log(.warning, "cannot reach peer; retrying", ["reason": "\(error)"])
         }
         if useNextAddress() { return connect() }
-        isReportedOffline = true
+        isUnreachable = true
+        promptAttemptsLeft = 0
         disconnected()
+        reactor.checkDeath(of: peer.id)
     }
 
     /// Switches to the next address. After the last address, wraps around and returns `false`.
@@ -263,8 +268,8 @@ final class PeerLink {
         _ = channel.setOption(.writeBufferWaterMark, value: .init(low: limit, high: limit))
         state = .open(channel)
         openedAt = reactor.ticks
-        if isReportedOffline { log(.notice, "peer reached", [:]) }
-        isReportedOffline = false
+        if isUnreachable { log(.notice, "peer reached", [:]) }
+        isUnreachable = false
         reactor.reached(peer)
         discardUnsent()
         // The hello must come before everything else.
@@ -281,12 +286,17 @@ final class PeerLink {
         state = .idle(retryIn: Self.retryTicks)
         discardUnsent()
         reactor.lostContact(with: peer.id)
+        // The result shows whether the peer has died, or only the connection.
+        guard promptAttemptsLeft > 0 else { return }
+        promptAttemptsLeft -= 1
+        connect()
     }
 
     /// Counts a connection that closed right after it opened as refused by the peer.
     private func countRefusal() {
         let isRefusal = reactor.ticks - openedAt <= Self.refusalTicks
         refusals = isRefusal ? refusals + 1 : 0
+        if !isRefusal { promptAttemptsLeft = Self.promptAttempts }
         // The peer's old address may now belong to another node.
         if isRefusal { _ = useNextAddress() }
         if refusals == Self.refusalsToReport {

@@ -35,6 +35,9 @@ struct GroupRequest: Sendable {
     var predecessor: ClientConnection.Place?
     /// Set while the replica has a run of this script.
     var script: ScriptRun?
+
+    /// Whether a follower may answer the request instead of forwarding it.
+    var suitsFollower: Bool { elsewhere == .forward && action.suitsFollower }
 }
 
 /// The result of a request to a group.

@@ -38,6 +38,14 @@ extension Reactor {
 
     func report(_ leadership: Leadership, _ group: LocalGroup) {
         publish(group)
+        if leadership.leader != nil {
+            for other in reactors {
+                other.loop.execute {
+                    other.hasNewLeader = true
+                    other.scheduleTurn()
+                }
+            }
+        }
         if leadership.role != .leader { node.snapshots.closeStreams(of: group.id) }
         node.logger.debug(
             "leadership",
@@ -70,6 +78,7 @@ extension Reactor {
         )
         status.sessions = gauges.sessions
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
+        status.logUse = group.replica.logUse
         status.counters = group.replica.machine.counters
         // Users first: `holdfast users` concludes from the board that logins use the new list.
         publishUsers(of: group)
@@ -110,6 +119,7 @@ extension Reactor {
                 reportRepair(of: group)
                 reportLevel(of: group)
             }
+            enforceLogBudget()
         }
         balance.ticksUntilCheck -= 1
         guard balance.ticksUntilCheck <= 0 || balance.isDraining else { return }

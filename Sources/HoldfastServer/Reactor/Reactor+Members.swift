@@ -79,6 +79,8 @@ extension Reactor {
         let isLowOnSpace = node.space.level != .ample
         for peer in peers.values {
             peer.tick()
+            // A late message of a dead leader undoes the evidence.
+            if peer.isUnreachable { checkDeath(of: peer.peer.id) }
             peer.sendNotice(isLowOnSpace: isLowOnSpace)
         }
         for (id, peer) in peers where !peer.isMember && peer.isUnused {

@@ -38,7 +38,8 @@ extension Reactor {
             // request. A part of a multi-group request takes the normal path, so that its result
             // does not arrive while the other parts are being submitted.
             if let leader = local.redirectTarget, !local.isDirty, answers.isEmpty,
-                request.target.part == nil
+                request.target.part == nil,
+                !(request.suitsFollower && local.replica.readsAtFollower)
             {
                 replica = .follows(leader)
             }
@@ -67,7 +68,12 @@ extension Reactor {
     func submit(_ step: Request, for request: GroupRequest, to group: LocalGroup) {
         // The time already spent counts against the wait for a leader, up to that timeout.
         let waited = min(request.ticksWaited, node.configuration.timing.parkingTicks)
-        group.replica.submit(step, requests.insert(request), waited: waited, into: &group.effects)
+        let token = requests.insert(request)
+        if !group.replica.isLeader, request.suitsFollower {
+            group.replica.submitAtFollower(step, token, waited: waited, into: &group.effects)
+        } else {
+            group.replica.submit(step, token, waited: waited, into: &group.effects)
+        }
         markDirty(group)
     }
 
@@ -127,7 +133,7 @@ extension Reactor {
             lease = validUntil
         case (.readable, .script(let program, let envelope)):
             return queueScript(request, program, envelope, in: group)
-        case (.readable(let validUntil), .read(let read)):
+        case (.readable(let validUntil), .read(let read, _)):
             group.replica.withMachine { value = read($0) }
             lease = validUntil
         case (.validated(let validation, let validUntil), .validate(let validate, let reply)):

@@ -1,11 +1,21 @@
 // Passes snapshot I/O from a reactor's Raft groups to `SnapshotThread`, and delivers the results
 // back to the replicas on the reactor's event loop.
 
+import ClusterConfig
 import NIOCore
 import RaftCore
 import Replica
 
 extension Reactor {
+    /// Lets the group with the node's largest log take a snapshot, if one is needed and the group
+    /// is this reactor's.
+    func enforceLogBudget() {
+        let uses = node.board.snapshot().map(\.logUse)
+        guard let largest = LogUse.largestOverBudget(uses, floor: node.configuration.snapshot.bytes)
+        else { return }
+        groups[largest]?.replica.shrinkLog()
+    }
+
     /// Submits the group's pending work: a snapshot to write, and chunks to read or to store.
     func startSnapshotJobs(_ group: LocalGroup) {
         if let snapshot = group.effects.snapshotToWrite {

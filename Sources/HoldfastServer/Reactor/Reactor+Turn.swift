@@ -29,6 +29,8 @@ struct PendingAnswer {
     var group: LocalGroup
     var token: RequestToken
     var answer: Answer
+    /// Set if a follower answers a read.
+    var leaderTime: MachineTime?
 }
 
 extension Reactor {
@@ -38,6 +40,7 @@ extension Reactor {
         isInTurn = true
         let start = MonotonicClock.now()
         clock.read(wall: WallClock.now(), at: start)
+        if hasNewLeader { resumePostponed() }
         serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
         if !scriptGroups.isEmpty {
             runScripts(until: MonotonicClock.now().advanced(by: Limits.scriptTime))
@@ -114,8 +117,11 @@ extension Reactor {
         }
         prefetchValues(of: group)
         collectPublications(of: group)
+        let time = group.effects.leaderTime
         for (token, answer) in group.effects.answers {
-            answers.append(PendingAnswer(group: group, token: token, answer: answer))
+            answers.append(
+                PendingAnswer(group: group, token: token, answer: answer, leaderTime: time)
+            )
         }
         if let membership = group.effects.membership { membershipChanged(membership, group) }
         // A change of the users must take effect on this node before its reply is sent.
@@ -155,7 +161,7 @@ extension Reactor {
         let end = MonotonicClock.now().advanced(by: Limits.answerTime)
         while let pending = answers.popFirst() {
             if let request = requests.take(pending.token) {
-                reply(with: pending.answer, to: request, pending.group, now)
+                reply(with: pending.answer, to: request, pending.group, pending.leaderTime ?? now)
                 resubmitLateReads(of: pending.group)
             }
             if MonotonicClock.now() >= end { return }

@@ -142,6 +142,8 @@ final class Reactor: @unchecked Sendable {
     var diskBatches: [DiskBatch] = []
     /// Data for the other reactors, by reactor index. It is passed on when the turn ends.
     var outgoing: [Outbox]
+    /// Whether a group of any reactor has got a leader since the last turn.
+    var hasNewLeader = false
     var isTurnScheduled = false
     var isInTurn = false
     /// Whether the last turn left a backlog of groups or answers.
@@ -306,7 +308,27 @@ final class Reactor: @unchecked Sendable {
         for case let group? in groups {
             group.replica.lostContact(with: peer)
             group.redirectTarget = nil
+            markDirty(group)
         }
+    }
+
+    /// Lets the groups of a peer elect another leader if its process has died: this node cannot
+    /// connect to it, and none of its connections is open. Either alone can be a firewall's doing.
+    func checkDeath(of peer: NodeID) {
+        guard peers[peer]?.isUnreachable == true, node.admissions.level(of: peer) == nil else {
+            return
+        }
+        for case let group? in groups where group.replica.raft.leader == peer {
+            group.replica.peerDied(peer, at: MonotonicClock.now())
+            group.redirectTarget = nil
+            markDirty(group)
+        }
+    }
+
+    /// Submits the postponed requests of all connections now, because a group has a new leader.
+    func resumePostponed() {
+        hasNewLeader = false
+        for connection in connections.values { connection.submitPostponed() }
     }
 
     /// Passes write completions to the groups. May be called on any thread.

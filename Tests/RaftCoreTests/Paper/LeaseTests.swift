@@ -277,13 +277,14 @@ struct LeaseTests {
         #expect(cluster.votesGranted(to: NodeID(3)) == 1)
     }
 
-    @Test("a snapshot chunk extends the time without votes, like an append")
-    func chunkRenews() {
+    @Test("only a heartbeat for a lease extends the time without votes", arguments: [true, false])
+    func heartbeatRenews(isForLease: Bool) {
         var cluster = Self.led()
         cluster.pass(nanoseconds: Self.withheldFor)
-        cluster.step(NodeID(2), .received(chunk(term: 1, mark(1, 99), offset: 0)))
+        let beat = Heartbeat(commit: .zero, round: .none, isForLease: isForLease)
+        cluster.step(NodeID(2), .received(message(from: 1, to: 2, term: 1, .heartbeat(beat))))
         cluster.pass(nanoseconds: Self.withheldFor - 1)
         for _ in 0..<40 { cluster.step(NodeID(2), .tick) }
-        #expect(cluster[2].role == .follower)
+        #expect(cluster[2].role == (isForLease ? .follower : .preCandidate))
     }
 }

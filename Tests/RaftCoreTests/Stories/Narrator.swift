@@ -108,6 +108,8 @@ enum Narrator {
         case .lossCheckRequest: "loss check?"
         case .lossCheckResponse(let response):
             "loss check: acknowledged \(position(response.acknowledged))"
+        case .readRequest: "read?"
+        case .readResponse(let response): "read: \(response.commit.map(position) ?? "refused")"
         }
     }
 

@@ -13,6 +13,8 @@ package enum Counter: Int, CaseIterable, Sendable {
     case posthumous
     case elections, leaders, transfers, stepDowns
     case starts, crashes, powerLosses, pauses, stalls, cuts, clogs
+    /// Connections that broke, or were also refused, although their peer was running.
+    case falseAlarms
     case syncs, lostBatches, tornWrites, slowSyncs, hungSyncs, ioErrors, diskFull
     case flippedBits
     /// Log rows that were overwritten by another row, and logs that lost their end.
@@ -45,7 +47,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case keyWrites, keyReads, retriedCreates
     /// Forwarded writes that got their reply although an attempt was lost.
     case answeredAfterLoss
-    case leaseReads, quorumReads, lapsedLeases
+    case leaseReads, quorumReads, followerReads, lapsedLeases
     case histories
     /// Histories on which the linearizability search gave up.
     case undecided

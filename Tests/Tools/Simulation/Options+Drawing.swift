@@ -64,6 +64,12 @@ extension Options {
                 length: 10 * Time.millisecond...2 * Time.second
             )
         }
+        if stream.chance(permille: 400) {
+            faults.falseAlarm = Fault(
+                interval: 200 * Time.millisecond...stream.between(1...6) * Time.second,
+                length: 100 * Time.microsecond...Time.second
+            )
+        }
     }
 
     private static func limits(_ stream: inout Stream) -> RaftCore.Limits {

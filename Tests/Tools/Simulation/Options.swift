@@ -165,6 +165,10 @@ package struct FaultOptions: Sendable {
     var clock: Fault?
     /// A step of a rolling upgrade. If set, the initial nodes start with the first release.
     var upgrade: Fault?
+    /// The links to a running node are reset, or refused.
+    var falseAlarm: Fault?
+    /// The only node that takes a false alarm for a death; `nil` for any.
+    var misledNode: Int?
 }
 
 package struct ClientOptions: Sendable {

@@ -24,6 +24,7 @@ enum NodeInput {
     case snapshotDamaged(LogPosition)
     case fetched(SnapshotFetch, FetchedChunk)
     case lostContact(NodeID)
+    case peerDied(NodeID)
     case transfer(NodeID)
     case change(MembershipChange, ChangeToken)
     case raiseLevel(ClusterLevel)
@@ -72,6 +73,8 @@ final class Process {
     /// The term in which the last turn's reads were confirmed; the leadership may have ended in the
     /// same turn.
     var termOfReads = Term.zero
+    /// Whether the reads of the latest turn were served as a follower.
+    var isFollowerReading = false
 
     var knownPeers: KnownPeers
     var versions: PeerVersions

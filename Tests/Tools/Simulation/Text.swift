@@ -37,6 +37,9 @@ extension Message.Body {
         case .lossCheckRequest: "loss check?"
         case .lossCheckResponse(let response):
             "loss check: acknowledged \(response.acknowledged.text)"
+        case .readRequest(let request): "read \(request.id)?"
+        case .readResponse(let response):
+            "read \(response.id): \(response.commit?.text ?? "refused")"
         }
     }
 }

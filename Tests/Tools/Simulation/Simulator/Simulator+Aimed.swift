@@ -255,6 +255,20 @@ extension Simulator {
         deliver(.transfer(NodeID(UInt64(target))), to: node.number, node.epoch)
     }
 
+    /// Called when a follower takes a request. Sometimes delays the leader's response, so that more
+    /// reads and writes begin before it arrives, or cuts both nodes off from the others.
+    func aimAtFollowerRead(_ node: SimNode, _ process: Process) {
+        guard phase == .safety, options.aimed.scenarioInterval != nil, aimed.random.oneIn(20),
+            let leader = process.replica.raft.leader.map({ Int($0.rawValue) })
+        else { return }
+        counts[.aimed] += 1
+        guard aimed.random.oneIn(10) else {
+            return network.clog(from: leader, to: node.number, until: now + options.tick)
+        }
+        let others = (1...nodes.count).filter { $0 != leader && $0 != node.number }
+        cut(CutShape.between(others, [leader, node.number]), for: 3 * options.electionTimeout)
+    }
+
     /// Partitions the leader and one follower from the rest, which elect a new leader. The old
     /// leader then rejoins, catches up and leads again, while the follower's messages to it are
     /// still delayed.

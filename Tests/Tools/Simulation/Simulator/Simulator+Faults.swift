@@ -9,7 +9,7 @@ import Replica
 /// The classes of random faults; `FaultOptions` describes them.
 enum FaultKind: Int, CaseIterable {
     case crash, powerLoss, pause, cut, clog, swizzle, slowDisk, hungDisk, fullDisk
-    case damage, wipe, membership, transfer, clock, lowDiskSpace, upgrade
+    case damage, wipe, membership, transfer, clock, lowDiskSpace, upgrade, falseAlarm
 }
 
 struct FaultState {
@@ -41,6 +41,7 @@ extension Simulator {
         case .clock: return faults.clock
         case .lowDiskSpace: return faults.lowDiskSpace
         case .upgrade: return faults.upgrade
+        case .falseAlarm: return faults.falseAlarm
         }
     }
 
@@ -81,6 +82,7 @@ extension Simulator {
         case .clock: withRandomNode { disturbClock($0) }
         case .lowDiskSpace: withRandomNode { exhaustDiskSpace($0, until: now + length) }
         case .upgrade: upgrade(restartAfter: length)
+        case .falseAlarm: withRandomNode { raiseFalseAlarm(about: $0, for: length) }
         }
     }
 
@@ -135,6 +137,30 @@ extension Simulator {
             network.heal(from: cut.from, to: cut.to)
         }
         logTrace("a cut is healed")
+    }
+
+    /// Resets the links to a running node, up to eight times. Some peers also conclude that it has
+    /// died, as behind a firewall that rejects their connections.
+    private func raiseFalseAlarm(about node: SimNode, for length: UInt64) {
+        counts[.falseAlarms] += 1
+        for other in nodes where other.id != node.id {
+            let isMisled =
+                options.faults.misledNode.map { $0 == other.number }
+                ?? faults.random.chance(permille: 600)
+            for _ in 0...faults.random.below(8) {
+                let time = now + faults.random.below(length + 1)
+                queue.schedule(
+                    .input(other.number, epoch: other.epoch, .lostContact(node.id)),
+                    at: time
+                )
+                guard isMisled else { continue }
+                queue.schedule(
+                    .input(other.number, epoch: other.epoch, .peerDied(node.id)),
+                    at: time + 1
+                )
+            }
+        }
+        logTrace("the links to \(node.number) are reset")
     }
 
     /// Makes some links hold back their frames.

@@ -22,7 +22,7 @@ extension Simulator {
                 id: id,
                 disk: Self.newDisk(id, membership: membership, salt: random.next()),
                 clock: clock,
-                codec: usesOldCodec ? .v1 : .v2,
+                codec: usesOldCodec ? .v1 : .latest,
                 // A node that is added later has the release that the operator uses at that time.
                 release: options.faults.upgrade != nil && nodes.count < options.nodes
                     ? .first : .latest,
@@ -258,6 +258,11 @@ extension Simulator {
             queue.schedule(
                 .input(other.number, epoch: other.epoch, .lostContact(node.id)),
                 at: now + delay
+            )
+            // The attempt to connect again takes a round trip. The node may have restarted by then.
+            queue.schedule(
+                .input(other.number, epoch: other.epoch, .peerDied(node.id)),
+                at: now + 3 * delay
             )
         }
         // Fail the pending requests in arrival order.

@@ -138,11 +138,15 @@ extension Simulator {
             let token = process.newToken()
             process.requests[token] = request
             process.requests[token]?.submittedAt = now
-            process.replica.submit(
-                request.request(at: process.replica.machine),
-                token,
-                into: &process.effects
-            )
+            let step = request.request(at: process.replica.machine)
+            // Every third attempt is as at the cluster port. A corrupted follower would mislead its
+            // clients until the digests are compared.
+            if request.attempt % 3 == 0 || node.isCorrupt {
+                process.replica.submit(step, token, into: &process.effects)
+            } else {
+                process.replica.submitAtFollower(step, token, into: &process.effects)
+                if process.replica.readsAtFollower { aimAtFollowerRead(node, process) }
+            }
         case .persisted(let mark): process.replica.persisted(mark)
         case .snapshotStored(let mark): process.replica.snapshotStored(mark)
         case .snapshotAbandoned: process.replica.snapshotAbandoned()
@@ -153,6 +157,7 @@ extension Simulator {
         case .snapshotDamaged(let position): process.replica.snapshotDamaged(position)
         case .fetched(let fetch, let chunk): process.replica.fetched(fetch, chunk)
         case .lostContact(let peer): process.replica.lostContact(with: peer)
+        case .peerDied(let peer): process.replica.peerDied(peer, at: clock)
         case .transfer(let target): process.replica.transferLeadership(to: target)
         case .change(let change, let token):
             // A paused node may read the request after the safety phase. Ignore it then: the change
@@ -218,6 +223,7 @@ extension Simulator {
         if let batch = effects.persist, options.seed % 2 == 1 {
             process.steps.append(.persist(batch))
         }
+        process.isFollowerReading = effects.leaderTime != nil
         for (token, answer) in effects.answers { process.steps.append(.answer(token, answer)) }
         for (token, answer) in effects.changes { process.steps.append(.changed(token, answer)) }
         for fetch in effects.fetch { process.steps.append(.fetch(fetch)) }
@@ -303,9 +309,10 @@ extension Simulator {
         _ node: SimNode,
         _ process: Process
     ) {
-        counts[validUntil == nil ? .quorumReads : .leaseReads] += 1
+        let isAtFollower = process.isFollowerReading
+        counts[isAtFollower ? .followerReads : validUntil == nil ? .quorumReads : .leaseReads] += 1
         let applied = process.replica.applied
-        if validUntil == nil, !node.isWipedWithOldID,
+        if validUntil == nil, !isAtFollower, !node.isWipedWithOldID,
             let violation = checker.checkQuorumRead(
                 in: process.termOfReads,
                 submittedAt: request.submittedAt

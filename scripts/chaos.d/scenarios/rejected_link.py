@@ -1,0 +1,21 @@
+"""A firewall rejects connections to or from the leader in one direction: it must keep leading."""
+from cluster import Cluster
+
+# Even on a slow machine, only evidence of a death starts an election.
+SETTINGS = "timing: {election: 2s}"
+
+
+def run(cluster: Cluster) -> None:
+    cluster.network.require()
+    while cluster.goes_on():
+        with cluster.keeping_leader() as leader:
+            follower = cluster.follower()
+            # All followers can be rejected only briefly: the leader needs the responses of a majority.
+            choices = [([(follower, leader)], 3), ([(leader, follower)], 3)]
+            choices.append(([(other, leader) for other in cluster.others(leader)], 0.4))
+            for links, seconds in choices:
+                for source, target in links:
+                    cluster.network.reject(source, target)
+                cluster.sleep(seconds)
+                cluster.network.heal("rejected link")
+                cluster.sleep(1)
