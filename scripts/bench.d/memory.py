@@ -1,6 +1,7 @@
 """The memory that a node needs for each key, beside a redis-server: keys of 37 bytes, values of 256, with a timeout."""
 import time
 
+import logins
 from resp import Connection
 from servers import SingleNode, redis, resident, running, say
 
@@ -43,4 +44,5 @@ def measure(options):
         node.start()
         time.sleep(RETURN_SECONDS)
         note("restarted", f"a node, {RETURN_SECONDS} s after a restart", node, empty)
-    return report, lines
+    report["logins"], more = logins.measure(options)
+    return report, lines + more

@@ -134,12 +134,16 @@ class Cluster:
     port = 7101
     standalone_port = 7201
 
-    def __init__(self, binaries, work, name, configuration):
-        self.binaries, self.name = binaries, name
+    def __init__(self, binaries, work, name, configuration, shift=0):
+        """`shift` is added to all ports."""
+        self.binaries, self.name, self.shift = binaries, name, shift
+        self.port += shift
+        self.standalone_port += shift
+        configuration = re.sub(r"(?<=-port: )\d+", lambda port: str(int(port[0]) + shift), configuration)
         self.path = work / f"{name}.yaml"
         self.path.write_text(configuration)
         self.state = work / name
-        self.environment = os.environ | {"HOLDFAST_STATE": str(self.state)}
+        self.environment = os.environ | {"HOLDFAST_STATE": str(self.state), "HOLDFAST_BIN": str(binaries)}
 
     @property
     def configuration(self):
@@ -193,29 +197,28 @@ class Cluster:
             before, earlier = self.leaders(), before
         return before
 
+    def wait_until_balanced(self):
+        """Returns once the three nodes have led equal shares of the groups for a second."""
+        deadline, earlier = time.monotonic() + 4 * START_SECONDS, None
+        while time.monotonic() < deadline:
+            leaders = self.leaders()
+            shares = [[name for name, _ in leaders.values()].count(node) for node in ("n1", "n2", "n3")]
+            if leaders == earlier and sum(shares) == len(leaders) and max(shares) - min(shares) <= 1:
+                return
+            earlier = leaders
+            time.sleep(1)
+        raise Failed(f"the leaders are not balanced after {4 * START_SECONDS} s")
+
 
 class SingleNode(Cluster):
     """One node with the settings of the three, on other ports."""
 
     port = 6385
 
-    def __init__(self, options):
+    def __init__(self, options, name="single"):
         settings = options.configuration.split("\nnodes:")[0]
         node = f"name: n1, id: 1, host: 127.0.0.1, cluster-port: 6384, standalone-port: {self.port}, peer-port: 6383"
-        super().__init__(options.binaries, options.work, "single", f"{settings}\nnodes:\n  - {{{node}}}\n")
-
-
-class SingleGroup(Cluster):
-    """Three nodes with one shard group, and so with one leader, like RedisRaft. Their ports are higher by ten."""
-
-    def __init__(self, options):
-        text = re.sub(r"(?m)^groups: .*", "groups: 1", options.configuration)
-        text = re.sub(r"(?<=-port: )\d+", lambda port: str(int(port[0]) + 10), text)
-        super().__init__(options.binaries, options.work, "one-group", text)
-
-    def leader_port(self):
-        name, _ = self.wait_until_leaders_stay()[0]
-        return int(re.search(rf"(?s)name: {name}\n.*?standalone-port: (\d+)", self.path.read_text())[1])
+        super().__init__(options.binaries, options.work, name, f"{settings}\nnodes:\n  - {{{node}}}\n")
 
 
 @contextlib.contextmanager
@@ -252,8 +255,8 @@ class Usage:
     def __init__(self, process):
         self.switches = self.calls = 0
         folder = pathlib.Path(f"/proc/{process}")
-        fields = (folder / "stat").read_text().split()
-        self.seconds = (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+        # The clock that clock_getcpuclockid returns. The 10 ms steps of /proc are too coarse for short measurements.
+        self.seconds = time.clock_gettime(~process << 3 | 2)
         for thread in (folder / "task").iterdir():
             # A thread may end meanwhile.
             with contextlib.suppress(OSError):
@@ -266,7 +269,7 @@ class Usage:
     def since(self, before, requests):
         """Returns the use per request since `before`."""
         return {
-            "microseconds": round((self.seconds - before.seconds) / requests * 1e6, 1),
+            "microseconds": round((self.seconds - before.seconds) / requests * 1e6, 2),
             "switches": round((self.switches - before.switches) / requests, 2),
             "calls": round((self.calls - before.calls) / requests, 2),
         }

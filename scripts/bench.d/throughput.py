@@ -1,31 +1,15 @@
-"""SET and GET of Holdfast beside redis-server, and if wanted beside RedisRaft and etcd.
-
-Each round measures every server in turn, so that changes in the machine's load affect all alike.
-"""
-import contextlib
+"""Measurements by the load tests of Redis and of etcd."""
 import os
 import re
-import statistics
 import subprocess
 import time
 
-from servers import (
-    Cluster, Failed, SingleGroup, SingleNode, Usage, etcd, redis, redis_benchmark, redis_raft, replicated_redis,
-    running, say,
-)
+from servers import Failed, Usage, etcd, redis_benchmark, running, say
 
 SYNCED = ("--appendonly", "yes", "--appendfsync", "always")
 # The shortest measurement. With --cluster, redis-benchmark checks only every 250 ms whether it has finished, so in a
 # shorter one a cluster would seem slower than it is.
 SECONDS = 5
-# Clients, and requests that each sends at once.
-USUAL = [(50, 1)]
-ALL = [(1, 1), (50, 1), (200, 1), (1, 16), (50, 16)]
-
-
-def request_count(usual, clients, pipeline):
-    """Returns the number of requests to try first. `load` raises it until a measurement lasts SECONDS."""
-    return usual * (1 if clients > 1 else 0.1) * (1 if pipeline == 1 else 4)
 
 
 class Target:
@@ -66,71 +50,6 @@ def load(target, test, clients, pipeline, requests):
         requests = round(1.2 * SECONDS * found["rate"])
 
 
-def targets(options, stack):
-    """Starts all servers and returns the targets of each test. Closing `stack` stops the servers."""
-    started = {}
-
-    def start(name, make):
-        started[name] = stack.enter_context(running(make()))
-        return started[name]
-
-    work = options.work
-    memory = start("memory", lambda: redis(work, 6398))
-    synced = start("synced", lambda: redis(work, 6399, *SYNCED))
-    replicated = start("replicated", lambda: replicated_redis(work, (6397, 6396, 6395), *SYNCED))
-    cluster = Cluster(options.binaries, work, "cluster", options.configuration)
-    stack.callback(cluster.stop)
-    cluster.start().wait_until_leaders_stay()
-    single = start("single", lambda: SingleNode(options)).start()
-    one_group = start("one-group", lambda: SingleGroup(options)).start()
-    own = [
-        Target("cluster", "three nodes, cluster ports", cluster, "--cluster", "-p", cluster.port),
-        Target("standalone", "three nodes, one standalone port", cluster, "-p", cluster.standalone_port),
-        Target("one-group", "three nodes, one group", one_group, "-p", one_group.leader_port()),
-    ]
-    raft = []
-    if options.redisraft:
-        server = start("redisraft", lambda: redis_raft(work, options.redisraft, (6392, 6393, 6394)))
-        raft = [Target("redisraft", "RedisRaft, three nodes", server)]
-    return {
-        "set": [
-            Target("redis", "redis-server, appendfsync always", synced),
-            Target("replicated", "the same with two such replicas", replicated),
-            *raft, *own,
-            Target("single", "one node alone", single),
-        ],
-        "get": [Target("redis", "redis-server in memory", memory), *raft, *own],
-    }
-
-
-def measured(options):
-    """The median of the rounds of each figure, by case, test and target."""
-    rounds = {}
-    with contextlib.ExitStack() as stack:
-        found = targets(options, stack)
-        say("filling ...")
-        for target in [found["get"][0], *found["set"][1:]]:
-            load(target, "set", 50, 16, options.requests)
-        cases = ALL if options.all else USUAL
-        for number in range(1, options.rounds + 1):
-            for clients, pipeline in cases:
-                requests = round(request_count(options.requests, clients, pipeline))
-                line = []
-                for test, several in found.items():
-                    for target in several:
-                        result = load(target, test, clients, pipeline, requests)
-                        rounds.setdefault((clients, pipeline, test, target.name), []).append(result)
-                        line.append(f"{target.name}-{test} {result['rate']:.0f}")
-                case = f"{clients} clients, pipelines of {pipeline}"
-                say(f"round {number} of {options.rounds}, {case}: {' '.join(line)}")
-        texts = {(test, target.name): target.text for test, several in found.items() for target in several}
-    medians = {
-        key: {figure: statistics.median(each[figure] for each in all) for figure in all[0]}
-        for key, all in rounds.items()
-    }
-    return medians, texts
-
-
 def etcd_writes(options):
     """Writes a second by etcd's own load test: 1,000 clients, which try 15,000."""
     say("etcd, for a minute ...")
@@ -143,39 +62,3 @@ def etcd_writes(options):
     if not found:
         raise Failed(f"etcdctl measured nothing: {(done.stdout + done.stderr)[-300:]}")
     return int(found[1])
-
-
-def measure(options):
-    medians, texts = measured(options)
-    report = {"rounds": options.rounds, "requests": options.requests}
-    rates = {f"{name}-{test}": found["rate"] for (*case, test, name), found in medians.items() if case == [50, 1]}
-    report |= {name: round(rate) for name, rate in rates.items()}
-    for test in ("set", "get"):
-        for name in ("replicated", "cluster", "standalone"):
-            if f"{name}-{test}" in rates:
-                report[f"{name}-{test}-ratio"] = round(rates[f"{name}-{test}"] / rates[f"redis-{test}"], 2)
-    report["cases"] = [
-        {"clients": clients, "pipeline": pipeline, "test": test, "server": name, **found}
-        for (clients, pipeline, test, name), found in medians.items()
-    ]
-    if options.etcd:
-        report["etcd-set"] = etcd_writes(options)
-    return report, lines(medians, texts, report.get("etcd-set"))
-
-
-def lines(medians, texts, etcd_set):
-    head = ("requests/s", "ratio", "p50 ms", "p99 ms", "CPU µs", "switches", "calls")
-    yield f"{'':<41}" + "".join(f"{word:>11}" for word in head)
-    case = None
-    for (clients, pipeline, test, name), found in medians.items():
-        if (clients, pipeline) != case:
-            case = clients, pipeline
-            several = f"{clients} clients" if clients > 1 else "1 client"
-            yield several + (f", {pipeline} requests at once" if pipeline > 1 else "")
-        ratio = found["rate"] / medians[clients, pipeline, test, "redis"]["rate"]
-        cells = [f"{found['rate']:.0f}", f"{ratio:.2f}", found["p50"], found["p99"], found["microseconds"]]
-        cells += [found["switches"], found["calls"]]
-        yield f"  {test.upper()} {texts[test, name]:<35}" + "".join(f"{cell:>11}" for cell in cells)
-    yield "CPU time, context switches, and calls that read or write: of all servers, for each request"
-    if etcd_set:
-        yield f"etcd, three nodes: {etcd_set} writes a second (etcdctl check perf, 1,000 clients)"
