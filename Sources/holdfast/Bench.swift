@@ -5,6 +5,8 @@ import ClusterStatus
 import HoldfastAdmin
 import NodeBasics
 
+extension LoadWorkload: ExpressibleByArgument {}
+
 struct Bench: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Runs a load test, and prints throughput and latencies.",
@@ -12,6 +14,11 @@ struct Bench: AsyncParsableCommand {
             Reads and writes values with keys that begin with 'bench:', in database 0, each \
             through the leader of its group. They expire after ten minutes. Do not run it on a \
             cluster that cannot tolerate the extra load.
+
+            With --workload sessions, the subjects begin with 'bench:'. Logins, refreshes and \
+            logouts are 2 % of the requests each, and the rest are validations. About a tenth of \
+            the validations log a use, and are reported as 'touches'. Every reply is checked. The \
+            sessions expire within 20 seconds after the test.
 
             Without --rate, each client sends its next requests as soon as it has all replies: \
             this measures the maximum throughput. With --rate, latencies count from the time at \
@@ -22,13 +29,16 @@ struct Bench: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
+    @Option(help: "What the clients use.")
+    var workload = LoadWorkload.keys
+
     @Option(help: "Number of connections.")
     var clients = 50
 
     @Option(help: "Duration in seconds.")
     var seconds = 10
 
-    @Option(help: "Percentage of writes.")
+    @Option(help: "Percentage of writes in the key workload.")
     var writes = 50
 
     @Option(help: "Total requests per second across all clients.")
@@ -37,10 +47,10 @@ struct Bench: AsyncParsableCommand {
     @Option(help: "Requests that a client sends without waiting for replies.")
     var pipeline = 1
 
-    @Option(help: "Size of a value in bytes.")
+    @Option(help: "Size of a value, or of a session's field, in bytes.")
     var size = 256
 
-    @Option(help: "Number of keys.")
+    @Option(help: "Number of keys, or of initial sessions.")
     var keys = 10_000
 
     @Flag(help: "Use the standalone ports, at which each node serves all keys.")
@@ -71,6 +81,7 @@ struct Bench: AsyncParsableCommand {
 
     func run() async throws {
         var plan = LoadPlan()
+        plan.workload = workload
         plan.clients = clients
         plan.duration = .seconds(seconds)
         plan.writes = writes
@@ -111,11 +122,11 @@ struct Bench: AsyncParsableCommand {
     private func lines(_ result: LoadResult) -> [String] {
         let headers = ["", "requests/s", "median", "99 %", "99.9 %", "longest"]
         var lines = [headers.map { $0.padded(12) }.joined() + "(milliseconds)"]
-        for (name, latencies) in [("reads", result.reads), ("writes", result.writes)]
-        where latencies.count > 0 {
+        for kind in workload.kinds where result[kind].count > 0 {
+            let latencies = result[kind]
             let rate = Double(latencies.count) / (result.running / .seconds(1))
             let cells =
-                [name, "\(Int(rate.rounded()))"]
+                ["\(kind)", "\(Int(rate.rounded()))"]
                 + [
                     latencies.permille(500), latencies.permille(990), latencies.permille(999),
                     latencies.longest,
@@ -139,8 +150,10 @@ struct Bench: AsyncParsableCommand {
 
     private func jsonText(_ result: LoadResult) -> String {
         let seconds = result.running / .seconds(1)
-        let parts = [("reads", result.reads), ("writes", result.writes)].map { name, latencies in
-            "\"\(name)\":{\"perSecond\":\(Int((Double(latencies.count) / seconds).rounded()))"
+        let parts = workload.kinds.map { kind in
+            let latencies = result[kind]
+            let rate = Int((Double(latencies.count) / seconds).rounded())
+            return "\"\(kind)\":{\"perSecond\":\(rate)"
                 + ",\"count\":\(latencies.count),\"medianMicroseconds\":\(latencies.permille(500))"
                 + ",\"p99Microseconds\":\(latencies.permille(990))"
                 + ",\"p999Microseconds\":\(latencies.permille(999))"
@@ -151,7 +164,7 @@ struct Bench: AsyncParsableCommand {
             .joined(separator: ",")
         return "{\(parts.joined(separator: ",")),\"errors\":{\(errors)}"
             + ",\"redirected\":\(result.redirected),\"lostConnections\":\(result.lost)"
-            + ",\"unanswered\":\(result.unanswered)"
+            + ",\"unanswered\":\(result.unanswered),\"wrongReplies\":\(result.wrongReplies)"
             + ",\"connectedAfterMicroseconds\":\(Int(result.connecting / .microseconds(1)))}"
     }
 }
@@ -162,6 +175,7 @@ extension LoadResult {
         var problems = errors.sorted { $0.key < $1.key }.map {
             "\($0.value) replies were \($0.key)"
         }
+        if wrongReplies > 0 { problems.append("\(wrongReplies) replies about sessions were wrong") }
         if lost > 0 { problems.append("\(lost) connections were lost") }
         if unanswered > 0 { problems.append("\(unanswered) requests had no reply") }
         return problems

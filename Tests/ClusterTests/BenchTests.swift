@@ -65,4 +65,58 @@ struct BenchTests {
             #expect(behind.reads.perSecond * 2 <= behind.reads.count)
         }
     }
+
+    private struct SessionReport: Decodable {
+        var logins, validations, touches, refreshes, logouts: Report.Requests
+        var errors: [String: Int]
+        var wrongReplies: Int
+    }
+
+    private func benchSessions(
+        _ options: String,
+        on cluster: TestCluster
+    ) throws -> (report: SessionReport, hasSucceeded: Bool) {
+        let arguments = "bench --workload sessions --json \(options)".split(separator: " ")
+        let done = try cluster.holdfast(
+            arguments.map(String.init) + ["--config", cluster.configurationPath]
+        )
+        let text = try #require(
+            done.text.split(separator: "\n").last { $0.hasPrefix("{") },
+            "\(done.text)"
+        )
+        return (try JSONDecoder().decode(SessionReport.self, from: Data(text.utf8)), done.code == 0)
+    }
+
+    @Test("the session workload sends every kind of request, and its sessions are valid")
+    func sessions() async throws {
+        try await TestCluster.with(settings: ["transport: {peers: tls}"]) { cluster in
+            for options in ["", "--standalone"] {
+                let load = "--clients 7 --pipeline 8 --keys 700 --seconds 3 \(options)"
+                let (report, hasSucceeded) = try benchSessions(load, on: cluster)
+                for requests in [report.logins, report.touches, report.refreshes, report.logouts] {
+                    #expect(requests.count > 0)
+                }
+                #expect(report.validations.count > report.logins.count)
+                #expect(report.wrongReplies == 0)
+                // On a slow host, a group may change its leader meanwhile.
+                #expect(Set(report.errors.keys).isSubset(of: ["UNAVAILABLE"]))
+                #expect(hasSucceeded || !report.errors.isEmpty)
+            }
+        }
+    }
+
+    @Test("the session workload fails if its sessions end early")
+    func endedSessions() async throws {
+        try await TestCluster.with { cluster in
+            // Each login ends the subject's previous session.
+            let policy = ["policy", "set", "default", "--max-evict", "1"]
+            #expect(
+                try cluster.holdfast(policy + ["--config", cluster.configurationPath]).code == 0
+            )
+            let load = "--clients 2 --pipeline 8 --keys 1 --seconds 2 --standalone"
+            let (report, hasSucceeded) = try benchSessions(load, on: cluster)
+            #expect(report.wrongReplies > 0)
+            #expect(!hasSucceeded)
+        }
+    }
 }

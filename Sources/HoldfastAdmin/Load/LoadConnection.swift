@@ -1,7 +1,7 @@
 // Runs one client of a load test, which passes through these stages:
 //
 //     greeting   sends a first request, and logs in if the node requires it
-//     filling    writes initial values to its share of the keys, so that reads find a value
+//     filling    writes initial values to its share of the keys, or creates their sessions
 //     ready      waits until all clients have written theirs
 //     running    sends the load and records latencies
 //     finished   has reported its result, or was replaced by a new connection
@@ -55,8 +55,10 @@ final class LoadConnection: ChannelInboundHandler {
     private var result = LoadResult()
     /// Keys without an initial value.
     private var unfilled: ArraySlice<[UInt8]>
-    /// For each unanswered request, whether it is a write.
+    /// For each unanswered request, whether it is a write of a key.
     private var inFlight = CircularBuffer<Bool>()
+    /// `nil` in the key workload.
+    private var sessions: SessionWorkload?
     /// The time from which the batch's latencies are measured.
     private var scheduledAt = NIODeadline.now()
     private var end = NIODeadline.distantFuture
@@ -78,8 +80,9 @@ final class LoadConnection: ChannelInboundHandler {
         self.milestones = milestones
         self.reconnect = reconnect
         // A test that only writes needs no initial values.
-        unfilled = plan.writes < 100 ? keysToFill : []
+        unfilled = plan.writes < 100 || plan.workload == .sessions ? keysToFill : []
         value = (0..<plan.valueBytes).map { UInt8(ascii: "a") + UInt8($0 % 26) }
+        sessions = plan.workload == .sessions ? SessionWorkload(value: value) : nil
         random = UInt64(seed)
     }
 
@@ -98,20 +101,29 @@ final class LoadConnection: ChannelInboundHandler {
 
     private func sendBatch(_ context: ChannelHandlerContext) {
         var bytes = context.channel.allocator.buffer(capacity: 1_024)
+        let now = NIODeadline.now()
         if stage == .filling {
             let batch = unfilled.prefix(Self.fillingBatch)
             unfilled = unfilled.dropFirst(batch.count)
-            for key in batch { encodeWrite(key, into: &bytes) }
+            for (number, key) in zip(batch.indices, batch) {
+                if let login = sessions?.initialLogin(number, of: key, now: now) {
+                    encode(login, into: &bytes)
+                } else {
+                    encodeWrite(key, into: &bytes)
+                }
+            }
         } else {
             let keys = target.keys
             guard !keys.isEmpty else { return waitForKeys(context) }
             for _ in 0..<plan.pipeline {
                 let key = keys[nextRandom(keys.count)]
-                if nextRandom(100) < plan.writes {
+                let percentile = nextRandom(100)
+                if let request = sessions?.request(percentile, subject: key, now: now) {
+                    encode(request, into: &bytes)
+                } else if percentile < plan.writes {
                     encodeWrite(key, into: &bytes)
                 } else {
-                    RequestEncoder.encode([Self.get, key], into: &bytes)
-                    inFlight.append(false)
+                    encode([Self.get, key], into: &bytes)
                 }
             }
         }
@@ -130,6 +142,11 @@ final class LoadConnection: ChannelInboundHandler {
     private static let get = Array("GET".utf8)
     private static let set = Array("SET".utf8)
     private static let expiry = [Array("EX".utf8), Array(lifetime.utf8)]
+
+    private func encode(_ request: [[UInt8]], into bytes: inout ByteBuffer) {
+        RequestEncoder.encode(request, into: &bytes)
+        inFlight.append(false)
+    }
 
     private func encodeWrite(_ key: [UInt8], into bytes: inout ByteBuffer) {
         RequestEncoder.encode([Self.set, key, value] + Self.expiry, into: &bytes)
@@ -160,6 +177,7 @@ final class LoadConnection: ChannelInboundHandler {
         defer { if inFlight.isEmpty { proceed(context) } }
         if case .error(let text) = reply {
             let errorCode = ErrorReply(text).code
+            sessions?.handleError(isRedirect: errorCode == "MOVED")
             if errorCode == "MOVED" {
                 result.redirected += 1
             } else {
@@ -167,13 +185,12 @@ final class LoadConnection: ChannelInboundHandler {
             }
             return
         }
+        let now = NIODeadline.now()
+        let kind =
+            sessions == nil ? (isWrite ? .writes : .reads) : sessions?.handle(reply, now: now)
+        guard let kind else { return result.wrongReplies += 1 }
         if stage == .running {
-            let time = UInt64((NIODeadline.now() - scheduledAt).nanoseconds) / 1_000
-            if isWrite {
-                result.writes.add(microseconds: time)
-            } else {
-                result.reads.add(microseconds: time)
-            }
+            result.add(kind, microseconds: UInt64((now - scheduledAt).nanoseconds) / 1_000)
         }
     }
 

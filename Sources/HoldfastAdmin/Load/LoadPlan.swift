@@ -1,6 +1,29 @@
 // The settings and results of a load test.
 
+package enum LoadWorkload: String, CaseIterable, Sendable {
+    case keys, sessions
+
+    /// The kinds of requests, in the order of the report.
+    package var kinds: [LoadRequestKind] {
+        switch self {
+        case .keys: [.reads, .writes]
+        case .sessions: [.logins, .validations, .touches, .refreshes, .logouts]
+        }
+    }
+}
+
+/// A kind of request. The names are printed, also as JSON keys.
+package enum LoadRequestKind: Int, CaseIterable, Sendable {
+    case reads, writes
+    case logins, refreshes, logouts
+    /// Validations that logged no use.
+    case validations
+    /// Validations that logged a use.
+    case touches
+}
+
 package struct LoadPlan: Sendable {
+    package var workload = LoadWorkload.keys
     /// Connections, distributed over the nodes.
     package var clients = 50
     /// Requests that a client sends without waiting for replies.
@@ -8,9 +31,10 @@ package struct LoadPlan: Sendable {
     package var duration = Duration.seconds(10)
     /// Total requests per second across all clients; `nil` for as many as possible.
     package var rate: Double?
-    /// Percentage of writes.
+    /// Percentage of writes in the key workload.
     package var writes = 50
     package var valueBytes = 256
+    /// Keys, or subjects with one initial session each.
     package var keyCount = 10_000
     /// Whether to use the standalone port, at which each node serves all keys.
     package var isStandalone = false
@@ -19,9 +43,9 @@ package struct LoadPlan: Sendable {
 }
 
 package struct LoadResult: Sendable {
-    /// Latencies of successful requests.
-    package var reads = Latencies()
-    package var writes = Latencies()
+    private var latencies = LoadRequestKind.allCases.map { _ in Latencies() }
+    /// Replies that treated a live session as ended, or had no new id or token.
+    package var wrongReplies = 0
     /// Counts of error replies, by their first word.
     package var errors: [String: Int] = [:]
     /// Requests that were redirected, because the leader of the group had changed.
@@ -35,9 +59,16 @@ package struct LoadResult: Sendable {
     /// How long the load ran, without connecting and writing the initial values.
     package var running = Duration.zero
 
+    /// Latencies of successful requests.
+    package subscript(kind: LoadRequestKind) -> Latencies { latencies[kind.rawValue] }
+
+    mutating func add(_ kind: LoadRequestKind, microseconds: UInt64) {
+        latencies[kind.rawValue].add(microseconds: microseconds)
+    }
+
     mutating func add(_ other: LoadResult) {
-        reads.add(other.reads)
-        writes.add(other.writes)
+        for index in latencies.indices { latencies[index].add(other.latencies[index]) }
+        wrongReplies += other.wrongReplies
         errors.merge(other.errors, uniquingKeysWith: +)
         redirected += other.redirected
         lost += other.lost

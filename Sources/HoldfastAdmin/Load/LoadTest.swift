@@ -1,5 +1,5 @@
-// Tests a cluster under load: many clients use keys of database 0, and send each request to the
-// leader of the key's group.
+// Tests a cluster under load: many clients use keys of database 0 or sessions, and send each
+// request to the leader of its group. In the session workload, the keys are the subjects.
 
 import ClusterConfig
 package import ClusterStatus
@@ -43,7 +43,9 @@ package struct LoadTest: Sendable {
         let status = await ClusterStatus.fetch(cluster)
         let answering = Set(status.nodes.filter { $0.problem == nil }.map(\.id))
         var isTogether = false
-        if let node = cluster.nodes.first(where: { answering.contains($0.number) }) {
+        if plan.workload == .keys,
+            let node = cluster.nodes.first(where: { answering.contains($0.number) })
+        {
             isTogether =
                 (try? await InfoReply.fetch(node, using: cluster.encryption))?["database_0"]
                 == "together"
@@ -111,6 +113,10 @@ package struct LoadTest: Sendable {
             for milestones in allMilestones { try await milestones.connected.futureResult.get() }
             let connectTime = NIODeadline.now() - connectStart
             for milestones in allMilestones { try await milestones.filled.futureResult.get() }
+            if plan.workload == .sessions {
+                // No validation would log a use before then.
+                try await Task.sleep(for: SessionWorkload.touchInterval)
+            }
             let loadStart = NIODeadline.now()
             start.succeed(loadStart)
             var result = LoadResult()
