@@ -12,6 +12,12 @@ extension Replica {
     @inline(never)
     package mutating func withMachine(_ body: (borrowing StateMachine) -> Void) { body(machine) }
 
+    /// Does the same for the replica, which would otherwise be copied out of its owner.
+    @inline(never)
+    package mutating func inspect<Value>(_ body: (borrowing Replica) -> Value) -> Value {
+        body(self)
+    }
+
     /// Serves all reads that are ready. `now` is the time of day.
     mutating func serveReads(at now: MachineTime, _ effects: inout ReplicaEffects) {
         while let (reads, barrier) = barriers.takeServable(applied: applied) {

@@ -130,6 +130,10 @@ package enum Limits {
     package static let recordOverheadBytes = 81
     /// What remains of that when a record is freed: table slot, timer, and its number (4).
     static let freeSlotBytes = 28
+    /// Memory of a subject in the index: its list (8) and an index entry (13).
+    static let subjectOverheadBytes = 21
+    /// The smallest array, which a subject with several sessions needs in addition.
+    static let subjectArrayBytes = 48
     /// Memory of the index that each hash or set has: three arrays, and its entry in a table.
     static let collectionOverheadBytes = 190
 

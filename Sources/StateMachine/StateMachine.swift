@@ -191,6 +191,7 @@ package struct StateMachine: Sendable {
             memoryBytes: records.payloadBytes + records.count * Limits.recordOverheadBytes + records
                 .free.count * Limits.freeSlotBytes
                 + keyspace.collectionCount * Limits.collectionOverheadBytes + events.byteCount
+                + subjects.memoryBytes
         )
     }
 }

@@ -39,7 +39,7 @@ extension Reactor {
             // does not arrive while the other parts are being submitted.
             if let leader = local.redirectTarget, !local.isDirty, answers.isEmpty,
                 request.target.part == nil,
-                !(request.suitsFollower && local.replica.readsAtFollower)
+                !(request.suitsFollower && local.replica.inspect { $0.readsAtFollower })
             {
                 replica = .follows(leader)
             }
@@ -69,7 +69,7 @@ extension Reactor {
         // The time already spent counts against the wait for a leader, up to that timeout.
         let waited = min(request.ticksWaited, node.configuration.timing.parkingTicks)
         let token = requests.insert(request)
-        if !group.replica.isLeader, request.suitsFollower {
+        if request.suitsFollower {
             group.replica.submitAtFollower(step, token, waited: waited, into: &group.effects)
         } else {
             group.replica.submit(step, token, waited: waited, into: &group.effects)
@@ -81,7 +81,7 @@ extension Reactor {
     /// repeated.
     private func couldOvertake(_ request: GroupRequest, _ group: LocalGroup) -> Bool {
         guard let predecessor = request.predecessor else { return false }
-        return group.replica.parksRequests || group.replica.isLeader && predecessor != .here
+        return group.replica.inspect { $0.parksRequests || $0.isLeader && predecessor != .here }
     }
 
     private func route(_ request: GroupRequest, _ replica: Route.LocalReplica) -> Route {

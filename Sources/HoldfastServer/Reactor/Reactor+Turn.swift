@@ -100,7 +100,7 @@ extension Reactor {
             if !clock.isSteady, group.replica.isLeader { clock.markSteady() }
             group.replica.publishesSince = publishesSince
             group.replica.endTurn(wallTime: now, monotonicTime: clockNow, into: &group.effects)
-            clock.catchUp(to: group.replica.machine.time)
+            clock.catchUp(to: group.replica.inspect { $0.machine.time })
             executeEffects(of: group)
         }
         dirtyGroups.removeFirst(processed)
@@ -125,11 +125,14 @@ extension Reactor {
         }
         if let membership = group.effects.membership { membershipChanged(membership, group) }
         // A change of the users must take effect on this node before its reply is sent.
-        if group.id.rawValue == 0, group.replica.machine.userList != node.users.all {
+        if group.id.rawValue == 0, group.replica.inspect({ $0.machine.userList }) != node.users.all
+        {
             publish(group)
         }
         group.redirectTarget = group.effects.redirect
-        if group.replica.isLeader || group.redirectTarget != nil { group.lastLedTick = ticks }
+        if group.redirectTarget != nil || group.replica.inspect({ $0.isLeader }) {
+            group.lastLedTick = ticks
+        }
         checkRemoval(from: group)
         if let leadership = group.effects.leadership { report(leadership, group) }
         if let index = group.effects.dispute { report(disputeAt: index, group) }

@@ -9,14 +9,41 @@
 import Keyspace
 
 struct SubjectIndex: Sendable {
+    /// Most subjects have one session, for which an array would take 48 bytes more.
+    private enum List {
+        case one(RecordID)
+        /// At least two sessions, or none at an unused position.
+        case several([RecordID])
+
+        var sessions: [RecordID] {
+            switch self {
+            case .one(let session): [session]
+            case .several(let sessions): sessions
+            }
+        }
+
+        var first: RecordID? {
+            switch self {
+            case .one(let session): session
+            case .several(let sessions): sessions.first
+            }
+        }
+    }
+
     /// Maps a subject's hash to its position in `lists`, which is stored in `Entry.record`.
     private var index = HashIndex()
-    private var lists = PagedArray<[RecordID]>()
+    private var lists = PagedArray<List>()
     /// The unused positions in `lists`.
     private var free = PagedArray<RecordID>()
+    /// Subjects with at least two sessions.
+    private var arrayCount = 0
 
     /// Subjects with at least one session.
     var count: Int { index.count }
+
+    var memoryBytes: Int {
+        count * Limits.subjectOverheadBytes + arrayCount * Limits.subjectArrayBytes
+    }
 
     /// Returns the subject's sessions, oldest id first, including expired ones not yet removed.
     func sessions(
@@ -25,7 +52,7 @@ struct SubjectIndex: Sendable {
         in records: RecordTable
     ) -> [RecordID] {
         guard let list = list(of: subject, hash: hash, in: records) else { return [] }
-        return lists[Int(list)]
+        return lists[Int(list)].sessions
     }
 
     /// Adds the newest session of `subject`.
@@ -36,13 +63,13 @@ struct SubjectIndex: Sendable {
         in records: RecordTable
     ) {
         if let list = list(of: subject, hash: hash, in: records) {
-            lists[Int(list)].append(session)
+            change(list) { $0.append(session) }
         } else if free.count > 0 {
             let list = free.removeLast()
-            lists[Int(list)] = [session]
+            lists[Int(list)] = .one(session)
             index.insert(list, hash: hash)
         } else {
-            lists.append([session])
+            lists.append(.one(session))
             index.insert(RecordID(lists.count - 1), hash: hash)
         }
     }
@@ -55,14 +82,23 @@ struct SubjectIndex: Sendable {
         in records: RecordTable
     ) {
         guard let list = list(of: subject, hash: hash, in: records),
-            let position = lists[Int(list)].firstIndex(of: session)
+            let position = lists[Int(list)].sessions.firstIndex(of: session)
         else { preconditionFailure("a session is missing from its subject's list") }
-        lists[Int(list)].remove(at: position)
-        guard lists[Int(list)].isEmpty else { return }
-        // Release the storage of the empty list.
-        lists[Int(list)] = []
+        change(list) { $0.remove(at: position) }
+        guard lists[Int(list)].first == nil else { return }
         index.remove(list, hash: hash)
         free.append(list)
+    }
+
+    private mutating func change(_ list: RecordID, _ body: (inout [RecordID]) -> Void) {
+        var sessions = lists[Int(list)].sessions
+        // With only one reference, `body` does not copy the array.
+        lists[Int(list)] = .several([])
+        if sessions.count > 1 { arrayCount -= 1 }
+        body(&sessions)
+        if sessions.count > 1 { arrayCount += 1 }
+        guard let first = sessions.first else { return }
+        lists[Int(list)] = sessions.count == 1 ? .one(first) : .several(sessions)
     }
 
     private func list(
@@ -84,6 +120,6 @@ struct SubjectIndex: Sendable {
 extension SubjectIndex {
     /// All lists in arbitrary order, for checks.
     var allLists: [[RecordID]] {
-        (0..<index.bucketCount).flatMap { index.bucket($0).map { lists[Int($0.record)] } }
+        (0..<index.bucketCount).flatMap { index.bucket($0).map { lists[Int($0.record)].sessions } }
     }
 }

@@ -87,6 +87,12 @@ extension Simulator {
         let ignoresHint = clients[number].random.chance(
             permille: options.clients.randomTargetPermille
         )
+        // As at a standalone port, half of the clients first try any node for a read.
+        if let current = clients[number].current, current.redirectCount == 0, number % 4 < 2,
+            number != probe, current.work.isRead || current.work.isValidate
+        {
+            return anyNode(for: number)
+        }
         if clients[number].leaderHint == 0 || ignoresHint { return anyNode(for: number) }
         return clients[number].leaderHint
     }
