@@ -72,6 +72,19 @@ struct SessionCommandTests {
         #expect(machine.list(bytes("alice")).count == 1)
     }
 
+    @Test("the estimate of memory counts subjects, and the lists of those with several sessions")
+    mutating func subjectMemory() {
+        var growth: [Int] = []
+        for number in 1...3 {
+            let before = machine.subjects.memoryBytes
+            _ = apply(.create(login(number, "alice")))
+            growth.append(machine.subjects.memoryBytes - before)
+        }
+        #expect(growth == [21, 48, 0])
+        for number in 1...3 { _ = apply(.revoke(RevokeSession(handle: handle(number)))) }
+        #expect(machine.subjects.memoryBytes == 0)
+    }
+
     @Test("a handle in use is refused to another secret or subject")
     mutating func handleTaken() {
         _ = apply(.create(login(1, "alice")))

@@ -30,9 +30,15 @@ private struct OpenIndex {
 
 /// `SubjectIndex`, likewise.
 private struct OpenSubjects {
+    enum List {
+        case one(RecordID)
+        case several([RecordID])
+    }
+
     var index: OpenIndex
-    var lists: PagedArray<[RecordID]>
+    var lists: PagedArray<List>
     var free: PagedArray<RecordID>
+    var arrayCount: Int
 }
 
 extension HashIndex {
@@ -50,7 +56,7 @@ extension SubjectIndex {
     /// Empties a list without removing it.
     mutating func emptyList(_ number: Int) {
         var open = unsafeBitCast(self, to: OpenSubjects.self)
-        open.lists[number] = []
+        open.lists[number] = .several([])
         self = unsafeBitCast(open, to: SubjectIndex.self)
     }
 }
