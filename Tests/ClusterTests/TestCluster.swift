@@ -297,7 +297,7 @@ final class TestCluster {
 
     /// Waits until the log of a node contains a text.
     func wait(for words: String, from name: String) async throws {
-        try await wait(or: "\(name) did not say '\(words)'") {
+        try await wait(or: "\(name) did not say '\(words)': \(try self.words(name).suffix(500))") {
             try self.words(name).contains(words)
         }
     }
@@ -481,8 +481,8 @@ final class TestCluster {
     private static let given = Mutex<Set<UInt16>>([])
 
     /// Returns unused ports. All are held until enough are found, so that none is returned twice.
-    /// They are below the range from which Linux takes ports for outgoing connections: such a
-    /// connection would sooner or later take the port of a node that is down.
+    /// They are below the ranges of `holdfast dev --port 0` and of outgoing connections: either
+    /// would sooner or later take the port of a node that is down.
     static func freePorts(_ count: Int) throws -> [Int] {
         var sockets: [Int32] = []
         defer { for socket in sockets { close(socket) } }
@@ -492,7 +492,7 @@ final class TestCluster {
             // runs.
             let handle = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
             sockets.append(handle)
-            let port = UInt16.random(in: 10_000..<32_000)
+            let port = UInt16.random(in: 10_000..<24_000)
             // This check comes first: a node that is down must not find its port in use, however
             // briefly.
             if given.withLock({ $0.insert(port).inserted }), bind(handle, port) {

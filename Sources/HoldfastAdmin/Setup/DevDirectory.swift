@@ -22,7 +22,7 @@ package final class DevDirectory {
     /// Not the name that `holdfast init` uses, so that no real cluster's directory is taken.
     private static let configurationName = "dev.yaml"
     /// Linux takes the ports of outgoing connections from 32,768 on.
-    private static let anyPorts = 10_000..<32_000
+    private static let anyPorts = 24_000..<32_000
 
     package let path: String
     package let configuration: ClusterConfiguration
