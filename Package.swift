@@ -38,8 +38,8 @@ let product = """
     NodeBasics: Bytes RaftCore
     Sealing: Bytes Randomness Crypto
     LogStore: Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing
-    NodeData: Bytes LogStore NodeBasics PeerWire RaftCore Sealing StateMachine
-    ClusterConfig: Bytes CYAML RaftCore Sealing NIOCore
+    NodeData: Bytes Keyspace LogStore NodeBasics PeerWire RaftCore Sealing StateMachine
+    ClusterConfig: Bytes CYAML RaftCore Routing Sealing NIOCore
     HoldfastTLS: Bytes NIOCore NIOSSL
     Transport: ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
@@ -59,17 +59,18 @@ let product = """
     phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
 
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire Keyspace \
-        LogStore NodeBasics NodeData PeerWire RaftCore Sealing StateMachine Transport Crypto \
-        NIOCore NIOPosix NIOSSL
+        LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing StateMachine Transport \
+        Crypto NIOCore NIOPosix NIOSSL
     holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient HoldfastWire \
-        LogStore NodeBasics RaftCore Sealing StateMachine Transport ArgumentParser Logging \
-        UnixSignals
+        LogStore NodeBasics RaftCore Routing Sealing StateMachine Transport ArgumentParser \
+        Logging UnixSignals
     """
 
 /// What tests and scripts use, in Tests/Tools.
 let tools = """
     Checkers:
-    Simulation: Bytes Checkers HoldfastWire Keyspace PeerWire RaftCore Replica StateMachine NIOCore
+    Simulation: Bytes Checkers HoldfastWire Keyspace PeerWire RaftCore Replica Routing \
+        StateMachine NIOCore
     simulate: Simulation ArgumentParser
     check-history: Checkers ArgumentParser
     chaos-client: HoldfastClient Logging
@@ -86,7 +87,7 @@ let tests = """
     KeyspaceTests: Keyspace TestKit
     StateMachineTests: StateMachine TestKit
     ReplicaTests: Replica TestKit
-    RoutingTests: Routing
+    RoutingTests: Routing TestKit
     CommandsTests: Commands Scripting
     SessionAPITests: HoldfastTesting SessionAPI TestKit
     SealingTests: Sealing TestKit
@@ -159,7 +160,8 @@ if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
 // they use: `scripts/mutate` builds them once for each mutation.
 if Context.environment["HOLDFAST_PURE"] == "1" {
     keepOnly(
-        "simulate check-history BytesTests KeyspaceTests PeerWireTests RaftCoreTests ReplicaTests StateMachineTests"
+        "simulate check-history BytesTests KeyspaceTests PeerWireTests RaftCoreTests ReplicaTests "
+            + "RoutingTests StateMachineTests"
     )
     package.traits = []
     package.dependencies = zip(package.dependencies, packages).compactMap { dependency, known in

@@ -21,7 +21,7 @@ FLOORS = {
     "fieldWrites": 2_000, "histories": 1_000, "jointPhases": 100, "leaders": 300, "leaseReads": 2_500,
     "levelsRaised": 100, "operations": 30_000, "quorumReads": 2_500, "releasesChanged": 25, "rotated": 1_000,
     "sessionsExpired": 250, "simulatedSeconds": 3_000, "snapshotsCut": 500, "snapshotsInstalled": 50, "stalls": 100,
-    "falseAlarms": 100, "followerReads": 1_000, "tornWrites": 10, "unknown": 500,
+    "drops": 50, "returns": 10, "falseAlarms": 100, "followerReads": 1_000, "tornWrites": 10, "unknown": 500,
 }
 
 

@@ -12,6 +12,9 @@ package struct ClusterConfiguration: Hashable, Sendable {
     /// Number of shard groups, over which all nodes distribute the 16,384 slots. It must never
     /// change once data exists.
     package var groupCount: Int
+    /// On how many nodes each group should be; `nil` for all. It applies to a new cluster, and to
+    /// `holdfast rebalance`.
+    package var replicas: Int?
     /// Sorted by id.
     package var nodes: [NodeConfiguration]
     package var timing: Timing
@@ -69,6 +72,8 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var sentinelPort: Int?
     /// The data directory, if the file names one.
     package var dataDirectory: String?
+    /// Names the nodes that may fail together. A group has at most one replica among them.
+    package var zone: String?
     /// Whether the node, on a new directory, waits to be added to a running cluster.
     package var joins = false
 

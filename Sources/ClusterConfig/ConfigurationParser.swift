@@ -3,6 +3,7 @@
 
 import Bytes
 import RaftCore
+import Routing
 import Sealing
 
 extension ClusterConfiguration {
@@ -17,7 +18,7 @@ extension ClusterConfiguration {
         try self.init(yaml: text, file: path)
     }
 
-    /// Maximum file size. A cluster of seven nodes takes less than 4 KiB. A wrong file, such as a
+    /// Maximum file size. A cluster of 32 nodes takes less than 16 KiB. A wrong file, such as a
     /// log, is rejected early.
     private static let fileBytesMax = 1024 * 1024
 
@@ -25,7 +26,17 @@ extension ClusterConfiguration {
     package init(yaml: String, file: String) throws(ConfigurationError) {
         var root = try YAMLMapping(YAMLNode(parsing: yaml, file: file), file: file, path: "")
         cluster = try Self.clusterID(&root)
-        groupCount = try root.number("groups", in: 1...1_024) ?? 12
+        let groups = try root.number("groups", in: 1...1_024)
+        groupCount = groups ?? 12
+        replicas = try root.number("replicas", in: 3...5)
+        guard replicas != 4 else { throw root.error("replicas", "must be 3 or 5") }
+        guard replicas == nil || groups != nil else {
+            throw root.error(
+                "replicas",
+                "needs 'groups'. An existing cluster keeps its number (12 by default). For a new "
+                    + "one, choose four for each node that it may ever have"
+            )
+        }
         reactors = try root.number("reactors", in: 1...256)
         timing = try Self.timing(&root)
         limits = try Self.limits(&root)
@@ -35,7 +46,7 @@ extension ClusterConfiguration {
         atRest = try Self.atRest(&root)
         transport = try Self.transport(&root, atRest)
         gateway = try Self.gateway(&root)
-        nodes = try Self.nodes(&root)
+        nodes = try Self.nodes(&root, arePlaced: replicas != nil)
         logLevel = try Self.logLevel(&root)
         sentinelName = try root.word("sentinel-name") ?? sentinelName
         let placement = try root.text("database-0") ?? "spread"
@@ -44,6 +55,11 @@ extension ClusterConfiguration {
         }
         startsTogether = placement == "together"
         scripts = try Self.scripts(&root)
+        do {
+            _ = try planner(for: nodes)
+        } catch {
+            throw root.error("replicas", "cannot be placed: \(error)")
+        }
         try root.finish()
     }
 
@@ -363,12 +379,15 @@ extension ClusterConfiguration {
         + "readable to everyone who gets a disk"
 
     private static func nodes(
-        _ root: inout YAMLMapping
+        _ root: inout YAMLMapping,
+        arePlaced: Bool
     ) throws(ConfigurationError) -> [NodeConfiguration] {
         var nodes: [NodeConfiguration] = []
         var ownerByAddress: [String: String] = [:]
         let items = try root.mappings("nodes")
-        guard items.count <= 7 else { throw root.error("nodes", "must have at most 7 items") }
+        guard items.count <= (arePlaced ? 32 : 7) else {
+            throw root.error("nodes", "must have at most 7 items, or 32 with 'replicas'")
+        }
         for var item in items {
             let node = try node(&item)
             guard !nodes.contains(where: { $0.id == node.id }) else {
@@ -412,6 +431,7 @@ extension ClusterConfiguration {
             dataDirectory: try item.text("data")
         )
         node.sentinelPort = try item.number("sentinel-port", in: ports)
+        node.zone = try item.word("zone")
         switch try item.text("join") ?? "false" {
         case "true", "True", "TRUE", "on", "yes": node.joins = true
         case "false", "False", "FALSE", "off", "no": break

@@ -25,6 +25,7 @@ extension NodeConfiguration {
         address.httpPort = nil
         address.sentinelPort = nil
         address.joins = false
+        address.zone = nil
         return address
     }
 
@@ -65,16 +66,5 @@ extension SocketAddress {
         return ipAddress.map {
             $0.hasPrefix(ipv4MappedPrefix) ? String($0.dropFirst(ipv4MappedPrefix.count)) : $0
         }
-    }
-}
-
-extension Membership {
-    /// Creates the initial members of a new cluster's groups.
-    package init(bootstrap nodes: [NodeConfiguration]) {
-        self.init(
-            members: nodes.map {
-                Member(id: $0.id, role: .voter, contact: Array($0.contact.utf8))
-            }
-        )
     }
 }

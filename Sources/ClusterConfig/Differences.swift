@@ -21,6 +21,7 @@ extension ClusterConfiguration {
         func set(_ key: String, _ value: some Hashable) { values[key] = AnyHashable(value) }
         set("cluster-id", cluster)
         set("groups", groupCount)
+        set("replicas", replicas)
         set("reactors", reactors)
         set("log-level", logLevel)
         set("sentinel-name", sentinelName)
@@ -61,6 +62,7 @@ extension ClusterConfiguration {
             set(prefix + "peer-port", node.peerPort)
             set(prefix + "http-port", node.httpPort)
             set(prefix + "sentinel-port", node.sentinelPort)
+            set(prefix + "zone", node.zone)
             guard node.name == name else { continue }
             set(prefix + "listen", node.listen)
             set(prefix + "data", node.dataDirectory)

@@ -90,6 +90,17 @@ package struct ClusterStatus: Sendable {
             .max { $0.groups[group].term < $1.groups[group].term }
     }
 
+    /// Returns a group as its leader sees it or, without one, the node with the newest log.
+    package func view(of group: Int) -> NodeReport.Group? {
+        leader(of: group)?.groups[group]
+            ?? nodes.filter { $0.problem == nil && group < $0.groups.count }.map {
+                $0.groups[group]
+            }
+            .filter { !$0.members.isEmpty }.max { ($0.lastTerm, $0.last) < ($1.lastTerm, $1.last) }
+    }
+
+    package var isPlaced: Bool { nodes.contains(where: \.isPlaced) }
+
     /// Whether every group has a leader, and all of its known members answer and know the leader.
     package var isReady: Bool { notReadyReasons.isEmpty }
 
@@ -116,7 +127,9 @@ package struct ClusterStatus: Sendable {
             {
                 reasons.append("\(node.name) is \(node.condition)")
             } else {
-                let stale = memberGroups.filter { group in
+                // A node passes on the requests for groups that it does not hold.
+                let stale = (node.isPlaced && node.isMember ? groups : memberGroups).filter {
+                    group in
                     leader(of: group).map { leader in
                         group >= node.groups.count || node.groups[group].leader != leader.id
                     } ?? false

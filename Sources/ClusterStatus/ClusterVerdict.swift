@@ -23,10 +23,12 @@ package struct ClusterVerdict: Sendable {
         let groups = (0..<status.groupCount).map { GroupHealth($0, status) }
         let members = status.nodes.filter { node in groups.contains { $0.mayInclude(node) } }
         reasons = members.compactMap { Self.problem(of: $0, groups) }
-        (level, text) = Self.judge(groups, isFlawless: reasons.isEmpty)
+        (level, text) = Self.judge(groups, isFlawless: reasons.isEmpty, isPlaced: status.isPlaced)
     }
 
-    private static func judge(_ groups: [GroupHealth], isFlawless: Bool) -> (Level, String) {
+    private static func judge(_ groups: [GroupHealth], isFlawless: Bool, isPlaced: Bool) -> (
+        Level, String
+    ) {
         let stopped = groups.filter { !$0.isServing }
         let hasMajority = stopped.allSatisfy(\.hasMajority)
         if stopped.count == groups.count {
@@ -45,13 +47,17 @@ package struct ClusterVerdict: Sendable {
             return (.partial, "Uncertain: all shard groups have leaders, but no majority answers")
         }
         if groups.contains(where: \.refusesData) {
-            return (.partial, "Partly serving: a leader is out of space, and refuses logins")
+            return (
+                .partial,
+                "Partly serving: a \(isPlaced ? "node" : "leader") is out of space, and refuses "
+                    + "logins"
+            )
         }
         let spare = groups.map(\.spareVoters).min() ?? 0
         let more = isFlawless ? "" : "more "
         let margin =
             switch spare {
-            case ...0: "one \(more)failure stops it"
+            case ...0: "one \(more)failure \(isPlaced ? "can stop a part of" : "stops") it"
             case 1: "it survives one \(more)failure"
             default: "it survives \(spare) \(more)failures"
             }
@@ -70,17 +76,13 @@ private struct GroupHealth {
     private let number: Int
     private let nodes: [NodeReport]
     private let leader: NodeReport?
-    /// The group as its leader sees it or, without one, the node with the newest log.
     private let view: NodeReport.Group?
 
     init(_ number: Int, _ status: ClusterStatus) {
         self.number = number
         nodes = status.nodes.filter { $0.problem == nil && number < $0.groups.count }
         leader = status.leader(of: number)
-        view =
-            leader?.groups[number]
-            ?? nodes.map { $0.groups[number] }.filter { !$0.members.isEmpty }
-            .max { ($0.lastTerm, $0.last) < ($1.lastTerm, $1.last) }
+        view = status.view(of: number)
     }
 
     /// Whether the node is a member, or the members are unknown.
@@ -116,7 +118,10 @@ private struct GroupHealth {
     }
 
     var refusesData: Bool {
-        leader.map { $0.isMemoryFull || [.low, .full].contains($0.disk) } ?? false
+        guard let leader else { return false }
+        let voters = nodes.filter { leader.isPlaced && voterSets.joined().contains($0.id) }
+        return (voters + [leader]).contains(where: \.isMemoryFull)
+            || [.low, .full].contains(leader.disk)
     }
 
     /// Returns by how many voters `candidates` exceed a majority; negative if they are too few.

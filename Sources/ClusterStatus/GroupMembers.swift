@@ -8,7 +8,8 @@ package import RaftCore
 package struct GroupMembers: Hashable, Sendable {
     /// The number of the shard group.
     package var group: Int
-    /// The reporting node's Raft role: `follower`, `preCandidate`, `candidate` or `leader`.
+    /// The reporting node's Raft role: `follower`, `preCandidate`, `candidate`, `leader` or
+    /// `absent`.
     package var role: String
     package var term: UInt64
     /// The leader's id; 0 if the node knows of no leader.
@@ -21,11 +22,17 @@ package struct GroupMembers: Hashable, Sendable {
     /// never reused, so a new member needs a higher one.
     package var highestID: UInt64
     package var members: [ListedMember]
+    /// The node that should lead a placed group; `nil` if the group is on every node.
+    package var placedLeader: NodeID?
+    /// Whether the reporting node does not vote until its log is whole.
+    package var isRepairing = false
+    /// The memory of the group's sessions and values at the reporting node.
+    package var bytes = 0
 
     package subscript(id: NodeID) -> ListedMember? { members.first { $0.id == id } }
 
     /// Whether the group is in joint consensus.
-    package var isJoint: Bool { members.contains { $0.role == .incoming || $0.role == .outgoing } }
+    package var isJoint: Bool { members.contains(where: \.role.isJoint) }
 
     /// Whether the reporting node leads the group.
     package var isLedHere: Bool { role == "leader" }
@@ -76,6 +83,9 @@ extension GroupMembers {
         self.commit = commit
         self.last = last
         highestID = highest
+        placedLeader = fields.number("placed-leader").flatMap { $0 == 0 ? nil : NodeID($0) }
+        isRepairing = fields.number("repairing") == 1
+        bytes = Int(clamping: fields.number("bytes") ?? 0)
         members = []
         for item in items {
             guard let member = ListedMember(ReplyFields(item)) else { return nil }
@@ -103,7 +113,7 @@ extension ListedMember {
 extension MemberRole {
     /// Returns the role that `HOLDFAST MEMBERS LIST` prints as `word`.
     static func named(_ word: String) -> MemberRole? {
-        let all: [MemberRole] = [.learner, .joining, .voter, .incoming, .outgoing]
+        let all: [MemberRole] = [.learner, .joining, .voter, .incoming, .outgoing, .demoted]
         return all.first { "\($0)" == word }
     }
 }

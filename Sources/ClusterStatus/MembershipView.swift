@@ -18,15 +18,17 @@ package struct MembershipView: Sendable {
     /// The error for each node without a report.
     package var problems: [NodeID: String] = [:]
 
-    /// Asks the nodes of `cluster`, then those in `known`, and then any other members that the
-    /// leaders have reported.
+    /// Asks the nodes of `cluster`, then those in `known`, and then, if `following`, any other
+    /// members that the leaders have reported.
     package static func fetch(
         _ cluster: KnownCluster,
-        known: [NodeConfiguration] = []
+        known: [NodeConfiguration] = [],
+        following: Bool = true
     ) async -> MembershipView {
         var view = MembershipView(groups: Array(repeating: nil, count: cluster.groupCount))
         await view.collectReports(cluster.nodes, cluster)
         await view.collectReports(known, cluster)
+        guard following else { return view }
         let members = view.groups.compactMap(\.self).flatMap(\.members)
         await view.collectReports(members.compactMap(\.node), cluster)
         return view
@@ -108,6 +110,14 @@ package struct MembershipView: Sendable {
             }
         }
         return view
+    }
+
+    /// Whether groups are on chosen nodes, instead of on all.
+    package var isPlaced: Bool { reports.values.contains { $0.first?.placedLeader != nil } }
+
+    /// Why nodes gave no report, as text to append to a message.
+    package var causes: String {
+        nodes.compactMap { node in problems[node.id].map { "; \(node.name): \($0)" } }.joined()
     }
 
     package func isAnswering(_ id: NodeID) -> Bool { reports[id] != nil }

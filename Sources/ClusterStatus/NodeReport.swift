@@ -73,6 +73,10 @@ package struct NodeReport: Sendable {
     /// Counts of session events, by kind. Every node counts those of the whole cluster.
     package var events: [String: UInt64] = [:]
 
+    /// Whether groups are on chosen nodes, instead of on all.
+    package var isPlaced = false
+    /// Whether database 0 is together; only in a report that was parsed from INFO.
+    package var isTogether = false
     package var groups: [Group] = []
 
     package struct Clients: Sendable {
@@ -104,7 +108,7 @@ package struct NodeReport: Sendable {
     }
 
     package struct Group: Sendable {
-        /// The node's Raft role, such as `leader`.
+        /// The node's Raft role, such as `leader`; `absent` if the group is on other nodes.
         package var role = "?"
         package var term: UInt64 = 0
         /// 0 if the node knows no leader.
@@ -127,6 +131,7 @@ package struct NodeReport: Sendable {
         package init() {}
 
         package var isLeader: Bool { role == "leader" }
+        package var isAbsent: Bool { role == "absent" }
     }
 
     package init() {}
@@ -165,6 +170,7 @@ extension NodeReport {
             ]
         }
         if isStopping { lines.append("stopping:1") }
+        if isPlaced { lines.append("placed:1") }
         if let restored { lines.append("restored:\(restored)") }
         lines += unknownIDs.lines("unknown_ids") + denials.lines("denials")
         for (number, group) in groups.enumerated() { lines.append("group\(number):\(group.text)") }
@@ -211,6 +217,8 @@ extension NodeReport {
         refuses = (info["refuses_disks_of"] ?? "").split(separator: ",").compactMap { UInt64($0) }
         waitsFor = (info["waits_for"] ?? "").split(separator: ",").map(String.init)
         isStopping = info["stopping"] == "1"
+        isPlaced = info["placed"] == "1"
+        isTogether = info["database_0"] == "together"
         restored = info["restored"]
         unknownIDs = RefusedAttempts("unknown_ids", info)
         denials = RefusedAttempts("denials", info)

@@ -72,13 +72,19 @@ extension ClusterStatus {
             )
         }
         let groups: [JSON] = (0..<groupCount).map { group in
+            let (voters, learners) = holders(of: group)
+            let names = { (nodes: [NodeReport]) in JSON.list(nodes.map { .text($0.name) }) }
             guard let leader = leader(of: group) else {
-                return ["group": .number(group), "leader": .null]
+                return [
+                    "group": .number(group), "leader": .null, "voters": names(voters),
+                    "learners": names(learners),
+                ]
             }
             let status = leader.groups[group]
             return [
                 "group": .number(group), "leader": .text(leader.name), "term": .number(status.term),
                 "committed": .number(status.commit), "members": .number(status.members.count),
+                "voters": names(voters), "learners": names(learners),
             ]
         }
         let verdict = ClusterVerdict(self)
@@ -90,6 +96,17 @@ extension ClusterStatus {
                 "reasons": .list(verdict.reasons.map { .text($0) }),
             ],
         ]
+    }
+
+    /// Returns the nodes that hold a group.
+    package func holders(of group: Int) -> (voters: [NodeReport], learners: [NodeReport]) {
+        guard let view = view(of: group) else { return ([], []) }
+        let members = nodes.filter { view.members.contains($0.id) }
+        // An older release does not report which of its members vote.
+        let votes = { (node: NodeReport) in
+            view.voterSets.isEmpty || view.voterSets.joined().contains(node.id)
+        }
+        return (members.filter(votes), members.filter { !votes($0) })
     }
 
     /// Returns how many groups a node leads.

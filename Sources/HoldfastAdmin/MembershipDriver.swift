@@ -117,7 +117,8 @@ package struct MembershipDriver {
             return view.groups.map { _ in .refused(denial) }
         }
         var progress: [GroupProgress] = []
-        for (number, group) in view.groups.enumerated() {
+        // The other groups of a placed cluster move by `Rebalance`.
+        for (number, group) in view.groups.prefix(view.isPlaced ? 1 : .max).enumerated() {
             guard let group else {
                 progress.append(.noLeader)
                 continue
@@ -237,6 +238,7 @@ package struct MembershipDriver {
             return .command(["PROMOTE", "\(group.group)", "\(node.number)"])
         case .learner, .joining, .incoming: return .waiting(catchingUp(member, group))
         case .outgoing: return .refused(Self.beingRemovedMessage(node))
+        case .demoted: return .waiting(nil)
         }
     }
 
@@ -255,6 +257,7 @@ package struct MembershipDriver {
         case .joining, .incoming, .voter:
             return .refused("\(node.name) is already a voter or about to become one")
         case .outgoing: return .refused(Self.beingRemovedMessage(node))
+        case .demoted: return .waiting(nil)
         }
     }
 

@@ -3,7 +3,8 @@
 // cluster when they start.
 //
 //     the whole backup is read     a damaged one is refused before anything is written
-//     a folder in DIR is filled    each group's snapshot, with the members of the configuration
+//     a folder in DIR is filled    each group's snapshot, with the members of the configuration;
+//                                  an empty one if `replicas` places the group on other nodes
 //     its files move to DIR        a crash before the last one leaves nothing that could start
 //
 // The new cluster needs a new id: otherwise the old and new clusters would accept each other's
@@ -56,6 +57,8 @@ package struct Restore {
     private let node: NodeConfiguration
     private let directory: String
     private let ending: Ending
+    /// Whether the configuration may have a multiple of the backup's groups.
+    private let splitsGroups: Bool
     private let ended: [GroupID: [EndedSessions.ID]]
     private let progress: Progress
 
@@ -65,6 +68,7 @@ package struct Restore {
         node: NodeConfiguration,
         directory: String,
         ending: Ending,
+        splitsGroups: Bool = false,
         progress: @escaping Progress
     ) {
         self.file = file
@@ -72,6 +76,7 @@ package struct Restore {
         self.node = node
         self.directory = directory
         self.ending = ending
+        self.splitsGroups = splitsGroups
         if case .listed(let list) = ending {
             let groupCount = configuration.groupCount
             ended = Dictionary(grouping: Set(list.ids).sorted()) { id in
@@ -99,9 +104,18 @@ package struct Restore {
             try check(backup.header)
             if case .listed(let list) = ending { try check(list, of: backup.header) }
             guard try StagedDirectory.isVacant(directory) else { throw notEmpty }
-            for group in groups {
-                progress("groups read", Int(group.rawValue), configuration.groupCount)
-                _ = try loadStateMachine(of: group, in: backup)
+            var levels: Set<ClusterLevel> = []
+            for group in groups.prefix(backup.header.groupCount) {
+                progress("groups read", Int(group.rawValue), backup.header.groupCount)
+                levels.insert(try loadStateMachine(of: group, in: backup).level)
+            }
+            guard levels.count == 1 || backup.header.groupCount == groups.count else {
+                throw StartError.reason(
+                    .usage(
+                        "\(file) was taken during 'holdfast upgrade finalize': its groups cannot "
+                            + "be split"
+                    )
+                )
             }
             return try createDirectory(backup, keys)
         } catch let error as LogStoreError {
@@ -120,11 +134,13 @@ package struct Restore {
     // MARK: Validation
 
     private func check(_ header: BackupHeader) throws(StartError) {
-        guard header.groupCount == configuration.groupCount else {
+        let isMultiple = configuration.groupCount.isMultiple(of: header.groupCount)
+        guard header.groupCount == configuration.groupCount || splitsGroups && isMultiple else {
             throw .reason(
                 .configuration(
                     "\(file) has \(header.groupCount) groups, but the configuration has "
                         + "\(configuration.groupCount): set 'groups' to \(header.groupCount)"
+                        + ", or to a multiple of it and pass --groups"
                 )
             )
         }
@@ -190,6 +206,38 @@ package struct Restore {
         return summary
     }
 
+    /// Provides the new cluster's groups, in ascending order.
+    private struct Source {
+        let restore: Restore
+        let backup: BackupReader
+        /// The group of the backup from which the latest one was split.
+        var parent: (number: Int, machine: StateMachine)?
+        var isTogether = false
+
+        mutating func state(of number: Int) throws(LogStoreError) -> (StateMachine, LogPosition) {
+            let (count, oldCount) = (restore.configuration.groupCount, backup.header.groupCount)
+            let old = number / (count / oldCount)
+            let position = backup.position(of: GroupID(UInt16(old)))
+            let load = { [restore, backup] (group: Int) throws(LogStoreError) in
+                try restore.loadStateMachine(of: GroupID(UInt16(group)), in: backup)
+            }
+            guard count > oldCount else { return (try load(old), position) }
+            let machine =
+                if let parent, parent.number == old { parent.machine } else { try load(old) }
+            parent = (old, machine)
+            if old == 0 { isTogether = machine.isTogether }
+            let child = try StateMachine.split(
+                number,
+                of: count,
+                oldCount: oldCount,
+                isTogether: isTogether
+            ) {
+                (group) throws(LogStoreError) in group == old ? machine : try load(group)
+            }
+            return (child, position)
+        }
+    }
+
     /// Writes each group's snapshot and initial log state, and the node's metadata files.
     private func populate(
         _ store: LogStore,
@@ -197,26 +245,36 @@ package struct Restore {
         from backup: BackupReader
     ) throws -> Summary {
         _ = try store.recover(lostGroups: .fail, load: { _ in })
-        let members = Membership(bootstrap: configuration.nodes)
+        let members = try configuration.initialMembers(on: configuration.nodes)
         var summary = Summary(
             cluster: backup.header.cluster.text,
             takenAt: Int64(clamping: backup.header.takenAt / 1_000),
-            groupCount: backup.header.groupCount
+            groupCount: configuration.groupCount
         )
+        var source = Source(restore: self, backup: backup)
         var batches: [(group: GroupID, batch: PersistBatch)] = []
         // The input of the fingerprint, by which nodes check that they were restored alike.
         var state = ByteWriter(capacity: 1_024)
-        state.write(members.encoded)
+        state.write(InitialMembersFile.encode(members.memberships))
         for group in groups {
             progress("groups written", Int(group.rawValue), configuration.groupCount)
-            var machine = try loadStateMachine(of: group, in: backup)
+            var (machine, position) = try source.state(of: Int(group.rawValue))
             endSessions(of: group, &machine, &summary)
-            let mark = SnapshotMark(position: backup.position(of: group), membership: members)
-            try machine.store(with: store.snapshots.writer(of: group, at: mark))
+            let mark = SnapshotMark(
+                position: position,
+                membership: members.of(group, at: node.id)
+            )
             summary.sessions += machine.gauges.sessions
             summary.values += machine.gauges.values
             for word in [machine.digest.rawValue, mark.position.term.rawValue] { state.write(word) }
             state.write(mark.position.index.rawValue)
+            guard mark.membership != .none else {
+                let origin = SnapshotMark(position: .origin, membership: .none)
+                try StateMachine(emptyGroup: group, of: configuration.cluster)
+                    .store(with: store.snapshots.writer(of: group, at: origin))
+                continue
+            }
+            try machine.store(with: store.snapshots.writer(of: group, at: mark))
             batches.append((group, Self.initialBatch(after: mark.position)))
         }
         try store.store(batches)
@@ -226,7 +284,7 @@ package struct Restore {
             incarnation: store.incarnation
         )
         try PeersFile(directory: stagingDirectory).write(KnownPeers(own: hello))
-        try InitialMembersFile(directory: stagingDirectory).write(members)
+        try InitialMembersFile(directory: stagingDirectory).write(members.memberships)
         let record = RestoreRecord(
             fingerprint: LogStore.fingerprint(of: state.bytes),
             backup: .init(

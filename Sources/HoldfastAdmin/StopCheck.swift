@@ -11,6 +11,13 @@ package enum StopCheck {
         to id: NodeID,
         _ view: MembershipView,
         unfit: Set<NodeID> = []
+    ) -> [String] { obstacles(toAll: [id], view, unfit: unfit) }
+
+    /// Returns the reasons not to stop all these nodes at once.
+    package static func obstacles(
+        toAll ids: Set<NodeID>,
+        _ view: MembershipView,
+        unfit: Set<NodeID>
     ) -> [String] {
         var reasons: [String: [Int]] = [:]
         for (number, group) in view.groups.enumerated() {
@@ -18,7 +25,7 @@ package enum StopCheck {
                 reasons["no leader answers", default: []].append(number)
                 continue
             }
-            if let reason = reason(against: id, group, view, unfit) {
+            if let reason = reason(against: ids, group, view, unfit) {
                 reasons[reason, default: []].append(number)
             }
         }
@@ -31,21 +38,21 @@ package enum StopCheck {
 
     /// Returns why this group cannot spare the node; `nil` if it can.
     private static func reason(
-        against id: NodeID,
+        against ids: Set<NodeID>,
         _ group: GroupMembers,
         _ view: MembershipView,
         _ unfit: Set<NodeID>
     ) -> String? {
         let voters = group.members.filter { !$0.role.isLearner }
-        guard voters.contains(where: { $0.id == id }) else { return nil }
+        guard voters.contains(where: { ids.contains($0.id) }) else { return nil }
         if group.isJoint { return "the members are being changed" }
         let healthy = voters.filter { voter in
-            voter.id != id && view.isAnswering(voter.id) && !unfit.contains(voter.id)
+            !ids.contains(voter.id) && view.isAnswering(voter.id) && !unfit.contains(voter.id)
                 && (voter.id.rawValue == group.leader || voter.isCaughtUp)
         }
         guard healthy.count <= voters.count / 2 else { return nil }
         let missing = voters.filter { voter in
-            voter.id != id && !healthy.contains { $0.id == voter.id }
+            !ids.contains(voter.id) && !healthy.contains { $0.id == voter.id }
         }
         guard !missing.isEmpty else { return "it is needed for a majority" }
         let names = missing.map { view.node($0.id)?.name ?? "node \($0.id.rawValue)" }

@@ -47,8 +47,8 @@ enum Limits {
     /// leave capacity for real users.
     static let unknownUserChecksMax = 4
     /// Maximum connections per reactor that nodes and operators may open beyond the client limit.
-    /// Sized for six other nodes with three per reactor, plus one per operator command.
-    static let reservedConnections = 64
+    /// Sized for 31 other nodes with three per reactor, plus one per operator command.
+    static let reservedConnections = 128
     /// Maximum connections per reactor that are on trial: beyond the client limit, and not yet
     /// identified as a node or an operator.
     static let trialsMax = 32

@@ -36,9 +36,9 @@ enum Limits {
     static let identityBytesMax = 512
     /// The number of rows between progress reports during recovery.
     static let progressRows = 256
-    /// Maximum size of an encoded membership: 16 members with contacts of 512 bytes need less than
-    /// 9 KiB.
-    static let membershipBytesMax = 16 * 1024
+    /// Maximum size of an encoded membership: 40 members with contacts of 512 bytes need less than
+    /// 21 KiB.
+    static let membershipBytesMax = 32 * 1024
 
     // The cleaner of the journal.
 

@@ -213,7 +213,10 @@ package final class LogStore {
         let old = map.base(of: group)
         var next = map.last(of: group).next
         var rebase: Rebase?
-        if let base = batch.base, base != old {
+        if batch.dropsLog {
+            precondition(batch.hardState.isRepairing, "a node without its log must not vote")
+            rebase = .reset(.origin)
+        } else if let base = batch.base, base != old {
             precondition(base.index > old.index, "the start of a log goes back")
             // A base in the stored log compacts it. Any other base is that of a received snapshot,
             // which replaces the whole log.

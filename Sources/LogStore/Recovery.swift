@@ -108,8 +108,8 @@ private struct RecoveringLog {
     mutating func replay(_ part: RowPart, sequence: UInt64) throws(LogStoreError) {
         hardState = part.hardState
         if let rebase = part.rebase {
-            // The base only moves backward when a group without a usable snapshot is reset to an
-            // empty log and starts repairing.
+            // The base only moves backward when a group is dropped, or has no usable snapshot: it
+            // is reset to an empty log and starts repairing.
             let isResetForRepair = rebase == .reset(.origin) && part.hardState.isRepairing
             guard isResetForRepair || rebase.base.index >= base.index, moveBase(rebase) else {
                 throw .damage(.base(sequence: sequence, group, rebase.base.index))

@@ -2,7 +2,8 @@
 // joined later). The log does not contain them, so a node needs this file if it loses a group's
 // snapshots and replays the log from the beginning.
 //
-// Format: `Membership.encoded` | CRC-32C:4
+//     on every node   `Membership.encoded` | CRC-32C:4
+//     placed          0:1 | for each group: length, `Membership.encoded` | CRC-32C:4
 //
 // The file is written once, at the first startup or when a backup is restored. Callers must not
 // recreate it once a group has or had a snapshot: the configuration file may no longer list the
@@ -23,8 +24,8 @@ package struct InitialMembersFile {
     /// Whether the file exists, which shows that the directory was used before.
     package var exists: Bool { access(path, F_OK) == 0 }
 
-    /// Reads the file; `nil` if there is none.
-    package func read() throws(StartError) -> Membership? {
+    /// Returns the members of each group, or of all; `nil` if there is no file.
+    package func read() throws(StartError) -> [Membership]? {
         let bytes: [UInt8]?
         do {
             bytes = try DurableFile.read(path, bytesMax: Self.bytesMax)
@@ -49,9 +50,9 @@ package struct InitialMembersFile {
     }
 
     /// Writes the file durably.
-    package func write(_ membership: Membership) throws(StartError) {
+    package func write(_ memberships: [Membership]) throws(StartError) {
         var writer = ByteWriter(capacity: 256)
-        writer.write(membership.encoded)
+        writer.write(Self.encode(memberships))
         writer.write(CRC32C.checksum(writer.bytes))
         do {
             try DurableFile.replace(path, with: writer.bytes)
@@ -60,12 +61,32 @@ package struct InitialMembersFile {
         }
     }
 
-    private static let bytesMax = 16 * 1024
+    /// Enough for 1,024 groups of five members.
+    private static let bytesMax = 4 * 1024 * 1024
 
-    private static func decode(_ bytes: [UInt8]) -> Membership? {
+    /// Returns the content of the file, without its checksum.
+    package static func encode(_ memberships: [Membership]) -> [UInt8] {
+        guard memberships.contains(where: \.isPlaced) else { return memberships.flatMap(\.encoded) }
+        var writer = ByteWriter(capacity: 4_096)
+        writer.write(UInt8(0))
+        for membership in memberships { writer.writeLengthPrefixed(membership.encoded[...]) }
+        return writer.bytes
+    }
+
+    private static func decode(_ bytes: [UInt8]) -> [Membership]? {
         do throws(DecodeError) {
             var reader = try ByteReader(checked: bytes[...])
-            return Membership(encoded: reader.readRest())
+            guard bytes.first == 0 else {
+                return Membership(encoded: reader.readRest()).map { [$0] }
+            }
+            _ = try reader.readUInt8()
+            var memberships: [Membership] = []
+            while reader.remaining > 0 {
+                let encoded = try reader.readLengthPrefixed(limit: bytesMax)
+                guard let membership = Membership(encoded: encoded) else { return nil }
+                memberships.append(membership)
+            }
+            return memberships
         } catch {
             return nil
         }

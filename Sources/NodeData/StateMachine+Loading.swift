@@ -2,10 +2,18 @@
 // writes a snapshot in a single blocking call.
 
 package import Bytes
+import Keyspace
 package import LogStore
+package import RaftCore
 package import StateMachine
 
 extension StateMachine {
+    /// Creates the state before a group's first entry. Its hash seed is the same on all replicas of
+    /// the group, but differs between clusters.
+    package init(emptyGroup group: GroupID, of cluster: ClusterID) {
+        self.init(seed: HashSeed(low: cluster.low ^ UInt64(group.rawValue), high: cluster.high))
+    }
+
     /// Creates a state machine from the sections that `source` passes in order. Throws the errors
     /// of `source`, and `invalid` if the sections are incomplete.
     package static func load(

@@ -21,7 +21,8 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     /// Adds membership entries, snapshots, fingerprints, log repair, loss checks and notices, and
     /// combines the heartbeats of all groups in one frame.
     case v2 = 2
-    /// Adds the read requests of followers, and heartbeats that are not for a lease.
+    /// Adds the read requests of followers, heartbeats that are not for a lease, and the notices of
+    /// placed groups.
     case v3 = 3
 
     package static let latest = CodecVersion.v3

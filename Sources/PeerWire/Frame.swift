@@ -15,13 +15,16 @@
 //       beat       group | term | commit | round, and from version 3: isForLease:1
 //       answer     group | term | round
 //       read       group | term | BodyTag:1 | the fields of a readRequest or readResponse
-//     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none)
+//     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none),
+//                  and from version 3: isMemoryFull:1 | founders:4 | count | leads
+//       lead       group | term | level:1 | excluded at (index, 0 for not) | count | events
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
 // node ids, so a node can detect a misdirected frame. A message frame is for one group, a
 // heartbeats frame for many groups, and a notice for the node itself. After a frame that cannot
 // be decoded, the receiver closes the connection or, if it dialed, ignores all further input.
 
+package import Bytes
 package import RaftCore
 
 /// The content of a frame.
@@ -43,6 +46,37 @@ package struct Notice: Hashable, Sendable {
     package var time: UInt64
     /// The receiver's incarnation (the id of its data directory) as the sender has recorded it.
     package var recordedIncarnation: Incarnation?
+    /// Whether the sender is at `limits.max-memory`.
+    package var isMemoryFull = false
+    /// A checksum of the sender's first placement of the groups; 0 if they began on every node.
+    package var founders: UInt32 = 0
+    /// The placed groups that the sender leads.
+    package var leads: [Lead] = []
+
+    /// What a node needs to know about a group that it may not hold.
+    package struct Lead: Hashable, Sendable {
+        package var group: GroupID
+        package var term: Term
+        package var level: ClusterLevel
+        /// The leader's `settledAt`, if the receiver is no member.
+        package var excludedAt: LogPosition?
+        /// The group's counts of session events, at most `Limits.eventKindsMax`.
+        package var events: [UInt64]
+
+        package init(
+            group: GroupID,
+            term: Term,
+            level: ClusterLevel,
+            excludedAt: LogPosition?,
+            events: [UInt64]
+        ) {
+            self.group = group
+            self.term = term
+            self.level = level
+            self.excludedAt = excludedAt
+            self.events = events
+        }
+    }
 
     package init(
         from: NodeID,

@@ -84,18 +84,43 @@ package struct FrameDecoder: Sendable {
         case .heartbeats:
             frame = .heartbeats(try readHeartbeats(&reader, version))
         case .notice:
-            frame = .notice(
-                Notice(
-                    from: NodeID(try reader.readVarint()),
-                    to: NodeID(try reader.readVarint()),
-                    isLowOnSpace: try reader.readFlag(),
-                    time: try reader.readUInt64(),
-                    recordedIncarnation: Incarnation(rawValue: try reader.readUInt64())
-                )
-            )
+            frame = .notice(try readNotice(&reader, version))
         }
         try reader.expectEnd()
         return frame
+    }
+
+    private func readNotice(
+        _ reader: inout ByteReader,
+        _ version: CodecVersion
+    ) throws(DecodeError) -> Notice {
+        var notice = Notice(
+            from: NodeID(try reader.readVarint()),
+            to: NodeID(try reader.readVarint()),
+            isLowOnSpace: try reader.readFlag(),
+            time: try reader.readUInt64(),
+            recordedIncarnation: Incarnation(rawValue: try reader.readUInt64())
+        )
+        guard version >= .v3 else { return notice }
+        notice.isMemoryFull = try reader.readFlag()
+        notice.founders = try reader.readUInt32()
+        for _ in 0..<(try reader.readCount(limit: Limits.heartbeatsMax)) {
+            let (group, term) = (try reader.readGroupID(), try reader.readTerm())
+            let level = ClusterLevel(rawValue: try reader.readUInt8())
+            let index = try reader.readLogIndex()
+            var lead = Notice.Lead(
+                group: group,
+                term: term,
+                level: level,
+                excludedAt: index == .zero ? nil : LogPosition(term: term, index: index),
+                events: []
+            )
+            for _ in 0..<(try reader.readCount(limit: Limits.eventKindsMax)) {
+                lead.events.append(try reader.readVarint())
+            }
+            notice.leads.append(lead)
+        }
+        return notice
     }
 
     /// Reads a hello frame. The supplement, if one follows, sets the other fields of the hello.

@@ -102,6 +102,19 @@ package struct FrameEncoder: Sendable {
         scratch.write(notice.isLowOnSpace)
         scratch.write(notice.time)
         scratch.write(notice.recordedIncarnation?.rawValue ?? 0)
+        if version >= .v3 {
+            scratch.write(notice.isMemoryFull)
+            scratch.write(notice.founders)
+            scratch.writeCount(notice.leads.count)
+            for lead in notice.leads {
+                scratch.writeVarint(UInt64(lead.group.rawValue))
+                scratch.writeVarint(lead.term.rawValue)
+                scratch.write(lead.level.rawValue)
+                scratch.writeVarint(lead.excludedAt?.index.rawValue ?? 0)
+                scratch.writeCount(lead.events.count)
+                for count in lead.events { scratch.writeVarint(count) }
+            }
+        }
         finish(into: &buffer)
         return .written
     }

@@ -12,12 +12,14 @@ package enum Limits {
     /// Maximum length of a snapshot chunk. Senders stop earlier, at
     /// `RaftCore.Limits.snapshotChunkBytesMax`.
     package static let chunkBytesMax = 4 * 1024 * 1024
-    /// Maximum length of an encoded membership. The largest valid membership takes about 8 KiB.
-    package static let membershipBytesMax = 16 * 1024
+    /// Maximum length of an encoded membership. The largest valid membership takes about 21 KiB.
+    package static let membershipBytesMax = 32 * 1024
     /// Maximum heartbeats in one frame. The frame can hold as many heartbeat responses in addition.
     /// A cluster has at most 1,024 groups, so a full frame (about 100 KiB) has four per group.
     /// A sender that has more starts another frame.
     package static let heartbeatsMax = 4_096
+    /// Maximum counts of events in a lead of a notice. This release sends five.
+    package static let eventKindsMax = 16
     /// Maximum memory that a receiver reserves ahead for the rest of an incomplete frame. The
     /// announced length may be damaged or forged, so it must not cause a large allocation.
     package static let reserveBytesMax = 1024 * 1024

@@ -14,6 +14,8 @@ package struct PersistBatch: Hashable, Sendable {
     package var base: LogPosition?
     /// Consecutive entries. They replace all stored entries at or after their first index.
     package var entries: [Entry]
+    /// Whether the whole stored log is removed, because the node drops its replica.
+    package var dropsLog = false
 
     package init(
         mark: PersistMark,

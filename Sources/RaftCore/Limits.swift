@@ -51,6 +51,8 @@ package struct Limits: Sendable {
     /// Maximum members of a group, including learners. No cluster needs more than seven voters; the
     /// headroom allows replacing all of them at once.
     package static let membersMax = 16
+    /// The same for a placed group: group 0 has every node of the cluster.
+    package static let placedMembersMax = 40
     /// Maximum size of a member's contact address: a host name and a few ports.
     package static let contactBytesMax = 512
     /// The highest accepted term; messages of later terms are ignored. At a thousand elections per

@@ -3,14 +3,16 @@
 //
 //     add          learner ------ caught up -----> incoming --- joint entry commits ---> voter
 //     remove       voter -> outgoing --- joint entry commits ---> gone
+//     demote       voter -> demoted --- joint entry commits ---> learner
 //
-// While any member is incoming or outgoing, the membership is joint: every decision (votes, commit,
-// reads, leases) needs a majority of the old voters and a majority of the new ones. A learner
-// receives the log but has no vote, so it is added and removed without a joint phase.
+// While any member is incoming, outgoing or demoted, the membership is joint: every decision
+// (votes, commit, reads, leases) needs a majority of the old voters and a majority of the new ones.
+// A learner receives the log but has no vote, so it is added and removed without a joint phase.
 //
 // A node uses the newest membership in its log, committed or not. If that entry is removed from the
 // log, the previous membership applies again (`MembershipHistory`). Ids are never reused, so that a
-// node that lost its disk cannot return under the id with which it voted.
+// node that lost its disk cannot return under the id with which it voted. Only a placed group takes
+// a node back, which has kept its votes (`Placement.swift`).
 
 /// The role of a member in its group.
 package enum MemberRole: UInt8, Hashable, Sendable {
@@ -23,7 +25,11 @@ package enum MemberRole: UInt8, Hashable, Sendable {
     case incoming = 4
     /// Joint phase: a voter of the old configuration only.
     case outgoing = 5
+    /// Joint phase: the same, and a learner afterwards.
+    case demoted = 6
 
+    /// Whether the role exists only in a joint phase.
+    package var isJoint: Bool { votes(in: .old) != votes(in: .new) }
     package var isLearner: Bool { self == .learner || self == .joining }
     /// Whether the member votes in one of the two configurations of a joint phase. Outside of a
     /// joint phase only the new configuration exists.
@@ -32,7 +38,7 @@ package enum MemberRole: UInt8, Hashable, Sendable {
         case .learner, .joining: false
         case .voter: true
         case .incoming: voterSet == .new
-        case .outgoing: voterSet == .old
+        case .outgoing, .demoted: voterSet == .old
         }
     }
 }
@@ -65,13 +71,16 @@ package struct Membership: Hashable, Sendable {
     package internal(set) var members: [Member]
     /// The highest id that any member ever had. The id of a new member must be higher.
     package internal(set) var highestID: NodeID
+    /// The node that should lead a placed group; `nil` if the group is on every node.
+    package internal(set) var placedLeader: NodeID?
 
     /// Creates a membership. `members` are in ascending order; `highestID` is at least the last id.
-    package init(members: [Member], highestID: NodeID? = nil) {
+    package init(members: [Member], highestID: NodeID? = nil, placedLeader: NodeID? = nil) {
         precondition(zip(members, members.dropFirst()).allSatisfy { $0.id < $1.id })
         self.members = members
         let last = members.last?.id ?? NodeID(0)
         self.highestID = max(highestID ?? last, last)
+        self.placedLeader = placedLeader
     }
 
     /// Creates the initial membership of a group.
@@ -85,7 +94,10 @@ package struct Membership: Hashable, Sendable {
     package subscript(id: NodeID) -> Member? { members.first { $0.id == id } }
 
     /// Whether two majorities are needed.
-    package var isJoint: Bool { members.contains { $0.role == .incoming || $0.role == .outgoing } }
+    package var isJoint: Bool { members.contains(where: \.role.isJoint) }
+
+    /// Whether the group is on chosen nodes, instead of on all.
+    package var isPlaced: Bool { placedLeader != nil }
 
     /// All members that take part in decisions, old and new.
     package var voters: [NodeID] { members.filter { !$0.role.isLearner }.map(\.id) }
@@ -104,6 +116,9 @@ package enum MembershipChange: Hashable, Sendable {
     /// Makes a learner a voter. It must have caught up.
     case promote(NodeID)
     case remove(NodeID)
+    /// Makes these the voters, the learners and the preferred leader. A new voter must be a learner
+    /// that has caught up.
+    case place(Membership)
 
     package enum Promotion: Hashable, Sendable {
         case onRequest

@@ -60,6 +60,8 @@ extension RaftNode {
             let voters = membership.members.count { $0.role == .voter }
             guard voters > 1 else { return .failure(.lastVoter) }
             return .success(membership.settingRole(of: id, to: .outgoing))
+        case .place(let wanted):
+            return membershipPlacing(wanted)
         }
     }
 
@@ -71,7 +73,7 @@ extension RaftNode {
         guard id > membership.highestID else {
             return .failure(.idUsed(highest: membership.highestID))
         }
-        guard membership.members.count < Limits.membersMax,
+        guard membership.members.count < membership.membersMax,
             contact.count <= Limits.contactBytesMax
         else { return .failure(.tooLarge) }
         var member = Member(id: id, role: .learner, contact: contact)
@@ -152,7 +154,7 @@ extension RaftNode {
             && (isLagSmall || follower.match >= leaderState.lastIndexAtQuorumCheck)
     }
 
-    private func lag(of id: NodeID) -> Int {
+    func lag(of id: NodeID) -> Int {
         log.last.index.distance(from: progressOf(id)?.match ?? .zero)
     }
 
@@ -180,12 +182,16 @@ extension RaftNode {
 }
 
 extension Membership {
+    var membersMax: Int { isPlaced ? Limits.placedMembersMax : Limits.membersMax }
+
     func adding(_ member: Member) -> Membership {
-        Membership(members: members + [member], highestID: member.id)
+        Membership(members: members + [member], highestID: member.id, placedLeader: placedLeader)
     }
 
     func without(_ id: NodeID) -> Membership {
-        Membership(members: members.filter { $0.id != id }, highestID: highestID)
+        var changed = self
+        changed.members.removeAll { $0.id == id }
+        return changed
     }
 
     func settingRole(of id: NodeID, to role: MemberRole) -> Membership {
@@ -209,12 +215,10 @@ extension Membership {
 
     /// Section 4.3: "C_new": incoming members are voters, outgoing ones are removed.
     var leavingJoint: Membership {
-        var result = Membership(
-            members: members.filter { $0.role != .outgoing },
-            highestID: highestID
-        )
-        for index in result.members.indices where result.members[index].role == .incoming {
-            result.members[index].role = .voter
+        var result = self
+        result.members.removeAll { $0.role == .outgoing }
+        for index in result.members.indices where result.members[index].role.isJoint {
+            result.members[index].role = result.members[index].role == .incoming ? .voter : .learner
         }
         return result
     }

@@ -1,23 +1,27 @@
 // Encodes memberships. The log, the network and snapshots share this format, which is why it is the
 // only codec in the core. Integers are little-endian and fixed-width.
 //
-//     version u8 (1) | highest id u64 | count u8
+//     version u8 (1, or 2 if placed) | highest id u64 | if placed: leader u64 | count u8
 //     each member:  id u64 | role u8 | replaces u64 (0: none) | contact length u16 | contact
 
 extension Membership {
     private static let formatVersion: UInt8 = 1
+    private static let placedVersion: UInt8 = 2
     private static let headerBytes = 10
     private static let memberBytes = 19
 
     /// The size of `encoded`.
     package var encodedBytes: Int {
-        members.reduce(Self.headerBytes) { $0 + Self.memberBytes + $1.contact.count }
+        members.reduce(Self.headerBytes + (isPlaced ? 8 : 0)) {
+            $0 + Self.memberBytes + $1.contact.count
+        }
     }
 
     package var encoded: [UInt8] {
-        var bytes: [UInt8] = [Self.formatVersion]
+        var bytes: [UInt8] = [isPlaced ? Self.placedVersion : Self.formatVersion]
         bytes.reserveCapacity(encodedBytes)
         Self.append(highestID.rawValue, to: &bytes)
+        if let placedLeader { Self.append(placedLeader.rawValue, to: &bytes) }
         bytes.append(UInt8(members.count))
         for member in members {
             Self.append(member.id.rawValue, to: &bytes)
@@ -34,8 +38,12 @@ extension Membership {
     /// peer.
     package init?(encoded bytes: ArraySlice<UInt8>) {
         var rest = bytes
-        guard rest.popFirst() == Self.formatVersion, let highest = Self.readUInt64(&rest),
-            let count = rest.popFirst(), count <= Limits.membersMax
+        guard let version = rest.popFirst(), let highest = Self.readUInt64(&rest) else {
+            return nil
+        }
+        let leader = version == Self.placedVersion ? Self.readUInt64(&rest).map { NodeID($0) } : nil
+        guard version == Self.formatVersion || leader != nil, let count = rest.popFirst(),
+            count <= (leader == nil ? Limits.membersMax : Limits.placedMembersMax)
         else { return nil }
         var members: [Member] = []
         for _ in 0..<count {
@@ -46,7 +54,7 @@ extension Membership {
         guard rest.isEmpty, members.last.map({ $0.id.rawValue <= highest }) ?? true else {
             return nil
         }
-        self.init(members: members, highestID: NodeID(highest))
+        self.init(members: members, highestID: NodeID(highest), placedLeader: leader)
     }
 
     private static func readMember(_ rest: inout ArraySlice<UInt8>) -> Member? {

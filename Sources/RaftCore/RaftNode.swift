@@ -16,6 +16,7 @@
 //     Replication, AppendEntries          log replication           5.3
 //     Commit                              commit index              5.4.2
 //     MembershipChanges                   joint consensus           6
+//     Placement                           groups on chosen nodes
 //     SnapshotTransfer, SnapshotInstall   snapshots                 7
 //     ReadIndex, Lease                    linearizable reads        dissertation 6.4
 //     FollowerReads                       reads at a follower       dissertation 6.4

@@ -88,10 +88,8 @@ extension Replica {
 
     /// The other node that leads, as far as this node knows; `nil` if none is known.
     var remoteLeader: NodeID? {
-        guard let leader = raft.leader, leader != raft.id, leader != suspectedLeader else {
-            return nil
-        }
-        return leader
+        guard let leader = raft.leader else { return isOutside ? leaderHint : nil }
+        return leader != raft.id && leader != suspectedLeader ? leader : nil
     }
 
     /// Parks or redirects the queued writes and touches, which this node can no longer propose.

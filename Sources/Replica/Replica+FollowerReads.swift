@@ -24,7 +24,8 @@ struct FollowerReads: Sendable {
 extension Replica {
     /// Whether `submitAtFollower` would keep a read here.
     package var readsAtFollower: Bool {
-        guard let leader = remoteLeader, let level = peerLevels[leader] else { return false }
+        guard let leader = remoteLeader, leader == raft.leader, let level = peerLevels[leader]
+        else { return false }
         // Earlier releases know no read requests.
         return level >= .third && !raft.isRepairing && ticks >= followerReads.pausedUntilTick
     }

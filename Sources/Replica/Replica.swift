@@ -19,6 +19,7 @@
 //   +Divergence      compares the state with that of the other replicas
 //   +FollowerReads   serves reads and validations while another node leads
 //   +Level           enforces and raises the cluster level (feature version)
+//   +Placement       drops the replica of a group that has moved away
 //   +Reads           serves reads and validations
 //   +Snapshots       creates and loads snapshots
 //
@@ -46,6 +47,8 @@ package struct Replica: Sendable {
     /// The leader, if the connection to it broke and it has sent nothing since. Requests wait for
     /// the likely election instead of being redirected to a dead node.
     private(set) var suspectedLeader: NodeID?
+    /// The node that says it leads the group. Requests go there while this node is no member.
+    package var leaderHint: NodeID?
     /// The reason to stop. Once set, this replica has no more effects.
     private var stopReason: StopReason?
     /// The free space that the driver last measured. It applies to all later requests.

@@ -41,8 +41,8 @@ struct StartingClock {
     ) -> MachineTime? {
         guard !isSettled else { return nil }
         reports.removeAll { $0.peer == peer }
-        // A cluster has at most `membersMax` members, so more reports would only use memory.
-        if reports.count < RaftCore.Limits.membersMax {
+        // A cluster has at most `placedMembersMax` members, so more reports would only use memory.
+        if reports.count < RaftCore.Limits.placedMembersMax {
             reports.append(Report(peer: peer, time: time, receivedAt: now))
         }
         // This host's time comes first, so that it is preferred if a majority agrees with it.

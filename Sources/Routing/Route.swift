@@ -32,7 +32,7 @@ package enum Route: Equatable, Sendable {
         /// answer.
         case decides
         case follows(NodeID)
-        /// There is none, or it was removed from its group and no longer learns who leads.
+        /// It was removed from its group, or belongs to another reactor.
         case absent
     }
 }
@@ -47,9 +47,8 @@ extension GroupDirectory {
         attempt: Int,
         hasAddress: (NodeID) -> Bool
     ) -> Route {
-        if let owner = entries[Int(group.rawValue)].reactor, owner != reactor {
-            return .reactor(owner)
-        }
+        let owner = entries[Int(group.rawValue)].reactor
+        guard owner == reactor else { return .reactor(owner) }
         let node: NodeID
         switch replica {
         case .decides: return .here

@@ -37,18 +37,19 @@ struct Backup: AsyncParsableCommand {
     @Option(
         help: """
             The data directory of a stopped node, to read instead of the cluster. Needs the \
-            configuration.
+            configuration. Can be repeated; with 'replicas', the directories together must have \
+            every group.
             """,
         completion: .directory
     )
-    var from: String?
+    var from: [String] = []
 
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
     func validate() throws {
-        guard from != "" else { throw ValidationError("--from is empty") }
-        guard from == nil || cluster.nodes.isEmpty else {
+        guard !from.contains("") else { throw ValidationError("--from is empty") }
+        guard from.isEmpty || cluster.nodes.isEmpty else {
             throw ValidationError("--from needs --config and cannot be combined with --node")
         }
         guard access(file, F_OK) != 0 else {
@@ -57,7 +58,7 @@ struct Backup: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let knownCluster = await from == nil ? cluster.connect() : cluster.discover()
+        let knownCluster = await from.isEmpty ? cluster.connect() : cluster.discover()
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         let signalHandler = Task { [file] in
             for await signal in signals {
@@ -71,7 +72,7 @@ struct Backup: AsyncParsableCommand {
         let started = ContinuousClock.now
         let size: UInt64
         do {
-            if let from {
+            if !from.isEmpty {
                 size = try await Salvage(cluster.file.load(), from: from) {
                     bar.show($0, $1, of: $2)
                 }.run(to: file)
@@ -109,8 +110,9 @@ struct RestoreCommand: ParsableCommand {
         abstract: "Creates a node's data directory for a new cluster from a backup.",
         discussion: """
             Give the new cluster a configuration with a new 'cluster-id', the same number of \
-            groups as the old one and, if the backup is encrypted, its keys. Run this for every \
-            node, with the same file and the same options, before you start any of them.
+            groups as the old one (or see --groups) and, if the backup is encrypted, its keys. Run \
+            this for every node, with the same file and the same options, before you start any of \
+            them.
 
             Sessions that ended after the backup was taken are valid in it. End them with \
             --revoked, or all sessions with --end-all. 'holdfast session events --handles' writes \
@@ -144,6 +146,14 @@ struct RestoreCommand: ParsableCommand {
     )
     var revoked: String?
 
+    @Option(
+        help: """
+            Split the backup's groups into this many: a multiple of their number, and the 'groups' \
+            of the new configuration.
+            """
+    )
+    var groups: Int?
+
     @Flag(help: "End all sessions; values are kept.")
     var endAll = false
 
@@ -162,6 +172,14 @@ struct RestoreCommand: ParsableCommand {
             let names = configuration.nodes.map(\.name).joined(separator: ", ")
             throw ValidationError("the configuration has no node '\(node)'; its nodes are \(names)")
         }
+        if let groups, groups != configuration.groupCount {
+            fail(
+                .configuration(
+                    "--groups is \(groups), but the configuration has "
+                        + "\(configuration.groupCount) groups"
+                )
+            )
+        }
         var bar = ProgressBar()
         let directory = data ?? nodeConfiguration.defaultDirectory
         let ending = ending()
@@ -171,6 +189,7 @@ struct RestoreCommand: ParsableCommand {
             node: nodeConfiguration,
             directory: directory,
             ending: ending,
+            splitsGroups: groups != nil,
             progress: { bar.show($0, $1, of: $2) }
         )
         let summary: Restore.Summary

@@ -38,8 +38,8 @@ struct Bench: AsyncParsableCommand {
     @Option(help: "Duration in seconds.")
     var seconds = 10
 
-    @Option(help: "Percentage of writes in the key workload.")
-    var writes = 50
+    @Option(help: "Percentage of writes in the key workload (default: 50).")
+    var writes: Int?
 
     @Option(help: "Total requests per second across all clients.")
     var rate: Double?
@@ -62,9 +62,13 @@ struct Bench: AsyncParsableCommand {
     func validate() throws {
         try check(clients, 1...20_000, "clients")
         try check(seconds, 1...86_400, "seconds")
-        try check(writes, 0...100, "writes")
+        try check(writes ?? 0, 0...100, "writes")
+        guard writes == nil || workload == .keys else {
+            throw ValidationError("--writes is only for the key workload")
+        }
         try check(pipeline, 1...1_000, "pipeline")
-        try check(size, 1...1_048_576, "size")
+        // A session has at most 64 KiB.
+        try check(size, 1...(workload == .keys ? 1_048_576 : 60_000), "size")
         try check(keys, 1...10_000_000, "keys")
         guard rate.map({ 0.1...10_000_000 ~= $0 }) ?? true else {
             throw ValidationError("--rate must be 0.1 to 10000000")
@@ -84,7 +88,7 @@ struct Bench: AsyncParsableCommand {
         plan.workload = workload
         plan.clients = clients
         plan.duration = .seconds(seconds)
-        plan.writes = writes
+        plan.writes = writes ?? 50
         plan.rate = rate
         plan.pipeline = pipeline
         plan.valueBytes = size

@@ -10,7 +10,7 @@ import RaftCore
 struct CanStop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "can-stop",
-        abstract: "Checks whether a node can be stopped now without an interruption.",
+        abstract: "Checks whether a node or a zone can be stopped now without an interruption.",
         discussion: """
             Exit code 0 if every shard group keeps a majority of up-to-date nodes, else 1 with the \
             reasons on standard error.
@@ -23,7 +23,19 @@ struct CanStop: AsyncParsableCommand {
     var json = false
 
     @Argument(help: "The node's name or id; also name:NAME or id:ID.")
-    var node: String
+    var node: String?
+
+    @Option(help: "Check all nodes of this zone of the configuration, instead of one node.")
+    var zone: String?
+
+    func validate() throws {
+        guard (node == nil) != (zone == nil) else {
+            throw ValidationError("name a node, or pass --zone")
+        }
+        guard zone == nil || cluster.nodes.isEmpty else {
+            throw ValidationError("--zone needs --config and cannot be combined with --node")
+        }
+    }
 
     func run() async throws {
         var knownCluster = await cluster.discover()
@@ -35,28 +47,41 @@ struct CanStop: AsyncParsableCommand {
         let unfit = status.nodes.filter {
             $0.isStopping || $0.repairing > 0 || ![.ok, .low].contains($0.disk)
         }
-        let argument = NodeArgument(node, among: view.nodes, highestID: 0)
-        if case .ambiguous(let message) = argument { fail(.usage(message)) }
-        guard case .node(let id) = argument, let target = view.node(id) else {
-            fail(.usage("no node '\(node)'; 'holdfast members list' lists the nodes"))
-        }
+        let (name, ids) = targets(in: view)
         let obstacles = StopCheck.obstacles(
-            to: target.id,
+            toAll: ids,
             view,
             unfit: Set(unfit.map { NodeID($0.id) })
         )
         if json {
             let reasons = obstacles.map(\.quoted).joined(separator: ",")
+            let kind = zone == nil ? "node" : "zone"
             printOutput(
-                "{\"node\":\(target.name.quoted),\"canStop\":\(obstacles.isEmpty)"
+                "{\"\(kind)\":\(name.quoted),\"canStop\":\(obstacles.isEmpty)"
                     + ",\"reasons\":[\(reasons)]}"
             )
         } else if obstacles.isEmpty {
-            printOutput("\(target.name) can be stopped")
+            printOutput("\(name) can be stopped")
         }
         guard obstacles.isEmpty else {
-            reportError("do not stop \(target.name): \(obstacles.joined(separator: "; "))")
+            reportError("do not stop \(name): \(obstacles.joined(separator: "; "))")
             throw ExitCode(1)
         }
+    }
+
+    private func targets(in view: MembershipView) -> (name: String, ids: Set<NodeID>) {
+        if let zone {
+            let ids = Set(view.nodes.filter { $0.zone == zone }.map(\.id))
+            guard !ids.isEmpty else {
+                fail(.usage("the configuration has no node in zone '\(zone)'"))
+            }
+            return (zone, ids)
+        }
+        let argument = NodeArgument(node ?? "", among: view.nodes, highestID: 0)
+        if case .ambiguous(let message) = argument { fail(.usage(message)) }
+        guard case .node(let id) = argument, let target = view.node(id) else {
+            fail(.usage("no node '\(node ?? "")'; 'holdfast members list' lists the nodes"))
+        }
+        return (target.name, [id])
     }
 }

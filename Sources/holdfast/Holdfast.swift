@@ -4,6 +4,7 @@
 import ArgumentParser
 import ClusterConfig
 import ClusterStatus
+import Glibc
 import HoldfastAdmin
 
 @main
@@ -26,7 +27,7 @@ struct Holdfast: AsyncParsableCommand {
         subcommands: [
             Dev.self, Init.self, Status.self, Top.self, Bench.self, CanStop.self, Ready.self,
             Leader.self, Nodes.self,
-            Members.self,
+            Members.self, RebalanceCommand.self,
             Keys.self, Verify.self,
             Certs.self, Backup.self, RestoreCommand.self, ImportCommand.self, Upgrade.self,
             SessionCommand.self,
@@ -79,9 +80,22 @@ struct Leader: AsyncParsableCommand {
     @Argument(help: "The key.")
     var key: String
 
+    @Option(help: "The Redis database that has the key. Needed if that database is together.")
+    var database: Int?
+
+    func validate() throws {
+        guard 0...15 ~= database ?? 0 else { throw ValidationError("--database must be 0 to 15") }
+    }
+
     func run() async throws {
         let status = await cluster.discover().requireAccess()
-        let group = status.group(of: key)
+        let isTogether = status.nodes.contains(where: \.isTogether)
+        var group = status.group(of: key)
+        if let database, database > 0 || isTogether {
+            group = database % status.groupCount
+        } else if isTogether, isatty(STDERR_FILENO) == 1 {
+            reportError("this is for sessions; for a Redis key, pass --database")
+        }
         guard let leader = status.leader(of: group) else {
             reportError("group \(group) has no reachable leader; check 'holdfast status'")
             throw ExitCode(1)

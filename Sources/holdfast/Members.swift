@@ -31,6 +31,9 @@ struct MembersAdd: AsyncParsableCommand {
             The configuration must name the node, and it must be running, with 'join: true' in its \
             entry or as 'holdfastd --join'. It becomes a voter once it has caught up. Its id must \
             be higher than every id that the cluster has ever had.
+
+            With 'replicas', the node gets only group 0; 'holdfast rebalance' then moves groups to \
+            it.
             """
     )
 
@@ -60,6 +63,9 @@ struct MembersRemove: AsyncParsableCommand {
         discussion: """
             The node may be running or lost. It can be stopped when this is done, and can return \
             only with a new id.
+
+            With 'replicas', its groups first move to other nodes, as by 'holdfast rebalance \
+            --drain'.
             """
     )
 
@@ -194,6 +200,61 @@ struct ChangeOptions: ParsableArguments {
             reportError("nothing was done: \(first). Without the keys, pass --ca and --user")
             throw ExitCode(1)
         }
+        let view = await MembershipView.fetch(known)
+        guard view.isPlaced else {
+            if case .voter = goal, configuration.replicas != nil,
+                view.groups[0]?.members.count ?? 0 >= configuration.replicas ?? 0
+            {
+                reportError(
+                    "nothing was done: the configuration has 'replicas', but every node still "
+                        + "holds every "
+                        + "group. Run 'holdfast rebalance' first"
+                )
+                throw ExitCode(1)
+            }
+            return try await drive(known, to: goal, "\(result) in all \(known.groupCount) groups")
+        }
+        try await applyToPlaced(configuration, known, view, goal)
+    }
+
+    /// Changes the nodes of a placed cluster, which are the members of group 0.
+    private func applyToPlaced(
+        _ configuration: ClusterConfiguration,
+        _ known: KnownCluster,
+        _ view: MembershipView,
+        _ goal: MembershipGoal
+    ) async throws {
+        let (new, old): (NodeConfiguration?, NodeID?) =
+            switch goal {
+            case .voter(let node), .learner(let node): (node, nil)
+            case .absent(let id): (nil, id)
+            case .replaced(let id, let node): (node, id)
+            }
+        guard wait || old == nil else {
+            fail(.usage("--no-wait cannot be used with 'replicas': this command moves the groups"))
+        }
+        if let old, old.rawValue > view.highestID {
+            fail(.usage("no node \(old.rawValue) was ever a member; see 'holdfast members list'"))
+        }
+        if let new, view.groups[0]?[new.id]?.role != .voter {
+            let advice = old == nil ? "; 'holdfast rebalance' moves groups to it" : ""
+            try await drive(known, to: .learner(new), "\(new.name) is a member\(advice)")
+        } else if let new, old == nil {
+            printOutput("done: \(new.name) is a member")
+        }
+        guard let old else { return }
+        // A new plan would fill other drained nodes again.
+        if view.groups.contains(nil) || view.roles(of: old) != [.learner] && !view.isRemoved(old) {
+            let run = try await RebalanceRun(configuration, known, draining: [old])
+            printOutput(run.lines)
+            try await run.untilDone()
+        }
+        try await drive(known, to: .absent(old), "node \(old.rawValue) is not a member")
+    }
+
+    private func drive(_ known: KnownCluster, to goal: MembershipGoal, _ result: String)
+        async throws
+    {
         var driver = MembershipDriver(known, goal: goal, safety: force ? .forced : .checked)
         var watch = MembershipWatch(
             wait ? .untilIdle(Self.idleMax) : .checks(Self.checksWithoutWait),
@@ -210,11 +271,7 @@ struct ChangeOptions: ParsableArguments {
                 continue
             }
             line.end()
-            return try reportOutcome(
-                verdict,
-                "\(result) in all \(progress.count) groups",
-                problems: driver.problems
-            )
+            return try reportOutcome(verdict, result, problems: driver.problems)
         }
     }
 

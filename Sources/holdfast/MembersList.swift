@@ -47,7 +47,11 @@ extension MembershipView {
                 lines.append("group \(number): no leader answers")
                 continue
             }
-            let changingMembers = group.members.filter { $0.role != .voter }
+            let changingMembers = group.members.filter {
+                // In a placed cluster, every node has group 0.
+                $0.role != .voter
+                    && !(isPlaced && number == 0 && $0.role == .learner && $0.isCaughtUp)
+            }
             guard !changingMembers.isEmpty else { continue }
             let descriptions = changingMembers.map {
                 "\(name(of: $0.id)) is \(describe($0, group))"

@@ -47,17 +47,17 @@ extension ClusterStatus {
         }
         if let advice = accessAdvice { lines.append(advice) }
         let absent = nodes.allSatisfy { $0.problem != nil } ? "?" : "none"
-        lines += ["", "group   leader      term    committed"]
+        lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]
         for group in 0..<groupCount {
-            guard let leader = leader(of: group) else {
-                lines.append("\("\(group)".padded(8))\(absent)")
-                continue
+            var line = "\(group)".padded(8) + absent
+            if let leader = leader(of: group) {
+                let status = leader.groups[group]
+                line =
+                    "\(group)".padded(8) + leader.name.padded(12) + "\(status.term)".padded(8)
+                    + "\(status.commit)"
             }
-            let groupStatus = leader.groups[group]
-            lines.append(
-                "\(group)".padded(8) + leader.name.padded(12) + "\(groupStatus.term)".padded(8)
-                    + "\(groupStatus.commit)"
-            )
+            let voters = holders(of: group).voters.map(\.name).joined(separator: " ")
+            lines.append(isPlaced ? line.padded(40) + voters : line)
         }
         return lines
     }

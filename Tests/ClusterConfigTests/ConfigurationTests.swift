@@ -183,6 +183,18 @@ struct ConfigurationTests {
         #expect(Set(read).subtracting(compared) == ["nodes", "name", "join"])
     }
 
+    @Test("'replicas' needs an odd number, explicit groups and enough nodes")
+    func replicas() {
+        #expect(
+            errorText("groups: 8", "groups: 8\nreplicas: 4")?.contains("must be 3 or 5") == true
+        )
+        #expect(errorText("groups: 8", "replicas: 3")?.contains("needs 'groups'") == true)
+        #expect(
+            errorText("groups: 8", "groups: 8\nreplicas: 3")?.contains("need 3 nodes, not 2")
+                == true
+        )
+    }
+
     @Test("a complete file is read, with its nodes sorted by id")
     func whole() throws {
         let configuration = try ClusterConfiguration(yaml: good, file: "c.yaml")
@@ -220,7 +232,7 @@ struct ConfigurationTests {
                 "c.yaml:2: 'shards' is not known; allowed here: at-rest, cluster-id, "
                     + "database-0, disk, gateway, groups, limits, listed-scripts, log-level, "
                     + "max-clock-drift, nodes, reactors, "
-                    + "reads, scripts, sentinel-name, snapshot, timing, transport"
+                    + "reads, replicas, scripts, sentinel-name, snapshot, timing, transport"
             ),
             (
                 "cluster-id", "cluster_id",

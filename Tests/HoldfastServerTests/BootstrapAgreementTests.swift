@@ -71,6 +71,8 @@ struct BootstrapAgreementTests {
                 == .isKnown(by: NodeID(2))
         )
         #expect(agreement.receive(notice(from: 2, recordedIncarnation: nil)) == .nothing)
+        let placed = notice(from: 2, recordedIncarnation: incarnation)
+        #expect(agreement.receive(placed, founders: 5) == .placesDifferently(NodeID(2)))
         #expect(agreement.missing == [NodeID(2), NodeID(3)])
     }
 

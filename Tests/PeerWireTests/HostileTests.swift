@@ -110,17 +110,17 @@ struct HostileTests {
         #expect(refusal(entry(3, [1, 2, 3])) == .invalid("malformed membership"))
         let short = Array(whole.dropLast())
         #expect(refusal(entry(UInt64(short.count), short)) == .invalid("malformed membership"))
-        #expect(refusal(entry(16 * 1024 + 1, whole)) == .tooLarge(16 * 1024 + 1))
+        #expect(refusal(entry(32 * 1024 + 1, whole)) == .tooLarge(32 * 1024 + 1))
         #expect(refusal(entry(16 * 1024, whole)) == .truncated)
     }
 
     @Test("the largest membership that the core allows fits")
     func largestMembership() throws {
         let contact = [UInt8](repeating: 1, count: RaftCore.Limits.contactBytesMax)
-        let members = (1...UInt64(RaftCore.Limits.membersMax)).map {
+        let members = (1...UInt64(RaftCore.Limits.placedMembersMax)).map {
             Member(id: NodeID($0), role: .voter, contact: contact)
         }
-        let largest = Membership(members: members)
+        let largest = Membership(members: members, placedLeader: NodeID(1))
         #expect(largest.encodedBytes <= PeerWire.Limits.membershipBytesMax)
         let entry = Entry(term: Term(1), index: LogIndex(1), content: .membership(largest))
         let request = AppendRequest(previous: .origin, entries: [entry], commit: .zero)

@@ -120,6 +120,7 @@ func samples(_ version: CodecVersion) -> [Frame] {
         return version == .v1 ? frame : coalesced(frame)
     }
     return [.hello(greeting)] + messages + (version == .v1 ? [] : notices)
+        + (version < .v3 ? [] : [placedNotice])
 }
 
 private let notices = [true, false].map { isShort in
@@ -132,6 +133,27 @@ private let notices = [true, false].map { isShort in
             recordedIncarnation: isShort ? nil : Incarnation(rawValue: 0xfedc_ba98_0000_0007)
         )
     )
+}
+
+private var placedNotice: Frame {
+    var notice = Notice(
+        from: NodeID(1),
+        to: NodeID(2),
+        isLowOnSpace: false,
+        time: 1,
+        recordedIncarnation: nil
+    )
+    (notice.isMemoryFull, notice.founders) = (true, 0xdead_beef)
+    notice.leads = [nil, LogPosition(term: Term(7), index: LogIndex(900))].map {
+        Notice.Lead(
+            group: GroupID(300),
+            term: Term(7),
+            level: .third,
+            excludedAt: $0,
+            events: [1, 70_000]
+        )
+    }
+    return .notice(notice)
 }
 
 /// Returns the frame in which version 2 sends a single heartbeat.

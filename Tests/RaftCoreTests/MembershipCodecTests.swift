@@ -13,6 +13,7 @@ struct MembershipCodecTests {
         var samples = [
             Membership.none, Membership(members: [], highestID: NodeID(.max)),
             Membership(voters: [NodeID(1), NodeID(2), NodeID(3)]), Membership("1 2 -3 +4 ~5 ^6/2"),
+            Membership("1 2 _3 +4", highest: 9, placedAt: 4),
         ]
         for _ in 0..<60 {
             var id: UInt64 = 0
@@ -156,9 +157,9 @@ struct MembershipCodecTests {
     func refusals() {
         let good = Membership("1 2").encoded
         var other = good
-        other[0] = 2
+        other[0] = 3
         #expect(Membership(encoded: other[...]) == nil)
-        for role in [0, 6, 255] as [UInt8] {
+        for role in [0, 7, 255] as [UInt8] {
             other = good
             other[18] = role
             #expect(Membership(encoded: other[...]) == nil)

@@ -4,10 +4,8 @@ import Testing
 
 @Suite("Routing")
 struct RoutingTests {
-    /// Node 1 with two reactors. It has no replica of group 3, and no address of node 9.
-    private var directory = GroupDirectory(of: NodeID(1), groupCount: 4, reactorCount: 2) {
-        $0 != 3
-    }
+    /// Node 1 with two reactors. It has no address of node 9.
+    private var directory = GroupDirectory(of: NodeID(1), groupCount: 4, reactorCount: 2)
 
     private mutating func update(
         _ group: UInt16,
@@ -54,11 +52,25 @@ struct RoutingTests {
         #expect(route(0, .follows(NodeID(9)), .redirect) == .hold)
     }
 
-    @Test(
-        "without a replica, retries ask each other member in turn",
-        arguments: [0, 3] as [UInt16]
-    )
-    mutating func absent(group: UInt16) {
+    @Test("the hint of the highest term counts, until its node no longer claims the group")
+    mutating func hints() {
+        let group = GroupID(2)
+        let changes = [(4, 5), (4, 5), (3, 4), (5, 6), (4, nil), (5, nil)].map {
+            (node: UInt64, term: UInt64?) in
+            let hasChanged = directory.hint(
+                NodeID(node),
+                leads: term.map { [group: Term($0)] } ?? [:]
+            )
+            return "\(hasChanged) \(directory[group].hint?.rawValue ?? 0)"
+        }
+        #expect(changes == ["true 4", "false 4", "false 4", "true 5", "false 5", "true 0"])
+        update(2, [], leader: 5)
+        #expect(directory.nodeForClients(ofGroup: 2) { _ in true } == NodeID(5))
+    }
+
+    @Test("after a removal, retries ask each other member in turn")
+    mutating func absent() {
+        let group: UInt16 = 0
         #expect(route(group, .absent, .forward) == .refuse(leader: nil))
         update(group, [1, 2, 3], leader: nil)
         let routes = (0..<3).map { route(group, .absent, .forward, attempt: $0) }

@@ -137,16 +137,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost a part of its log and does not vote in {{ $value }} shard groups"
 
-      # Browsers that come back with an old cookie show an unknown id too, but they are few. The leader counts the id, and the node
-      # that the client asked counts the read, so only their sums are comparable.
+      # Browsers that come back with an old cookie show an unknown id too, but they are few. Another node may count the id
+      # than the one that counts the read, so only their sums are comparable.
       - alert: HoldfastGuessedIDs
         expr: >-
-          sum by (job, instance) (increase(holdfast_unknown_ids_total[5m])) > 500
+          sum by (job) (increase(holdfast_unknown_ids_total[5m])) > 500
           and on (job) sum by (job) (increase(holdfast_unknown_ids_total[5m]))
           > 0.2 * sum by (job) (increase(holdfast_request_duration_seconds_count{kind="read"}[5m]))
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} was shown {{ $value | humanize }} session ids that do not exist"
+          summary: "{{ $labels.job }} was shown {{ $value | humanize }} session ids that do not exist"
 
       - alert: HoldfastDenials
         expr: sum by (job, instance) (increase(holdfast_denials_total[5m])) > 100

@@ -18,6 +18,7 @@ from load import Load
 from membership import Membership
 from network import Network
 from node import Node
+from placement import Placement
 from processes import Processes
 from releases import Releases
 from resp import Connection
@@ -64,6 +65,7 @@ class Cluster:
         self.disks = Disks(self)
         self.clocks = Clocks(self)
         self.membership = Membership(self)
+        self.placement = Placement(self)
         self.load = Load(self)
         self.snapshots = Snapshots(self)
         self.releases = Releases(self)
@@ -74,7 +76,8 @@ class Cluster:
     def write_config(self, nodes, name="cluster.yaml", cluster="7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0cc"):
         lines = [
             f"  - {{name: {one.name}, id: {one.number}, host: {one.host}, cluster-port: {CLUSTER_PORT}, "
-            f"standalone-port: {STANDALONE_PORT}, peer-port: {PEER_PORT}}}"
+            f"standalone-port: {STANDALONE_PORT}, peer-port: {PEER_PORT}"
+            + (f", zone: {one.zone}}}" if "replicas" in self.settings else "}")
             for one in nodes
         ]
         file = self.folder / name
@@ -196,7 +199,8 @@ class Cluster:
         """Waits until the cluster is ready and the node has applied all entries that were committed by then."""
         def has_caught_up():
             own = node.groups()
-            return own and all(int(a["applied"]) >= int(b["commit"]) for groups in known for a, b in zip(own, groups))
+            pairs = [(a, b) for groups in known for a, b in zip(own, groups) if a["role"] != "absent"]
+            return own and all(int(a["applied"]) >= int(b["commit"]) for a, b in pairs)
 
         self.wait_until_ready()
         known = [other.groups() for other in self.others(node)]

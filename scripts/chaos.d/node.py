@@ -9,6 +9,7 @@ from resp import Connection
 class Node:
     def __init__(self, number, folder, programs):
         self.number, self.name = number, f"n{number}"
+        self.zone = "cab"[number % 3]
         self.host = f"10.77.0.{number}" if HAS_NETWORK else f"127.77.0.{number}"
         self.data, self.log, self.space = (folder / f"{self.name}{end}" for end in ("", ".log", ".space"))
         # The directory of the holdfastd that the next start uses.

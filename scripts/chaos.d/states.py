@@ -6,10 +6,15 @@ from common import Part, Unfit, run
 
 class States(Part):
     def are_logs_equal(self):
-        """Whether all members have the same log to its end, and have applied it."""
+        """Whether all members of each group have the same log to its end and have applied it, and no other node has any."""
         known = [node.groups() for node in self.cluster.members]
-        places = [[(group.get("last"), group.get("applied")) for group in groups] for groups in known]
-        return all(known) and all(each == places[0] for each in places) and all(a == b for a, b in places[0])
+        for group in zip(*known):
+            held = [each for each in group if each["role"] != "absent"]
+            ends = {each.get(field) for each in held for field in ("last", "applied")}
+            has_leftovers = any(each["last"] != "0" for each in group if each["role"] == "absent")
+            if len(ends) != 1 or has_leftovers or len(held) != len(held[0]["members"].split("/")):
+                return False
+        return all(known)
 
     def compare(self):
         """Raises if nodes that have the same log have different states. An entry may be on its way to some of them when
@@ -32,11 +37,15 @@ class States(Part):
         for node in cluster.members:
             node.process.wait()
         tool = cluster.programs / "holdfast"
-        config = cluster.write_config(cluster.members[:1], "restore.yaml", "7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0dd")
+        is_placed = "replicas" in cluster.settings
+        restored = cluster.members if is_placed else cluster.members[:1]
+        config = cluster.write_config(restored, "restore.yaml", "7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0dd")
         states = {}
         for node in cluster.members:
+            # Of equal logs the first counts, so the others only fill in the groups that the node does not hold.
+            sources = [word for each in [node, *cluster.others(node) * is_placed] for word in ("--from", each.data)]
             with tempfile.TemporaryDirectory(dir=cluster.folder) as folder:
-                run(tool, "backup", f"{folder}/backup", "--config", cluster.config, "--from", node.data)
+                run(tool, "backup", f"{folder}/backup", "--config", cluster.config, *sources)
                 words = ["--config", config, "--node", cluster.members[0].name, "--data", f"{folder}/data", "--json"]
                 states[node.name] = run(tool, "restore", f"{folder}/backup", *words).stdout.strip()
         return states

@@ -10,6 +10,7 @@ package enum MembersCommand: Hashable, Sendable {
     case add(group: UInt16, id: UInt64, contact: [UInt8], NewMemberRole)
     case promote(group: UInt16, id: UInt64)
     case remove(group: UInt16, id: UInt64)
+    case place(group: UInt16, leader: UInt64, voters: Set<UInt64>, learners: Set<UInt64>)
 }
 
 /// The role of a new member.
@@ -51,6 +52,12 @@ extension CommandTable {
             .admin,
             RequestReader.removeMember
         ),
+        .init(
+            "HOLDFAST MEMBERS PLACE group leader voter [voter...] [LEARNERS id...]",
+            "Sets all members of a group, and its preferred leader.",
+            .admin,
+            RequestReader.placeMembers
+        ),
     ]
 }
 
@@ -61,6 +68,21 @@ extension RequestReader {
 
     func removeMember(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         .local(.members(.remove(group: try group(frame, 3), id: try nodeID(frame, 4))))
+    }
+
+    func placeMembers(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        var (voters, learners) = (Set<UInt64>(), Set<UInt64>())
+        let end = (5..<frame.count).first { frame.equals($0, "LEARNERS") } ?? frame.count
+        for index in 5..<end { voters.insert(try nodeID(frame, index)) }
+        for index in (end..<frame.count).dropFirst() { learners.insert(try nodeID(frame, index)) }
+        let leader = try nodeID(frame, 4)
+        guard voters.contains(leader), voters.isDisjoint(with: learners) else {
+            throw ErrorReply("ERR the leader must be a voter, and no voter can be a learner")
+        }
+        let group = try group(frame, 3)
+        return .local(
+            .members(.place(group: group, leader: leader, voters: voters, learners: learners))
+        )
     }
 
     func addMember(_ frame: RequestFrame) throws(ErrorReply) -> Operation {

@@ -42,14 +42,7 @@ package struct LoadTest: Sendable {
         self.cluster = cluster
         let status = await ClusterStatus.fetch(cluster)
         let answering = Set(status.nodes.filter { $0.problem == nil }.map(\.id))
-        var isTogether = false
-        if plan.workload == .keys,
-            let node = cluster.nodes.first(where: { answering.contains($0.number) })
-        {
-            isTogether =
-                (try? await InfoReply.fetch(node, using: cluster.encryption))?["database_0"]
-                == "together"
-        }
+        let isTogether = plan.workload == .keys && status.nodes.contains(where: \.isTogether)
         var keys = [[[UInt8]]](repeating: [], count: cluster.groupCount)
         for number in 0..<plan.keyCount {
             let key = Array("bench:\(number)".utf8)

@@ -33,6 +33,22 @@ extension ClientConnection {
             return begin(.promote(NodeID(id)), of: group)
         case .remove(let group, let id):
             return begin(.remove(NodeID(id)), of: group)
+        case .place(let group, let leader, let voters, let learners):
+            // Only a node of the cluster, which has kept its disk and its votes, may be taken back.
+            let nodes = reactor.node.board.snapshot()[0].membership
+            var members: [Member] = []
+            for id in voters.union(learners).sorted() {
+                guard let node = nodes[NodeID(id)] else {
+                    return .error(
+                        "UNKNOWNMEMBER node \(id) is not a member of group 0; see HOLDFAST "
+                            + "MEMBERS LIST"
+                    )
+                }
+                let role: MemberRole = voters.contains(id) ? .voter : .learner
+                members.append(Member(id: node.id, role: role, contact: node.contact))
+            }
+            let wanted = Membership(members: members, placedLeader: NodeID(leader))
+            return begin(.place(wanted), of: group)
         }
     }
 
@@ -49,13 +65,16 @@ extension ClientConnection {
         return nil
     }
 
-    private func event(of change: MembershipChange) -> SessionEvent {
-        let (kind, id): (SessionEvent.Kind, NodeID) =
-            switch change {
-            case .add(let id, _, _): (.memberAdded, id)
-            case .promote(let id): (.memberPromoted, id)
-            case .remove(let id): (.memberRemoved, id)
-            }
+    private func event(of change: MembershipChange) -> SessionEvent? {
+        let kind: SessionEvent.Kind
+        let id: NodeID
+        switch change {
+        case .add(let node, _, _): (kind, id) = (.memberAdded, node)
+        case .promote(let node): (kind, id) = (.memberPromoted, node)
+        case .remove(let node): (kind, id) = (.memberRemoved, node)
+        // No node comes or goes.
+        case .place: return nil
+        }
         var reason = reactor.address(of: id).map { $0.contact } ?? ""
         if case .add(_, let contact, let promotion) = change {
             reason = String(decoding: contact, as: UTF8.self)
@@ -74,7 +93,7 @@ extension ClientConnection {
 
     /// Returns the error for a group that does not exist.
     func unknownGroup(_ number: UInt16) -> RESPValue? {
-        guard Int(number) >= reactor.directory.entries.count else { return nil }
+        guard Int(number) >= reactor.groupCount else { return nil }
         return .error("ERR there is no group \(number); see HOLDFAST MEMBERS LIST")
     }
 
@@ -95,20 +114,23 @@ extension ClientConnection {
             ])
         }
         return .map([
-            .init("group", .number(number)), .init("role", .text("\(group.role)")),
+            .init("group", .number(number)), .init("role", .text(group.roleText)),
             .init("term", .number(group.term.rawValue)),
             .init("leader", .number(group.leader?.rawValue ?? 0)),
             .init("commit", .number(group.commit.rawValue)),
             .init("last", .number(group.last.index.rawValue)),
             .init("highest-id", .number(group.membership.highestID.rawValue)),
             .init("members", .array(members)),
+            .init("placed-leader", .number(group.membership.placedLeader?.rawValue ?? 0)),
+            .init("repairing", .integer(group.isRepairing ? 1 : 0)),
+            .init("bytes", .number(group.memoryBytes)),
         ])
     }
 
     /// Answers `HOLDFAST UPGRADE STATUS`: the lowest and the highest level of this node's groups,
     /// and the highest that it supports.
     var levels: RESPValue {
-        let levels = reactor.node.board.snapshot().map(\.level.rawValue)
+        let levels = reactor.node.board.snapshot().filter { !$0.isAbsent }.map(\.level.rawValue)
         return .map([
             .init("level", .number(levels.min() ?? 1)),
             .init("highest", .number(levels.max() ?? 1)),

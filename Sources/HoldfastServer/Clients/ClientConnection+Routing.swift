@@ -221,6 +221,13 @@ extension ClientConnection {
         // A write that has certainly not run starts afresh, so that its number does not stay open.
         if request[ticketOf: target]?.wasLost == false { request[ticketOf: target] = nil }
         guard isOverdue(target) else {
+            // This node may have learned of the new leader before the old one refused the request.
+            if case .forwarded(let asked) = request.place, let part = part(target, of: request),
+                let leader = reactor.node.board.directory.leader(ofSlot: part.slot), leader != asked
+            {
+                reactor.hasNewLeader = true
+                reactor.scheduleTurn()
+            }
             (request.wasPostponed, request.place) = (true, .postponed)
             return pipeline.postpone(.init(target: target, isBusy: isBusy))
         }

@@ -12,8 +12,16 @@ extension ClientConnection {
         KeyScope(
             database: database,
             isTogether: reactor.isTogether == true && !isFromNode,
-            groupCount: reactor.directory.entries.count
+            groupCount: reactor.groupCount
         )
+    }
+
+    func scope(of command: CommandSpec) -> KeyScope {
+        guard command.usesKeys else { return KeyScope() }
+        guard reactor.isPlaced, command.row.redis === Self.publish, !transaction.isOpen, !isFromNode
+        else { return scope }
+        // Of placed groups only the first reaches the subscribers of every node.
+        return KeyScope(database: 0, isTogether: true, groupCount: reactor.groupCount)
     }
 
     func select(_ number: Int64) throws(ErrorReply) -> RESPValue {

@@ -237,7 +237,7 @@ final class ClientConnection {
             var operation = try reader.read(
                 frame,
                 of: command,
-                in: command.usesKeys ? scope : KeyScope()
+                in: scope(of: command)
             )
             if subscriptions.count > 0 {
                 operation = try restrictedForSubscriber(operation, frame, command)

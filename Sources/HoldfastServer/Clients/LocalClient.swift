@@ -60,7 +60,7 @@ final class LocalClient: Sendable {
             return loop.makeSucceededFuture(.success(.error(error.text)))
         }
         let group = operation.slot.map(directory.group)
-        let index = group.flatMap { directory[$0].reactor } ?? 0
+        let index = group.map { directory[$0].reactor } ?? 0
         let call = Submission(
             operation: operation,
             frame: frame,
@@ -111,7 +111,7 @@ final class LocalClient: Sendable {
     /// Runs `body` on the reactor that owns a group, unless the node is stopping.
     func withGroup(_ number: Int, _ body: @escaping @Sendable (LocalGroup) -> Void) {
         let group = GroupID(UInt16(number))
-        guard let reactor = directory[group].reactor.map({ reactors[$0] }) else { return }
+        let reactor = reactors[directory[group].reactor]
         execute(on: reactor) { body(reactor.localGroup(group)) }
     }
 

@@ -235,6 +235,9 @@ struct Metrics {
         family("holdfast_group_is_leader", "1 if this node leads the group.") {
             $0.isLeader ? 1 : 0
         }
+        family("holdfast_group_is_held", "1 unless the group is placed on other nodes.") {
+            $0.isAbsent ? 0 : 1
+        }
         family("holdfast_group_term", "The term, which rises with each election.") { $0.term }
         family("holdfast_group_members", "Nodes that store the group.") { $0.members.count }
         family(

@@ -12,7 +12,9 @@ struct Readiness {
     let client: LocalClient
     let cluster: Cached<ClusterStatus>
 
-    /// Requires that every group can be read now, and that another RESP client can connect.
+    /// Requires that every group can be read now, and that another RESP client can connect. Of
+    /// placed groups one is enough: the loss of a few nodes must not take all others out of a
+    /// balancer.
     func forClients() async -> String? {
         if let reason = node.notMemberReason { return reason }
         let clientsMax = node.limits.clientsMax
@@ -20,12 +22,14 @@ struct Readiness {
             return "all \(clientsMax) connections for clients are in use"
         }
         let leaderless = node.board.directory.groups(ledBy: nil)
-        guard leaderless.isEmpty else {
+        let (isPlaced, count) = (node.board.isPlaced, node.configuration.groupCount)
+        guard leaderless.count < (isPlaced ? count : 1) else {
             let numbers = leaderless.map { "\($0)" }.joined(separator: ", ")
             return "no leader in groups \(numbers)"
         }
         guard node.users.rule != .unknown else { return "this node does not know the users yet" }
-        return await failedReads(within: Limits.probeTimeout).first?.reason
+        let failed = await failedReads(within: Limits.probeTimeout, except: leaderless)
+        return isPlaced && failed.count + leaderless.count < count ? nil : failed.first?.reason
     }
 
     /// Requires that no other node would do better. A proxy stops asking a node that is not ready,
@@ -42,9 +46,11 @@ struct Readiness {
     }
 
     /// Reads from all groups at once. Returns those that did not answer, in ascending order.
-    private func failedReads(within limit: Duration) async -> [(group: Int, reason: String)] {
+    private func failedReads(within limit: Duration, except skipped: [Int] = []) async -> [(
+        group: Int, reason: String
+    )] {
         await withTaskGroup(of: (group: Int, reason: String)?.self) { tasks in
-            for group in 0..<node.configuration.groupCount {
+            for group in 0..<node.configuration.groupCount where !skipped.contains(group) {
                 tasks.addTask { await read(group, within: limit).map { (group, $0) } }
             }
             var failed: [(group: Int, reason: String)] = []

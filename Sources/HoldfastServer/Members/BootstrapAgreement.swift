@@ -11,6 +11,7 @@
 //
 //     this node's incarnation    the peer agrees
 //     another incarnation        this node has lost its disk, and must not start
+//     another first placement    this node keeps waiting: a group would start on two sets of nodes
 //     no notice                  this node keeps waiting; the peer may have refused the hello
 //
 // The file `founding` makes the wait survive a restart. It is created before the initial members
@@ -36,6 +37,7 @@ final class BootstrapAgreement: Sendable {
         case allAgree
         /// The peer has recorded a different incarnation for this node.
         case isKnown(by: NodeID)
+        case placesDifferently(NodeID)
     }
 
     /// Returns `nil` if no bootstrap is pending. `others` are the other nodes of the new cluster.
@@ -50,9 +52,11 @@ final class BootstrapAgreement: Sendable {
     var missing: [NodeID] { waiting.withLockedValue { $0.sorted() } }
 
     /// Counts the sender as agreeing if it has recorded this node's current incarnation.
-    func receive(_ notice: Notice) -> Effect {
+    func receive(_ notice: Notice, founders: UInt32 = 0) -> Effect {
         guard let recorded = notice.recordedIncarnation else { return .nothing }
         guard recorded == incarnation else { return .isKnown(by: notice.from) }
+        guard missing.contains(notice.from) else { return .nothing }
+        guard notice.founders == founders else { return .placesDifferently(notice.from) }
         return recordAgreement(of: notice.from)
     }
 

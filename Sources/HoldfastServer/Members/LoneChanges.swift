@@ -13,10 +13,11 @@ extension Reactor {
         let isInFirstGroup: @Sendable () -> Bool = {
             node.board.snapshot()[0].membership.reflects(request.change)
         }
-        guard request.group.rawValue != 0, !isInFirstGroup() else { return }
+        guard let event = request.event, request.group.rawValue != 0, !isInFirstGroup() else {
+            return
+        }
         loop.scheduleTask(in: Limits.loneChangeDelay) {
             guard !isInFirstGroup() else { return }
-            let event = request.event
             let reason = Array("only in group \(request.group.rawValue): ".utf8) + event.reason
             let requester = Requester(user: event.actor, address: event.ip)
             node.reports.add(
@@ -37,6 +38,7 @@ extension Membership {
             return replaced.map { member.replaces == $0 || reflects(.remove($0)) } ?? true
         case .promote(let id): return self[id].map { $0.role != .learner } ?? false
         case .remove(let id): return self[id].map { $0.role == .outgoing } ?? (id <= highestID)
+        case .place(let wanted): return voters == wanted.voters
         }
     }
 }

@@ -50,7 +50,10 @@ struct RemovalWatch {
             known: context.members.members
         )
         return groups.filter { number in
-            guard let group = view.groups[number] else { return false }
+            // A placed group that has moved away is dropped instead.
+            guard let group = view.groups[number], number == 0 || group.placedLeader == nil else {
+                return false
+            }
             // An id above `highestID` was never added, so it cannot have been removed.
             return group[context.id] == nil && group.highestID >= context.id.rawValue
         }
@@ -58,9 +61,7 @@ struct RemovalWatch {
 
     private func report(_ number: Int) {
         let group = GroupID(UInt16(number))
-        guard let reactor = context.board.directory[group].reactor.map({ reactors[$0] }) else {
-            return
-        }
+        let reactor = reactors[context.board.directory[group].reactor]
         reactor.loop.execute { reactor.reportRemoval(from: reactor.localGroup(group)) }
     }
 }

@@ -38,6 +38,7 @@ extension NodeContext {
         report.denials = denials.report(at: now)
         addResources(to: &report)
         addMeters(to: &report)
+        report.isPlaced = board.isPlaced
         for status in board.snapshot() { report.add(status) }
         return report
     }
@@ -96,7 +97,7 @@ extension NodeReport {
     fileprivate mutating func add(_ status: GroupStatus) {
         if status.isRepairing { repairing += 1 }
         var group = Group()
-        group.role = "\(status.role)"
+        group.role = status.roleText
         group.term = status.term.rawValue
         group.leader = status.leader?.rawValue ?? 0
         group.commit = status.commit.rawValue
@@ -112,12 +113,9 @@ extension NodeReport {
         group.sessions = status.sessions
         group.values = status.values
         groups.append(group)
-        let counters = status.counters
-        for (name, count) in [
-            ("created", counters.created), ("revoked", counters.revoked),
-            ("evicted", counters.evicted), ("expired", counters.sessionsExpired),
-            ("rotated", counters.rotated),
-        ] { events[name, default: 0] += count }
+        for (name, count) in zip(GroupStatus.eventKinds, status.events) {
+            events[name, default: 0] &+= count
+        }
     }
 }
 

@@ -27,6 +27,8 @@ final class NodeContext: Sendable {
     let admissions: PeerAdmissions
     /// Tracks which nodes have agreed that the cluster is new; `nil` if the node need not wait.
     let bootstrap: BootstrapAgreement?
+    /// See `Notice.founders`.
+    let foundersChecksum: UInt32
     let returnPaths = ReturnPaths()
     /// Requests with unknown session ids.
     let guesses: GuessWatch
@@ -59,6 +61,7 @@ final class NodeContext: Sendable {
         hello: Hello,
         admissions: PeerAdmissions,
         bootstrap: BootstrapAgreement?,
+        foundersChecksum: UInt32 = 0,
         keys: NodeKeys,
         encryption: Encryption,
         disk: DiskThread,
@@ -76,6 +79,7 @@ final class NodeContext: Sendable {
         initialHello = hello
         self.admissions = admissions
         self.bootstrap = bootstrap
+        self.foundersChecksum = foundersChecksum
         self.keys = keys
         self.encryption = encryption
         self.disk = disk
@@ -125,13 +129,23 @@ final class NodeContext: Sendable {
 
     /// Returns a notice with this node's current state, addressed to `peer`.
     func notice(to peer: NodeID, isLowOnSpace: Bool) -> Notice {
-        Notice(
+        var notice = Notice(
             from: id,
             to: peer,
             isLowOnSpace: isLowOnSpace,
             time: WallClock.now().millisecondsSince1970,
             recordedIncarnation: admissions.incarnation(of: peer)
         )
+        notice.isMemoryFull = isMemoryFull
+        notice.founders = foundersChecksum
+        notice.leads = board.leads(for: peer)
+        return notice
+    }
+
+    /// Whether the sessions and values have reached `limits.max-memory`.
+    var isMemoryFull: Bool {
+        let limit = limits.memoryBytesMax
+        return limit > 0 && board.memoryBytes >= limit
     }
 
     /// Logs that a message was dropped because the peer's version cannot express it. Raft tolerates

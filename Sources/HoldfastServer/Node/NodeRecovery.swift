@@ -23,7 +23,6 @@
 import Bytes
 import ClusterConfig
 import Glibc
-import Keyspace
 import LogStore
 import Logging
 import NodeBasics
@@ -31,6 +30,7 @@ import NodeData
 import PeerWire
 import RaftCore
 import Replica
+import Routing
 import StateMachine
 
 /// How a node with a new directory starts.
@@ -255,14 +255,14 @@ struct NodeRecovery {
         // the others may have got all agreements, and may be serving clients with the oldest
         // release. A new cluster would raise its level, and that would prevent a downgrade.
         let isMarkedNew = try BootstrapMark(directory: directory).hasVersion
-        let isNewCluster = isMarkedNew || (isNew && !initialMembers.members.isEmpty)
+        let isNewCluster = isMarkedNew || (isNew && initialMembers != .none)
         var replicas: [Replica] = []
         for group in contents.groups {
             if group.snapshot == nil { manager.starting("creating the groups") }
             var replica = try makeReplica(
                 group,
                 contents.machines[group.group],
-                initialMembers,
+                initialMembers.of(group.group, at: localNode.id),
                 contents.store.snapshots
             )
             replica.isNewCluster = isNewCluster
@@ -280,8 +280,17 @@ struct NodeRecovery {
             hello: hello,
             admissions: admissions,
             bootstrap: try agreement(in: directory, hello, replicas),
+            foundersChecksum: foundersChecksum(in: directory),
             replicas: replicas
         )
+    }
+
+    /// Returns `Notice.founders`. A damaged file matters only if a group needs it.
+    private func foundersChecksum(in directory: String) -> UInt32 {
+        guard let stored = try? InitialMembersFile(directory: directory).read(),
+            InitialMembers(stored).isPlaced
+        else { return 0 }
+        return CRC32C.checksum(InitialMembersFile.encode(stored)) | 1
     }
 
     /// Returns the agreement that this node still needs before it starts a new cluster.
@@ -371,22 +380,31 @@ struct NodeRecovery {
     private func loadInitialMembers(
         _ directory: String,
         _ groups: [RecoveredGroup]
-    ) throws(StartError) -> Membership {
+    ) throws(StartError) -> InitialMembers {
         guard groups.contains(where: { $0.snapshot == nil }) else { return .none }
         let file = InitialMembersFile(directory: directory)
-        if let stored = try file.read() { return stored }
+        if let stored = try file.read() { return InitialMembers(stored) }
         // The file is written before any snapshot, so only an unused directory may lack it.
         guard groups.allSatisfy({ $0.snapshot == nil && !$0.hardState.isRepairing }) else {
             throw file.startError(fileIs: "missing")
         }
-        let initialMembers: Membership
+        let initialMembers: InitialMembers
         switch first {
         case .bootstrap:
-            initialMembers = Membership(bootstrap: configuration.founders)
+            do {
+                initialMembers = try configuration.initialMembers(on: configuration.founders)
+            } catch {
+                throw .reason(
+                    .configuration(
+                        "\(directory) is new, and the nodes without 'join: true' cannot start a "
+                            + "cluster: \(error)"
+                    )
+                )
+            }
             if hasPeers { try markBootstrap(in: directory) }
         case .join: initialMembers = .none
         }
-        try file.write(initialMembers)
+        try file.write(initialMembers.memberships)
         return initialMembers
     }
 
@@ -415,7 +433,7 @@ struct NodeRecovery {
             machine = loaded
         case (nil, nil):
             mark = SnapshotMark(position: .origin, membership: initialMembers)
-            machine = StateMachine(seed: seed(of: group.group))
+            machine = StateMachine(emptyGroup: group.group, of: configuration.cluster)
             try machine.store(with: files.writer(of: group.group, at: mark))
         case (_?, nil), (nil, _?):
             // An empty state machine instead of the stored one would lose sessions.
@@ -432,15 +450,6 @@ struct NodeRecovery {
             startedAt: MonotonicClock.now()
         )
         return Replica(group: group.group, raft: raft, machine: machine, tuning: tuning)
-    }
-
-    /// Returns a hash seed that is the same on all replicas of a group but differs between
-    /// clusters.
-    private func seed(of group: GroupID) -> HashSeed {
-        HashSeed(
-            low: configuration.cluster.low ^ UInt64(group.rawValue),
-            high: configuration.cluster.high
-        )
     }
 
     private func raftConfiguration(

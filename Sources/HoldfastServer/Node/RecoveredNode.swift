@@ -17,6 +17,7 @@ struct RecoveredNode {
     var hello: Hello
     var admissions: PeerAdmissions
     var bootstrap: BootstrapAgreement?
+    var foundersChecksum: UInt32 = 0
     /// One for each group, in order.
     var replicas: [Replica]
 
@@ -38,6 +39,7 @@ struct RecoveredNode {
             hello: hello,
             admissions: admissions,
             bootstrap: bootstrap,
+            foundersChecksum: foundersChecksum,
             keys: keys,
             encryption: encryption,
             disk: DiskThread(store: store, space: space, keys: keys),

@@ -4,6 +4,7 @@
 
 import Bytes
 import NIOConcurrencyHelpers
+import PeerWire
 import RaftCore
 import Replica
 import Routing
@@ -22,6 +23,10 @@ struct GroupStatus: Sendable {
     var isRepairing = false
     /// The newest membership of the log.
     var membership = Membership.none
+    /// Whether the group is placed on other nodes. Leader, term and level are then from notices.
+    var isAbsent = false
+    /// See `RaftNode.settledAt`.
+    var settledAt: LogPosition?
     /// The progress of each member; empty unless this node leads.
     var progress: [MemberProgress] = []
     var values = 0
@@ -32,8 +37,24 @@ struct GroupStatus: Sendable {
     /// The part of `memoryBytes` that is the content of records.
     var datasetBytes = 0
     var logUse = LogUse()
-    /// Counted since the group was created; the same on every node.
-    var counters = Counters()
+    /// The counts of `eventKinds` since the group was created; the same on every node.
+    var events = [UInt64](repeating: 0, count: eventKinds.count)
+
+    static let eventKinds = ["created", "revoked", "evicted", "expired", "rotated"]
+
+    var roleText: String { isAbsent ? "absent" : "\(role)" }
+
+    /// Keeps the higher of each count: this node's replica may be behind, or was dropped.
+    fileprivate mutating func merge(events other: [UInt64]) {
+        for (index, count) in zip(events.indices, other) {
+            events[index] = max(events[index], count)
+        }
+    }
+}
+
+extension Counters {
+    /// In the order of `GroupStatus.eventKinds`.
+    var events: [UInt64] { [created, revoked, evicted, sessionsExpired, rotated] }
 }
 
 /// The progress of a member, as its leader sees it.
@@ -73,7 +94,13 @@ final class StatusBoard: Sendable {
 
     /// Publishes a replica's status, and returns the updated directory.
     func update(_ group: GroupID, _ status: GroupStatus) -> GroupDirectory {
-        groups.withLockedValue { $0[Int(group.rawValue)] = status }
+        groups.withLockedValue { groups in
+            var status = status
+            let before = groups[Int(group.rawValue)]
+            if groups[0].membership.isPlaced { status.merge(events: before.events) }
+            if status.isAbsent { status.level = before.level }
+            groups[Int(group.rawValue)] = status
+        }
         let members = status.membership.members.map(\.id)
         return places.withLockedValue { directory in
             directory.update(
@@ -84,6 +111,36 @@ final class StatusBoard: Sendable {
             )
             return directory
         }
+    }
+
+    /// Whether groups are on chosen nodes. Group 0 is placed first, and every node has it.
+    var isPlaced: Bool { groups.withLockedValue { $0[0].membership.isPlaced } }
+
+    /// Returns the placed groups that this node leads, for a notice to `peer`.
+    func leads(for peer: NodeID) -> [Notice.Lead] {
+        snapshot().enumerated().compactMap { number, group in
+            guard group.role == .leader, group.membership.isPlaced else { return nil }
+            return Notice.Lead(
+                group: GroupID(UInt16(number)),
+                term: group.term,
+                level: group.level,
+                excludedAt: group.membership[peer] == nil ? group.settledAt : nil,
+                events: group.events
+            )
+        }
+    }
+
+    /// Records all placed groups that a peer leads. Returns whether a hint has changed.
+    func record(_ leads: [Notice.Lead], of peer: NodeID) -> Bool {
+        groups.withLockedValue { groups in
+            for lead in leads {
+                let index = Int(lead.group.rawValue)
+                groups[index].merge(events: lead.events)
+                if groups[index].isAbsent { groups[index].level = lead.level }
+            }
+        }
+        let terms = Dictionary(leads.map { ($0.group, $0.term) }, uniquingKeysWith: max)
+        return places.withLockedValue { $0.hint(peer, leads: terms) }
     }
 
     /// Bytes that the sessions and values of all groups use.

@@ -151,8 +151,10 @@ final class PeerHandler: ChannelInboundHandler {
                 reactor.received(message, for: group, at: now)
             }
         case (.notice(let notice), .open(let peer)):
-            guard isAddressedCorrectly(peer, from: notice.from, to: notice.to) else {
-                return refuse("a notice that is not from this peer to this node", context)
+            guard isAddressedCorrectly(peer, from: notice.from, to: notice.to),
+                notice.leads.allSatisfy({ isValidGroup($0.group) })
+            else {
+                return refuse("a notice with a wrong sender, recipient or group", context)
             }
             reactor.receivedNotice(notice)
         case (.hello, _), (.message, _), (.heartbeats, _), (.notice, _):

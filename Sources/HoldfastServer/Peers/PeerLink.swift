@@ -65,12 +65,17 @@ final class PeerLink {
     var isMember = false
     /// Whether the peer's disk is nearly full, according to its latest notice.
     var isLowOnSpace = false
+    /// Whether the peer's memory is full, according to its latest notice.
+    var isMemoryFull = false
+    /// Whether the link connects even if no message waits for it.
+    var isNeeded = true
     /// The `isLowOnSpace` of the last notice on this connection; `nil` if none was sent.
     private var sentLowOnSpace: Bool?
     /// The tick of the last notice to the peer.
     private var noticeSentAt = 0
     /// The tick of the last message to the peer.
     private var lastUsed: Int
+    private var hasSent = false
 
     init(to peer: NodeConfiguration, reactor: Reactor) {
         self.peer = peer
@@ -92,6 +97,9 @@ final class PeerLink {
 
     /// Whether nothing was sent for ten election timeouts. Then a link to a non-member is closed.
     var isUnused: Bool { reactor.ticks - lastUsed > 10 * silenceTicks }
+
+    /// Whether a message was sent recently.
+    private var isUsed: Bool { hasSent && !isUnused }
 
     // MARK: Liveness
 
@@ -130,7 +138,7 @@ final class PeerLink {
 
     /// Queues a message for the next `flush`. Drops it if the link is down or its socket is full.
     func send(_ message: Message, group: GroupID) {
-        lastUsed = reactor.ticks
+        (lastUsed, hasSent) = (reactor.ticks, true)
         guard case .open(let channel) = state, channel.isWritable else { return }
         switch encoder.encode(message, group: group, into: &buffer) {
         case .written, .deferred: break
@@ -140,12 +148,12 @@ final class PeerLink {
     }
 
     /// Sends a notice, which carries this host's time and whether this node's disk is nearly full.
-    /// A notice is due on a new connection, when `isLowOnSpace` changes, and periodically, because
-    /// the clock may have been corrected.
-    func sendNotice(isLowOnSpace: Bool) {
+    /// A notice is due on a new connection, when `isLowOnSpace` changes, and `ticks` after the
+    /// last, because the clock may have been corrected.
+    func sendNotice(isLowOnSpace: Bool, after ticks: Int) {
         guard case .open = state else { return }
         let isNew = sentLowOnSpace != isLowOnSpace
-        guard isNew || reactor.ticks - noticeSentAt >= Limits.noticeTicks else { return }
+        guard isNew || reactor.ticks - noticeSentAt >= ticks else { return }
         let notice = reactor.node.notice(to: peer.id, isLowOnSpace: isLowOnSpace)
         // An older release does not understand notices.
         guard case .written = encoder.encode(notice, into: &buffer) else { return }
@@ -185,10 +193,10 @@ final class PeerLink {
     func tick() {
         switch state {
         case .idle(let retryIn) where retryIn > 0: state = .idle(retryIn: retryIn - 1)
-        case .idle: connect()
+        case .idle where isNeeded || isUsed: connect()
         case .open(let channel) where reactor.ticks.isMultiple(of: Self.responseCheckTicks):
             closeIfUnresponsive(channel)
-        case .connecting, .open, .closed: return
+        case .idle, .connecting, .open, .closed: return
         }
     }
 

@@ -1,5 +1,5 @@
-// Reports leadership changes and balances leaders across nodes. Each group has a preferred leader,
-// assigned round-robin over the voters. A leader transfers its group:
+// Reports leadership changes and balances leaders across nodes. Each group has a preferred leader.
+// A leader transfers its group:
 //
 //     when                       to
 //     normally                   the preferred leader, if it is eligible
@@ -16,6 +16,7 @@ import Logging
 import NIOCore
 import RaftCore
 import Replica
+import Routing
 import StateMachine
 
 /// The state of a reactor's leader balancing.
@@ -42,6 +43,7 @@ extension Reactor {
             for other in reactors {
                 other.loop.execute {
                     other.hasNewLeader = true
+                    if leadership.role == .leader { other.announceLeads() }
                     other.scheduleTurn()
                 }
             }
@@ -79,7 +81,13 @@ extension Reactor {
         status.sessions = gauges.sessions
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.logUse = group.replica.logUse
-        status.counters = group.replica.machine.counters
+        status.events = group.replica.machine.counters.events
+        status.settledAt = raft.settledAt
+        if group.id.rawValue > 0, group.replica.isOutside, node.board.isPlaced {
+            (status.isAbsent, status.isRepairing) = (true, false)
+            status.leader = group.replica.leaderHint
+            status.term = max(status.term, directory[group.id].hintTerm)
+        }
         // Users first: `holdfast users` concludes from the board that logins use the new list.
         publishUsers(of: group)
         directory = node.board.update(group.id, status)
@@ -187,10 +195,11 @@ extension Reactor {
 }
 
 extension Membership {
-    /// Returns the preferred leader, assigned round-robin over the voters; `nil` while the members
-    /// change, or if there are none.
+    /// Returns the preferred leader: the planner's choice, or else assigned round-robin over the
+    /// voters; `nil` while the members change, or if there are none.
     func preferredLeader(of group: GroupID) -> NodeID? {
         guard !isJoint else { return nil }
+        if let placedLeader, isVoter(placedLeader) { return placedLeader }
         let voters = voters
         return voters.isEmpty ? nil : voters[Int(group.rawValue) % voters.count]
     }

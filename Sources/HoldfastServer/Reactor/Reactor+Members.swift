@@ -1,12 +1,13 @@
 // Keeps the links to other nodes, handles their notices, and passes an operator's membership
 // changes to the groups. How a message is sent depends on its recipient:
 //
-//     a member of any group      a permanent link
+//     a member of any group      a permanent link; reactors but the first open it on demand
 //     another configured node    a temporary link; until that is open, the return path
 //     no known address           the return path
 //
 // The return path is the connection that the other node has opened (`ReturnPaths`).
 
+import Bytes
 import ClusterConfig
 import HoldfastWire
 import Keyspace
@@ -26,7 +27,7 @@ struct ChangeRequest: Sendable {
     var group: GroupID
     var change: MembershipChange
     /// The event for the audit trail.
-    var event: SessionEvent
+    var event: SessionEvent?
     var target: ReplyTarget
 }
 
@@ -39,6 +40,7 @@ extension Reactor {
         guard id != node.id, let address = address(of: id) else { return nil }
         let link = PeerLink(to: address, reactor: self)
         link.isMember = members[id] != nil
+        link.isNeeded = index == 0 || !node.board.isPlaced
         peers[id] = link
         return link
     }
@@ -77,16 +79,34 @@ extension Reactor {
     /// Lets the links reconnect and send notices, and closes unused ones. Called each tick.
     func tickPeers() {
         let isLowOnSpace = node.space.level != .ample
+        // In a placed cluster, the notices are the only sign of life between most nodes.
+        let noticeTicks =
+            index == 0 && isPlaced
+            ? max(1, node.configuration.timing.electionTicks / 3) : Limits.noticeTicks
         for peer in peers.values {
             peer.tick()
+            if index == 0, isPlaced, !peer.isAlive(at: ticks) {
+                record(leads: [], of: peer.peer.id)
+            }
             // A late message of a dead leader undoes the evidence.
             if peer.isUnreachable { checkDeath(of: peer.peer.id) }
-            peer.sendNotice(isLowOnSpace: isLowOnSpace)
+            peer.sendNotice(isLowOnSpace: isLowOnSpace, after: noticeTicks)
+        }
+        if index > 0, isPlaced, ticks.isMultiple(of: LeaderBalance.publishTicks) {
+            updateNeededLinks()
         }
         for (id, peer) in peers where !peer.isMember && peer.isUnused {
             peer.close()
             peers[id] = nil
         }
+    }
+
+    /// Lets this reactor connect only to the nodes with which its groups exchange messages.
+    private func updateNeededLinks() {
+        let needed = Set(
+            groups.compactMap(\.self).flatMap { $0.replica.raft.membership.members.map(\.id) }
+        )
+        for (id, peer) in peers { peer.isNeeded = needed.contains(id) }
     }
 
     /// Handles a peer's periodic notice. Passes the peer's time and disk state to all reactors,
@@ -98,11 +118,17 @@ extension Reactor {
         for other in reactors {
             other.loop.execute {
                 other.peers[notice.from]?.isLowOnSpace = notice.isLowOnSpace
+                other.peers[notice.from]?.isMemoryFull = notice.isMemoryFull
+                other.peers[notice.from]?.markAlive(at: other.ticks)
                 other.receive(time, from: notice.from, at: now)
+                for lead in notice.leads {
+                    other.groups[Int(lead.group.rawValue)]?.excludedAt = lead.excludedAt
+                }
             }
         }
+        record(leads: notice.leads, of: notice.from)
         if isBootstrapping, let agreement = node.bootstrap {
-            return apply(agreement.receive(notice), of: agreement)
+            return apply(agreement.receive(notice, founders: node.foundersChecksum), of: agreement)
         }
         // The peer may have recorded another incarnation (disk identity) for this node. If this
         // node has no data, as while it waits to be added, it has lost its disk. If it has data, it
@@ -122,6 +148,17 @@ extension Reactor {
         switch effect {
         case .nothing: return
         case .isKnown(let peer): exitForLostDisk(detectedBy: peer)
+        case .placesDifferently(let peer):
+            guard node.admissions.shouldLog(.refusal, of: peer, at: MonotonicClock.now()) else {
+                return
+            }
+            node.logger.error(
+                """
+                the new cluster cannot start: a node was first started with other nodes, zones or \
+                'replicas'. Give all nodes the same configuration, and empty their data directories
+                """,
+                metadata: ["peer": "\(peer.rawValue)"]
+            )
         case .allAgree:
             node.snapshots.perform {
                 do throws(LogStoreError) {
@@ -168,6 +205,8 @@ extension Reactor {
     /// Applies a new membership of a group.
     func membershipChanged(_ membership: Membership, _ group: LocalGroup) {
         publish(group)
+        // A move may wait for the transfer to another preferred leader.
+        if membership.isPlaced { balance.ticksUntilCheck = min(balance.ticksUntilCheck, 2) }
         if membership[node.id] != nil {
             group.memberState = .member
             node.users.recordMembership(in: group.id, isRemoved: false)
@@ -204,14 +243,20 @@ extension Reactor {
     func checkRemoval(from group: LocalGroup) {
         guard group.memberState == .leaving else { return }
         let applied = group.replica.raft.membership(at: group.replica.applied)
-        if applied[node.id] == nil { reportRemoval(from: group) }
+        // A placed group that has moved away is dropped instead.
+        let hasMoved = applied.isPlaced && group.id.rawValue > 0
+        if applied[node.id] == nil, !hasMoved { reportRemoval(from: group) }
     }
 
     /// Marks this node as removed from the group, and logs that once.
     func reportRemoval(from group: LocalGroup) {
         guard group.memberState != .removed else { return }
         group.memberState = .removed
-        node.users.recordMembership(in: group.id, isRemoved: true)
+        // Group 0 lists the nodes of a placed cluster.
+        let isLast = group.id.rawValue == 0 && node.board.isPlaced
+        for id in isLast ? directory.entries.indices.map({ GroupID(UInt16($0)) }) : [group.id] {
+            node.users.recordMembership(in: id, isRemoved: true)
+        }
         // Removal from the last group changes the login rule, which the reactor of group 0
         // publishes with the users.
         let first = reactors[0]
@@ -231,17 +276,15 @@ extension Reactor {
 
     /// Passes a change to its group, here or on the reactor that owns it.
     func submit(_ request: ChangeRequest) {
-        guard let owner = directory[request.group].reactor else {
-            return send(
-                .route(.refuse(leader: directory[request.group].leader)),
-                to: request.target
-            )
-        }
+        let owner = directory[request.group].reactor
         guard owner == index else {
             outgoing[owner].changes.append(request)
             return scheduleTurn()
         }
         let group = localGroup(request.group)
+        if case .place(let wanted) = request.change, let error = refusal(of: wanted, group) {
+            return send(RESPValue(error), to: request.target)
+        }
         group.lastChangeToken += 1
         let token = ChangeToken(rawValue: group.lastChangeToken)
         group.changes[token] = request
@@ -249,6 +292,22 @@ extension Reactor {
         let event = request.group.rawValue == 0 ? request.event : nil
         group.replica.changeMembership(request.change, token, reporting: event)
         markDirty(group)
+    }
+
+    private func refusal(of wanted: Membership, _ group: LocalGroup) -> ErrorReply? {
+        guard group.replica.isLeader else { return nil }
+        // An earlier release could not read the membership.
+        guard group.replica.machine.level >= .third else { return .oldLevel(needing: .third) }
+        guard group.id.rawValue == 0 || node.board.isPlaced else {
+            return ErrorReply("INPROGRESS group 0 must be placed first")
+        }
+        let members = group.replica.raft.membership.members
+        guard group.id.rawValue == 0, members.map(\.id) != wanted.members.map(\.id) else {
+            return nil
+        }
+        return ErrorReply(
+            "INPROGRESS group 0 must keep its members, since they are the nodes of the cluster"
+        )
     }
 
     /// Replies to the changes that the group has started or refused.

@@ -1,38 +1,82 @@
-// Learns from group 0 whether database 0 is together. The configuration decides that only for a new
-// cluster: a node that followed its file instead would look for keys in the wrong group.
+// Runs a node that holds only some groups. The notices of the other nodes name the groups that they
+// lead: that tells this node where to send requests, and which replicas it can drop.
+//
+// A drop has three durable steps. A start finds a repairing replica after any of them, and the next
+// notice drops what is left of it:
+//
+//     1. The vote is marked as repairing, and a row of the journal resets the log.
+//     2. The snapshots are removed.
+//     3. An empty snapshot without members is stored.
 
 import ClusterConfig
 import Logging
-import NIOConcurrencyHelpers
 import NIOCore
+import NodeData
+import PeerWire
+import RaftCore
 import Replica
+import Routing
+import StateMachine
 
 extension Reactor {
-    /// Notifies all reactors of the placement. `isCurrent` means that this node has caught up with
-    /// group 0 since it started.
-    func publishPlacement(of group: LocalGroup, isCurrent: Bool) {
-        // A node with another file has stored keys by slot before the decision. They stay there.
-        if group.replica.isTogether == nil, node.board.snapshot().contains(where: { $0.values > 0 })
-        {
-            group.replica.startsTogether = false
+    /// Tells all nodes at once which groups this one leads. The first reactor has a link to each.
+    func announceLeads() {
+        guard index == 0, node.board.isPlaced else { return }
+        for peer in peers.values {
+            peer.sendNotice(isLowOnSpace: node.space.level != .ample, after: 0)
         }
-        guard isCurrent, let isTogether = group.replica.isTogether,
-            isTogether != node.isTogether.withLockedValue({ $0 })
+    }
+
+    /// Notes the placed groups that a peer leads: none if it is silent, or its link has broken.
+    func record(leads: [Notice.Lead], of peer: NodeID) {
+        guard node.board.record(leads, of: peer), !isStopped else { return }
+        for other in reactors { other.loop.execute { other.applyHints() } }
+    }
+
+    private func applyHints() {
+        directory = node.board.directory
+        for case let group? in groups where group.replica.leaderHint != directory[group.id].hint {
+            group.replica.leaderHint = directory[group.id].hint
+            markDirty(group)
+            publish(group)
+        }
+        hasNewLeader = true
+        scheduleTurn()
+    }
+
+    /// Returns another voter whose memory is full, if this node leads a placed group. Nodes that
+    /// hold different groups fill up at different times.
+    func fullVoter(of group: LocalGroup) -> PeerLink? {
+        guard isPlaced, group.replica.isLeader else { return nil }
+        return group.replica.raft.membership.voters.lazy.compactMap { self.peers[$0] }
+            .first { $0.isMemoryFull && $0.isAlive(at: self.ticks) }
+    }
+
+    /// Drops a replica that its leader has excluded. If it is busy, the next notice tries again.
+    func dropIfExcluded(_ group: LocalGroup) {
+        guard let position = group.excludedAt.take(), group.id.rawValue > 0, !group.isDropping,
+            // An answer to a read looks at the state only when it is written.
+            !group.isDirty, answers.isEmpty, group.replica.raft.mayDrop(excludedAt: position)
         else { return }
-        node.isTogether.withLockedValue { $0 = isTogether }
-        if isTogether != node.configuration.startsTogether {
-            node.logger.notice(
-                "database 0 keeps the placement of the cluster's first start, not that of the file",
-                metadata: ["database-0": "\(isTogether ? "together" : "spread")"]
-            )
-        }
-        for other in reactors {
-            other.loop.execute {
-                other.isTogether = isTogether
-                for connection in other.connections.values where connection.heldFrame != nil {
-                    connection.serveLater()
-                }
-            }
-        }
+        let old = group.replica
+        let batch = group.replica.drop(
+            for: StateMachine(emptyGroup: group.id, of: node.configuration.cluster),
+            seed: .random(in: 0 ... .max),
+            into: &group.effects
+        )
+        (group.isDropping, group.memberState, group.wasRepairing) = (true, .unknown, false)
+        node.users.recordMembership(in: group.id, isRemoved: false)
+        node.snapshots.cancel(group.id, freeing: old)
+        diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
+        markDirty(group)
+    }
+
+    /// Notes that a dropped replica has only an empty snapshot. May be called on any thread.
+    func dropped(_ group: GroupID) {
+        loop.execute { self.localGroup(group).isDropping = false }
+        node.logger.notice(
+            "dropped the data of a group that has moved to other nodes",
+            metadata: ["group": "\(group.rawValue)"]
+        )
     }
 }

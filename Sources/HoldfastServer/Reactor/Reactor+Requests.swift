@@ -144,8 +144,8 @@ extension Reactor {
             }
             value = reply(validation, now)
         case (.noLeader, _) where hasTimedOutInQueues(request, group):
-            value = RESPValue(error(for: .overloaded, request))
-        default: value = RESPValue(error(for: answer, request))
+            value = RESPValue(error(for: .overloaded, request, group))
+        default: value = RESPValue(error(for: answer, request, group))
         }
         guard !hasEnded(lease) else { return group.lateReads.append(request) }
         send(value, to: request.target)
@@ -165,7 +165,9 @@ extension Reactor {
     }
 
     /// The texts for `noLeader` and `unknown` name only the usual cause; `Answer` lists the others.
-    private func error(for answer: Answer, _ request: GroupRequest) -> ErrorReply {
+    private func error(for answer: Answer, _ request: GroupRequest, _ group: LocalGroup)
+        -> ErrorReply
+    {
         switch answer {
         case .redirect, .applied, .readable, .validated:
             preconditionFailure("the answer to another kind of request")
@@ -174,7 +176,8 @@ extension Reactor {
         case .noSpace: .notDone("OOM the disk of node \(node.localNode.name) has no space for this")
         case .noMemory:
             .notDone(
-                "OOM the memory of node \(node.localNode.name) is full (limits.max-memory)",
+                "OOM the memory of node \((fullVoter(of: group)?.peer ?? node.localNode).name) "
+                    + "is full (limits.max-memory)",
                 advice: ". End sessions, or raise the limit on every node"
             )
         case .levelTooLow(let needed): .oldLevel(needing: needed)

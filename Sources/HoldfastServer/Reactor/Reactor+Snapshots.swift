@@ -49,6 +49,7 @@ extension Reactor {
     func notify(_ group: GroupID, _ input: @escaping @Sendable (inout Replica) -> Void) {
         loop.execute {
             let local = self.localGroup(group)
+            guard !local.isDropping else { return }
             input(&local.replica)
             self.markDirty(local)
         }

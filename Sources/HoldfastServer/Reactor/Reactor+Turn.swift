@@ -98,7 +98,8 @@ extension Reactor {
             // A leader writes the clock's time into its log, so from now on the clock must not
             // jump.
             if !clock.isSteady, group.replica.isLeader { clock.markSteady() }
-            group.replica.publishesSince = publishesSince
+            // Of placed groups only the first is on every node.
+            group.replica.publishesSince = isPlaced && group.id.rawValue > 0 ? nil : publishesSince
             group.replica.endTurn(wallTime: now, monotonicTime: clockNow, into: &group.effects)
             clock.catchUp(to: group.replica.inspect { $0.machine.time })
             executeEffects(of: group)

@@ -8,7 +8,7 @@
 //                                                            └ jobs for the snapshot thread
 //
 // This file: state and inputs. `+Turn`: the turn. `+Requests`: routes and replies. `+Members`: peer
-// links and membership. `+Leadership`: leader balancing.
+// links and membership. `+Leadership`: leader balancing. `+Placement`: groups on other nodes.
 //
 // Confinement makes it Sendable: every stored property that is not constant is used on `loop` only.
 // Other threads use `loop.execute`.
@@ -52,6 +52,11 @@ final class LocalGroup {
     var scripts = ScriptQueue<ScriptRun>()
     /// The writes that wait while a script has the group to itself.
     var heldWrites: [GroupRequest] = []
+    /// The position at which a leader has reported a membership without this node, since the last
+    /// tick.
+    var excludedAt: LogPosition?
+    /// Whether the files of a dropped replica are being removed. The empty one gets no input yet.
+    var isDropping = false
 
     /// This node's membership state, according to the group's log.
     ///
@@ -80,6 +85,7 @@ final class Reactor: @unchecked Sendable {
     let index: Int
     let loop: any EventLoop
     let node: NodeContext
+    let groupCount: Int
 
     /// By group number; `nil` for the groups of other reactors.
     var groups: [LocalGroup?]
@@ -120,6 +126,8 @@ final class Reactor: @unchecked Sendable {
     var loginRule = LoginRule.unknown
     /// Whether database 0 is together; `nil` until that is known.
     var isTogether: Bool?
+    /// This reactor's copy of the board's, as of the last tick.
+    var isPlaced = false
     /// Subscribers get no messages of entries from before this time, which a start replays.
     let startTime = WallClock.now()
     /// Whether the cluster has not started yet: then messages to the groups are dropped, so no
@@ -171,6 +179,7 @@ final class Reactor: @unchecked Sendable {
         self.index = index
         self.loop = loop
         self.node = node
+        groupCount = groups.count
         meter = node.meters[index]
         self.groups = groups
         directory = node.board.directory
@@ -220,11 +229,12 @@ final class Reactor: @unchecked Sendable {
             resumedAt = now
         }
         let level = node.space.level
-        let memoryMax = limits.memoryBytesMax
-        let isMemoryFull = memoryMax > 0 && node.board.memoryBytes >= memoryMax
+        let isMemoryFull = node.isMemoryFull
+        isPlaced = node.board.isPlaced
         for case let group? in groups {
+            dropIfExcluded(group)
             group.replica.space = level
-            group.replica.isMemoryFull = isMemoryFull
+            group.replica.isMemoryFull = isMemoryFull || fullVoter(of: group) != nil
             group.replica.tick(at: MonotonicClock.now(), into: &group.effects)
             markDirty(group)
         }
@@ -234,7 +244,7 @@ final class Reactor: @unchecked Sendable {
         for connection in connections.values { connection.tick() }
         endTrials()
         balanceLeaders()
-        if groups.contains(where: {
+        if groups.prefix(isPlaced ? 1 : groups.count).contains(where: {
             $0?.replica.raft.isPartitioned == true || $0?.memberState == .removed
         }) {
             closeSubscribers("this node reaches no majority, or was removed")
@@ -287,7 +297,7 @@ final class Reactor: @unchecked Sendable {
     /// Passes a peer's message, which arrived at `now`, to its group.
     func received(_ message: Message, for group: GroupID, at now: Instant) {
         peers[message.from]?.received(at: ticks)
-        guard let owner = directory[group].reactor else { return }
+        let owner = directory[group].reactor
         guard owner == index else {
             outgoing[owner].messages.append((group, message, now))
             return scheduleTurn()
@@ -297,7 +307,9 @@ final class Reactor: @unchecked Sendable {
 
     private func process(_ message: Message, for group: GroupID, at now: Instant) {
         peers[message.from]?.received(at: ticks)
-        guard !isBootstrapping, let local = groups[Int(group.rawValue)] else { return }
+        guard !isBootstrapping, let local = groups[Int(group.rawValue)], !local.isDropping else {
+            return
+        }
         local.replica.receive(message, at: now)
         markDirty(local)
     }
@@ -305,6 +317,7 @@ final class Reactor: @unchecked Sendable {
     /// Notes that the link to a peer broke or could not connect. A link breaks at once when the
     /// peer's process dies.
     func lostContact(with peer: NodeID) {
+        record(leads: [], of: peer)
         for case let group? in groups {
             group.replica.lostContact(with: peer)
             group.redirectTarget = nil
@@ -336,6 +349,10 @@ final class Reactor: @unchecked Sendable {
         loop.execute {
             for (group, mark) in marks {
                 let local = self.localGroup(group)
+                guard !local.isDropping else {
+                    self.node.snapshots.empty(group, of: self.node.configuration.cluster, for: self)
+                    continue
+                }
                 local.replica.persisted(mark)
                 self.markDirty(local)
             }

@@ -48,6 +48,8 @@ struct SnapshotIntake {
 
     mutating func removeAll() { transfers = [:] }
 
+    mutating func remove(_ group: GroupID) { transfers[group] = nil }
+
     /// Stores a chunk, and reports `chunkStored`. Returns `true` if it was the last chunk: then
     /// call `finish`.
     mutating func store(

@@ -18,6 +18,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import NodeBasics
+import NodeData
 import RaftCore
 import Replica
 import StateMachine
@@ -168,6 +169,33 @@ final class SnapshotThread: @unchecked Sendable {
         perform {
             self.streams[group] = nil
             self.gate.closeAll(of: group)
+        }
+    }
+
+    /// Ends all work for a replica that is being dropped. Its memory is freed here, which takes
+    /// too long for a reactor.
+    func cancel(_ group: GroupID, freeing replica: Replica) {
+        closeStreams(of: group)
+        state.withLockedValue { $0.writes.removeAll { $0.group == group } }
+        perform { withExtendedLifetime(replica) { self.intake.remove(group) } }
+    }
+
+    /// Replaces the snapshots of a group whose log was dropped by an empty one; reports `dropped`.
+    func empty(_ group: GroupID, of cluster: ClusterID, for reactor: Reactor) {
+        perform {
+            // Neither may store a file of this group later. The next sweep resumes the resealing.
+            if self.activeWrite?.job.group == group { self.activeWrite = nil }
+            (self.resealing, self.mayNeedResealing) = (nil, true)
+            do throws(LogStoreError) {
+                try self.files.removeAll(of: group)
+                let mark = SnapshotMark(position: .origin, membership: .none)
+                try StateMachine(emptyGroup: group, of: cluster)
+                    .store(with: self.files.writer(of: group, at: mark))
+            } catch {
+                fatal(FatalReason(error))
+            }
+            self.publishKeysInUse()
+            reactor.dropped(group)
         }
     }
 

@@ -26,6 +26,7 @@ extension ClientConnection {
         switch command {
         case .add(let arePatterns, let names):
             let topics = names.map { Topic(name: $0, isPattern: arePatterns) }
+            if reactor.isPlaced { try requireFirstGroup(names) }
             guard subscribers.withLockedValue({ $0.add(client, to: topics) }) else {
                 throw ErrorReply(
                     "ERR a node has at most \(Limits.topicsMax) channels and "
@@ -55,6 +56,25 @@ extension ClientConnection {
                 )
             }
         case .countPatterns: return .number(subscribers.withLockedValue(\.patterns.count))
+        }
+    }
+
+    /// Refuses the key events of a database that not every node holds: they would never arrive.
+    private func requireFirstGroup(_ names: [[UInt8]]) throws(ErrorReply) {
+        for database in 0..<UInt8(Database.selectable) {
+            let scope = KeyScope(
+                database: database,
+                isTogether: reactor.isTogether == true,
+                groupCount: reactor.groupCount
+            )
+            let prefix = "__keyevent@\(database)__".utf8
+            guard scope.homeSlot != 0, names.contains(where: { $0.starts(with: prefix) }) else {
+                continue
+            }
+            throw ErrorReply(
+                "ERR a cluster with 'replicas' has key events only for database 0, if that is "
+                    + "together"
+            )
         }
     }
 

@@ -68,6 +68,7 @@ struct Subscribers: Sendable {
 extension Reactor {
     /// Queues the messages of a group's turn.
     func collectPublications(of group: LocalGroup) {
+        guard !isPlaced || group.id.rawValue == 0 else { return }
         if group.effects.hasSkippedEntries { closeSubscribers("a snapshot has replaced entries") }
         guard !group.effects.publications.isEmpty else { return }
         publications.append(contentsOf: group.effects.publications)

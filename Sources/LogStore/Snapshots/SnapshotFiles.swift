@@ -89,6 +89,12 @@ package struct SnapshotFiles: Sendable {
         try format?.raise(to: level)
     }
 
+    /// Removes the snapshots of a group whose log was dropped.
+    package func removeAll(of group: GroupID) throws(LogStoreError) {
+        for name in try names(of: group) { try removeFile(path(name)) }
+        try DataDirectory.sync(directory)
+    }
+
     // MARK: Internal
 
     /// Returns the snapshots of each group, newest first. Ignores groups that this node does not

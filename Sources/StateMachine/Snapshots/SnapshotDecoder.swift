@@ -326,7 +326,7 @@ extension StateMachine {
     }
 
     /// Adds a session to its subject's list. Must be called in order of sequence number.
-    fileprivate mutating func restoreSubject(of record: RecordID) {
+    mutating func restoreSubject(of record: RecordID) {
         let subject = SessionView(payload: records.payload(record)).subject
         subjects.append(record, subject: subject, hash: hash(subject), in: records)
     }

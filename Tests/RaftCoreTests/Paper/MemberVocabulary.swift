@@ -1,14 +1,18 @@
 // Writes memberships in one line: `1 2 -3 +4 ~5 ^6/2` is voters 1 and 2, 3 outgoing, 4 incoming,
-// the learner 5, and 6, which joins to replace 2. Also contains the groups, messages and waits that
-// the tests of memberships, snapshots and leases share.
+// the learner 5, and 6, which joins to replace 2; `_7` is demoted. Also contains the groups,
+// messages and waits that the tests of memberships, snapshots and leases share.
 
 import RaftCore
 import TestKit
 
 extension Membership {
-    init(_ words: String, highest: UInt64? = nil) {
+    init(_ words: String, highest: UInt64? = nil, placedAt leader: UInt64? = nil) {
         let members = words.split(separator: " ").map { RaftCore.Member(words: $0) }
-        self.init(members: members, highestID: highest.map { NodeID($0) })
+        self.init(
+            members: members,
+            highestID: highest.map { NodeID($0) },
+            placedLeader: leader.map { NodeID($0) }
+        )
     }
 
     var words: String { members.map(\.words).joined(separator: " ") }
@@ -16,7 +20,7 @@ extension Membership {
 
 extension RaftCore.Member {
     private static let signs: [(sign: Character, role: MemberRole)] = [
-        ("~", .learner), ("^", .joining), ("+", .incoming), ("-", .outgoing),
+        ("~", .learner), ("^", .joining), ("+", .incoming), ("-", .outgoing), ("_", .demoted),
     ]
 
     fileprivate init(words: Substring) {

@@ -32,6 +32,8 @@ package enum Counter: Int, CaseIterable, Sendable {
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled
     case snapshotsDamaged, chunks
     case changesBegun, changesRefused, membershipsApplied, jointPhases, learnersPromoted
+    /// Replicas that were dropped, and nodes that became voters again after a drop.
+    case drops, returns
     case clockJumps, clockChanges, clockStops
     /// Faults timed for a critical moment, such as just after an election.
     case aimed

@@ -70,6 +70,9 @@ extension Options {
                 length: 100 * Time.microsecond...Time.second
             )
         }
+        // A placed group needs level 3.
+        movesReplicas =
+            stream.chance(permille: 500) && faults.membership != nil && faults.upgrade == nil
     }
 
     private static func limits(_ stream: inout Stream) -> RaftCore.Limits {

@@ -30,6 +30,8 @@ package struct Options: Sendable {
     /// Whether nodes may be downgraded to the first release before the cluster level is raised.
     /// Applies only to runs with upgrades.
     package var allowsDowngrades: Bool
+    /// Whether the operator moves the group within a pool of nodes, which drop it and take it back.
+    package var movesReplicas = false
     /// Whether the configuration of a node that is added later lists the earlier nodes.
     package var joinersKnowOthers: Bool
     package var network: NetworkOptions

@@ -246,6 +246,28 @@ struct SimDisk: Sendable {
         return true
     }
 
+    /// Takes the first steps of a drop: stores the vote, resets the log, and replaces the
+    /// snapshots.
+    mutating func drop(_ state: HardState, steps: Int, empty: SnapshotFile) {
+        // A start takes the flag from the vote, and keeps the commit index of the log.
+        let commit = steps == 1 ? hardState.value.commit : state.commit
+        hardState = Checksummed(
+            HardState(
+                term: state.term,
+                vote: state.vote,
+                commit: commit,
+                isRepairing: state.isRepairing
+            )
+        )
+        vote = hardState
+        guard steps > 1 else { return }
+        base = Checksummed(Base(position: .origin, chain: StoredRow.chain(from: .origin)))
+        (rows, outdatedCopy) = ([], nil)
+        open()
+        mark = Checksummed(head)
+        if steps > 2 { snapshots = [empty] }
+    }
+
     private mutating func keepValidRows() {
         var chain = base.value.chain
         var index = base.value.position.index

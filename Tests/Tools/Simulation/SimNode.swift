@@ -28,6 +28,8 @@ enum NodeInput {
     case transfer(NodeID)
     case change(MembershipChange, ChangeToken)
     case raiseLevel(ClusterLevel)
+    /// A leader's notice that it was settled at this position without the node.
+    case excluded(LogPosition)
     /// Triggers another turn to finish work left over from the last turn.
     case continueWork
 }
@@ -207,6 +209,8 @@ final class SimNode {
     var wasCorrupt = false
     /// Whether the node has ever appeared in its own view of the membership.
     var wasMember = false
+    /// Whether the node has dropped its replica, and has not been a voter since.
+    var hasDropped = false
 
     init(
         id: NodeID,

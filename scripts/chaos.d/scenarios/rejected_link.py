@@ -11,7 +11,7 @@ def run(cluster: Cluster) -> None:
         with cluster.keeping_leader() as leader:
             follower = cluster.follower()
             # All followers can be rejected only briefly: the leader needs the responses of a majority.
-            choices = [([(follower, leader)], 3), ([(leader, follower)], 3)]
+            choices = [([(follower, leader)], 3.0), ([(leader, follower)], 3.0)]
             choices.append(([(other, leader) for other in cluster.others(leader)], 0.4))
             for links, seconds in choices:
                 for source, target in links:

@@ -61,8 +61,7 @@ function showNoContact(error) {
     node.name,
     node.name === name ? element("span", state, { class: "bad" }) : "unknown",
   ]));
-  byId("groups").replaceChildren(
-    ...latest.cluster.groups.map((group) => element("li", `${group.group} unknown`)));
+  byId("groups").replaceChildren(element("p", "unknown"));
 }
 
 function showViewer() {
@@ -137,14 +136,33 @@ function showNodes(cluster, all) {
   }));
 }
 
+/** Shows a grid with a row for each node. Its columns wrap, since there may be hundreds of groups. */
 function showGroups(cluster) {
-  const indexes = new Map(cluster.nodes.map((node, i) => [node.name, i]));
-  byId("groups").replaceChildren(...cluster.groups.map((group) => {
-    const item = element("li", `${group.group} ${group.leader ?? "no leader answers"}`);
-    if (group.leader === null) item.className = "bad";
-    else item.style.borderLeftColor = series(indexes.get(group.leader) ?? 6);
-    return item;
-  }));
+  const nodes = cluster.nodes.filter((node) => node.member);
+  const column = (head, cells) => {
+    const created = element("div");
+    created.append(head, ...cells);
+    return created;
+  };
+  const mark = (group, node, index) => {
+    const [symbol, role] = group.leader === node.name ? ["★", "leads"]
+      : group.voters.includes(node.name) ? ["●", "votes"]
+      : group.learners.includes(node.name) ? ["○", "has a copy"] : ["·", "has no copy"];
+    const cell = element("span", symbol, { title: `group ${group.group}: ${node.name} ${role}` });
+    if (symbol !== "·") cell.style.color = node.up ? series(index) : "var(--bad)";
+    return cell;
+  };
+  const blocks = [];
+  for (let first = 0; first < cluster.groups.length; first += 12) {
+    const names = nodes.map((node) => element("span", node.name, node.up ? {} : { class: "bad" }));
+    const block = element("div");
+    block.append(column(element("span", "group"), names), ...cluster.groups.slice(first, first + 12).map((group) =>
+      column(
+        element("span", group.group, group.leader === null ? { class: "bad", title: "no leader answers" } : {}),
+        nodes.map((node, index) => mark(group, node, index)))));
+    blocks.push(block);
+  }
+  byId("groups").replaceChildren(...blocks);
 }
 
 function showAttempts(cluster) {

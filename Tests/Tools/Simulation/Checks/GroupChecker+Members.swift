@@ -15,12 +15,18 @@ extension GroupChecker {
         return total
     }
 
+    /// Whether the membership is or was in force by a committed entry.
+    func hasCommitted(_ membership: Membership) -> Bool {
+        memberships.contains { $0.membership == membership }
+    }
+
     /// Whether `after` may follow `before`. Voters change only through a joint phase (dissertation
-    /// section 4.3): a joint phase starts from the current voters and ends with its new voters. No
-    /// id is reused.
+    /// section 4.3): a joint phase starts from the current voters and ends with its new voters.
+    /// Only a placed group takes a node back.
     static func isValidChange(from before: Membership, to after: Membership) -> Bool {
         let added = after.members.filter { before[$0.id] == nil }
-        guard added.allSatisfy({ $0.id > before.highestID }), after.highestID >= before.highestID
+        guard after.isPlaced || added.allSatisfy({ $0.id > before.highestID }),
+            after.highestID >= before.highestID
         else { return false }
         if before.isJointByRole, after.isJointByRole { return false }
         if after.votersOf(.new).isEmpty { return false }
@@ -42,8 +48,9 @@ extension GroupChecker {
 extension MemberRole {
     func isVoter(in half: VoterSet) -> Bool {
         switch (self, half) {
-        case (.voter, _), (.incoming, .new), (.outgoing, .old): true
-        case (.incoming, .old), (.outgoing, .new), (.learner, _), (.joining, _): false
+        case (.voter, _), (.incoming, .new), (.outgoing, .old), (.demoted, .old): true
+        case (.incoming, .old), (.outgoing, .new), (.demoted, .new), (.learner, _), (.joining, _):
+            false
         }
     }
 }

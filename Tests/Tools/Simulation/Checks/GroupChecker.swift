@@ -53,7 +53,13 @@ struct GroupChecker {
 
     /// Whether `membership` may still form a quorum: no committed membership has superseded it.
     func isCurrent(_ membership: Membership) -> Bool {
-        !memberships.dropLast().contains { $0.membership == membership }
+        // A placed group may have returned to earlier members, or be about to.
+        let last = self.membership
+        if membership.isPlaced, membership == last || Self.isValidChange(from: last, to: membership)
+        {
+            return true
+        }
+        return !memberships.dropLast().contains { $0.membership == membership }
     }
 
     /// Checks Log Matching: an index and a term uniquely identify an entry and its predecessor.

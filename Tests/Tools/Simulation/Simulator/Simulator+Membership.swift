@@ -3,12 +3,15 @@
 
 import RaftCore
 import Replica
+import Routing
 
 struct OperatorState {
     var random: Stream
     /// The number of changes that the membership fault has requested.
     var pendingChanges = 0
     var lastToken: UInt64 = 0
+    /// Where the group should move, and whether the nodes that lose their votes stay as learners.
+    var plan: (group: GroupPlan, keepsLearners: Bool)?
 
     init(seed: UInt64) { random = Stream(seed: seed, .membership) }
 }
@@ -19,13 +22,14 @@ extension Simulator {
     /// Called regularly: replaces lost nodes, and makes requested changes.
     func administer() {
         guard phase < .settled else { return }
-        queue.schedule(
-            .administer,
-            at: now + operatorState.random.between(200 * Time.millisecond...Time.second)
-        )
+        let pause = operatorState.random.between(200 * Time.millisecond...Time.second)
+        queue.schedule(.administer, at: now + (options.movesReplicas ? pause / 8 : pause))
+        if options.movesReplicas { sendNotices() }
         guard phase == .safety, options.faults.membership != nil || hasLostNode else { return }
         let leaders = nodes.filter { $0.process?.replica.isLeader == true }
-        guard let leader = leaders.last, let change = nextChange(leader.membership),
+        guard let leader = leaders.last,
+            let change = options.movesReplicas
+                ? nextMove(of: leader) : nextChange(leader.membership),
             isSafe(change, leader.membership)
         else { return }
         if case .add(let id, _, _) = change { addIfNew(id) }
@@ -43,9 +47,10 @@ extension Simulator {
         case .remove(let id): leaving = id
         case .add(let id, _, .whenCaughtUp(let replaced)): (newVoter, leaving) = (id, replaced)
         case .promote(let id): newVoter = id
-        case .add: break
+        case .add, .place: break
         }
-        var voters = membership.members.filter { !$0.role.isLearner }.map(\.id)
+        var voters =
+            if case .place(let wanted) = change { wanted.voters } else { membership.voters }
         voters.removeAll { $0 == leaving || $0 == newVoter }
         if let newVoter { voters.append(newVoter) }
         // A node that has not been started yet has nothing to lose.
@@ -112,7 +117,7 @@ extension Simulator {
         )
     }
 
-    private func addIfNew(_ id: NodeID) {
+    func addIfNew(_ id: NodeID) {
         guard Int(id.rawValue) > nodes.count else { return }
         // A new node knows no peer incarnations, so it could not detect an old id on a new disk.
         for node in nodes where node.isWipedWithOldID { retire(node) }

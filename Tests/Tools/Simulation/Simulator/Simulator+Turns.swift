@@ -170,6 +170,7 @@ extension Simulator {
                 process.newToken(),
                 into: &process.effects
             )
+        case .excluded(let position): dropIfAllowed(excludedAt: position, node, process)
         case .continueWork: break
         }
     }
@@ -259,6 +260,10 @@ extension Simulator {
 
     private func report(_ membership: Membership, _ node: SimNode) {
         counts[.membershipsApplied] += 1
+        if node.hasDropped, !node.shadow.isRepairing, membership.isVoter(node.id) {
+            node.hasDropped = false
+            counts[.returns] += 1
+        }
         if membership.isJoint { counts[.jointPhases] += 1 }
         logTrace("\(node.number) members: \(membership.text)")
     }

@@ -1,0 +1,70 @@
+// Derives the groups of a cluster from those of a backup that has fewer. If the new number is a
+// multiple of the old, each new group's slots lie within one old group, its parent.
+//
+//     sessions, and the keys of a spread database 0   go to the group of their slot
+//     a database that is together                     goes to its new home group
+//     policies, time, sequence numbers                are inherited by all children
+//     users, events, counters                         stay with the first child only
+
+import HoldfastWire
+import Keyspace
+
+extension StateMachine {
+    /// Returns group `number` of `count`. `old` loads one of the `oldCount` groups, which must all
+    /// be at the same level. `isTogether` is that of the old group 0.
+    package static func split<Failure: Error>(
+        _ number: Int,
+        of count: Int,
+        oldCount: Int,
+        isTogether: Bool,
+        old: (Int) throws(Failure) -> StateMachine
+    ) throws(Failure) -> StateMachine {
+        precondition(count.isMultiple(of: oldCount))
+        let children = count / oldCount
+        let parent = try old(number / children)
+        let slots = HashSlot.range(ofGroup: number, groupCount: count)
+        var child = StateMachine(seed: parent.keyspace.seed, level: parent.level)
+        // Brings the empty timer wheel to the present.
+        child.beginEntry(at: parent.time, commandCount: 0, index: 0)
+        (child.nextSequence, child.policies) = (parent.nextSequence, parent.policies)
+        if parent.sweep != nil { child.sweep = 0 }
+        if number.isMultiple(of: children) {
+            (child.users, child.events, child.counters) = (
+                parent.users, parent.events, parent.counters
+            )
+            child.isTogether = parent.isTogether
+        }
+        child.copySessions(of: parent, in: slots)
+        child.keyspace.copy(database: 0, from: parent.keyspace) { name in
+            isTogether ? number == 0 : slots.contains(HashSlot.of(name))
+        }
+        if number == 0 {
+            child.keyspace.copy(database: Database.scripts, from: parent.keyspace) { _ in true }
+        }
+        for database in 1..<Database.selectable where database % count == number {
+            let source = try old(database % oldCount).keyspace
+            child.keyspace.copy(database: UInt8(database), from: source) { _ in true }
+        }
+        return child
+    }
+
+    private mutating func copySessions(of parent: StateMachine, in slots: ClosedRange<UInt16>) {
+        var live: [(sequence: UInt64, record: RecordID)] = []
+        for source in 0..<RecordID(parent.records.slots) where !parent.records.isFree(source) {
+            let (kind, payload) = (parent.records.kind(source), parent.records.payload(source))
+            guard kind == .session || kind == .tombstone else { continue }
+            let handle = SessionLayout.handle(of: payload)
+            guard slots.contains(handle.slot) else { continue }
+            let record = records.insert(payload, deadline: parent.records.deadline(source))
+            sessions.insert(record, hash: hash(handle))
+            if kind == .session {
+                live.append((SessionView(payload: payload).sequence, record))
+            } else {
+                tombstones += 1
+            }
+        }
+        for (_, record) in live.sorted(by: { $0.sequence < $1.sequence }) {
+            restoreSubject(of: record)
+        }
+    }
+}
