@@ -269,9 +269,7 @@ package struct Restore {
             for word in [machine.digest.rawValue, mark.position.term.rawValue] { state.write(word) }
             state.write(mark.position.index.rawValue)
             guard mark.membership != .none else {
-                let origin = SnapshotMark(position: .origin, membership: .none)
-                try StateMachine(emptyGroup: group, of: configuration.cluster)
-                    .store(with: store.snapshots.writer(of: group, at: origin))
+                try StateMachine.storeAbsent(group, of: configuration.cluster, in: store.snapshots)
                 continue
             }
             try machine.store(with: store.snapshots.writer(of: group, at: mark))

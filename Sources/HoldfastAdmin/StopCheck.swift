@@ -5,19 +5,12 @@ package import ClusterStatus
 package import RaftCore
 
 package enum StopCheck {
-    /// Returns the reasons not to stop the node; empty if it may be stopped. `unfit` nodes answer
+    /// Returns the reasons not to stop these nodes at once; empty if none. `unfit` nodes answer
     /// but are stopping, or cannot vote or store data.
     package static func obstacles(
-        to id: NodeID,
+        to ids: Set<NodeID>,
         _ view: MembershipView,
         unfit: Set<NodeID> = []
-    ) -> [String] { obstacles(toAll: [id], view, unfit: unfit) }
-
-    /// Returns the reasons not to stop all these nodes at once.
-    package static func obstacles(
-        toAll ids: Set<NodeID>,
-        _ view: MembershipView,
-        unfit: Set<NodeID>
     ) -> [String] {
         var reasons: [String: [Int]] = [:]
         for (number, group) in view.groups.enumerated() {

@@ -45,6 +45,16 @@ extension StateMachine {
         )
     }
 
+    /// Stores the snapshot of a group that is on other nodes: it is empty, and has no members.
+    package static func storeAbsent(
+        _ group: GroupID,
+        of cluster: ClusterID,
+        in files: SnapshotFiles
+    ) throws(LogStoreError) {
+        let mark = SnapshotMark(position: .origin, membership: .none)
+        try Self(emptyGroup: group, of: cluster).store(with: files.writer(of: group, at: mark))
+    }
+
     /// Writes all sections, and makes the snapshot durable.
     package func store(with writer: SnapshotWriter) throws(LogStoreError) {
         var encoder = SnapshotEncoder(self)

@@ -49,7 +49,7 @@ struct CanStop: AsyncParsableCommand {
         }
         let (name, ids) = targets(in: view)
         let obstacles = StopCheck.obstacles(
-            toAll: ids,
+            to: ids,
             view,
             unfit: Set(unfit.map { NodeID($0.id) })
         )
@@ -77,11 +77,7 @@ struct CanStop: AsyncParsableCommand {
             }
             return (zone, ids)
         }
-        let argument = NodeArgument(node ?? "", among: view.nodes, highestID: 0)
-        if case .ambiguous(let message) = argument { fail(.usage(message)) }
-        guard case .node(let id) = argument, let target = view.node(id) else {
-            fail(.usage("no node '\(node ?? "")'; 'holdfast members list' lists the nodes"))
-        }
-        return (target.name, [id])
+        let target = view.requireNode(node ?? "")
+        return (target.name, [target.id])
     }
 }

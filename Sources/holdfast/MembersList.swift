@@ -5,6 +5,7 @@ import ArgumentParser
 import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
+import NodeBasics
 import RaftCore
 
 struct MembersList: AsyncParsableCommand {
@@ -27,6 +28,16 @@ struct MembersList: AsyncParsableCommand {
 }
 
 extension MembershipView {
+    /// Returns the node that an argument names, or exits with a usage error.
+    func requireNode(_ text: String) -> NodeConfiguration {
+        let argument = NodeArgument(text, among: nodes, highestID: 0)
+        if case .ambiguous(let message) = argument { fail(.usage(message)) }
+        guard case .node(let id) = argument, let node = node(id) else {
+            fail(.usage("no node '\(text)'; 'holdfast members list' lists the nodes"))
+        }
+        return node
+    }
+
     fileprivate var lines: [String] {
         var lines = [
             "id    node        address                 votes   learns  leads   lacks   state"

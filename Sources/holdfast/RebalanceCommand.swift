@@ -47,14 +47,7 @@ struct RebalanceCommand: AsyncParsableCommand {
         let cluster = connection.cluster(of: configuration)
         await cluster.requireAccess()
         let view = await MembershipView.fetch(cluster)
-        let draining = drain.map { text in
-            let argument = NodeArgument(text, among: view.nodes, highestID: 0)
-            if case .ambiguous(let message) = argument { fail(.usage(message)) }
-            guard case .node(let id) = argument, view.node(id) != nil else {
-                fail(.usage("no node '\(text)'; 'holdfast members list' lists the nodes"))
-            }
-            return id
-        }
+        let draining = drain.map { view.requireNode($0).id }
         let run = try await RebalanceRun(configuration, cluster, draining: Set(draining))
         printOutput(json ? [run.json.encoded] : run.lines)
         guard !dryRun else { return }
@@ -79,8 +72,8 @@ struct RebalanceRun {
     ) async throws {
         var cluster = known
         var view = await MembershipView.fetch(cluster)
-        // The nodes are asked one by one, so a transfer can hide a group's leader.
         for _ in 0..<10 where view.groups.contains(nil) && !view.reports.isEmpty {
+            // The nodes answer at different moments, so a transfer can hide a leader until it ends.
             try await Task.sleep(for: .milliseconds(200))
             view = await MembershipView.fetch(cluster)
         }
@@ -201,6 +194,7 @@ struct RebalanceRun {
             bar.show("replicas moved", total - best, of: total)
             switch watch.record(progress, at: .now) {
             case .done: return
+            // No node announces the progress of a move, so it is polled.
             case .checkAgain: try await Task.sleep(for: .milliseconds(100))
             case .refused(let group, let text):
                 reportError("group \(group): \(text)")

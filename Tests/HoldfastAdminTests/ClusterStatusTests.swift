@@ -99,7 +99,7 @@ struct ClusterStatusTests {
         // The check of `holdfast can-stop n3`.
         func obstacles(leader: UInt64, _ status: ClusterStatus) -> [String] {
             let view = membership(leader: leader).ignoringNodes(withProblemsIn: status)
-            return StopCheck.obstacles(to: NodeID(3), view)
+            return StopCheck.obstacles(to: [NodeID(3)], view)
         }
         #expect(obstacles(leader: 2, unchecked).isEmpty)
         #expect(obstacles(leader: 2, status).first?.contains("no majority: n1 is down") == true)

@@ -38,15 +38,15 @@ struct StopCheckTests {
     func others() {
         let members = [member(1), member(2), member(3)]
         let all = view(members, answering: [1, 2, 3])
-        for id: UInt64 in 1...4 { #expect(StopCheck.obstacles(to: NodeID(id), all).isEmpty) }
+        for id: UInt64 in 1...4 { #expect(StopCheck.obstacles(to: [NodeID(id)], all).isEmpty) }
         // If one node is down, no other one can be stopped.
         let two = view(members, answering: [1, 2])
-        #expect(StopCheck.obstacles(to: NodeID(3), two).isEmpty)
-        #expect(StopCheck.obstacles(to: NodeID(2), two).first?.contains("node 3 is down") == true)
+        #expect(StopCheck.obstacles(to: [NodeID(3)], two).isEmpty)
+        #expect(StopCheck.obstacles(to: [NodeID(2)], two).first?.contains("node 3 is down") == true)
         let behind = [member(1), member(2), member(3, isCaughtUp: false)]
         let late = view(behind, answering: [1, 2, 3])
-        #expect(!StopCheck.obstacles(to: NodeID(1), late).isEmpty)
-        #expect(!StopCheck.obstacles(to: NodeID(1), all, unfit: [NodeID(2)]).isEmpty)
+        #expect(!StopCheck.obstacles(to: [NodeID(1)], late).isEmpty)
+        #expect(!StopCheck.obstacles(to: [NodeID(1)], all, unfit: [NodeID(2)]).isEmpty)
     }
 
     @Test("a node does not count as removed while a group has no leader")
@@ -60,12 +60,12 @@ struct StopCheckTests {
     @Test("no, if it is the only node, members are changing, or there is no leader")
     func never() {
         let alone = view([member(1)], answering: [1])
-        #expect(StopCheck.obstacles(to: NodeID(1), alone).count == 1)
+        #expect(StopCheck.obstacles(to: [NodeID(1)], alone).count == 1)
         let joint = view([member(1), member(2), member(3, .incoming)], answering: [1, 2, 3])
-        #expect(StopCheck.obstacles(to: NodeID(1), joint).first?.contains("changed") == true)
+        #expect(StopCheck.obstacles(to: [NodeID(1)], joint).first?.contains("changed") == true)
         let leaderless = MembershipView(groups: [nil, nil])
         #expect(
-            StopCheck.obstacles(to: NodeID(1), leaderless) == ["no leader answers (groups 0, 1)"]
+            StopCheck.obstacles(to: [NodeID(1)], leaderless) == ["no leader answers (groups 0, 1)"]
         )
     }
 }

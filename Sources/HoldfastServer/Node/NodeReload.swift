@@ -98,7 +98,7 @@ final class NodeReload: Sendable {
     private static func isLive(_ key: String) -> Bool {
         // A running node does not use the last two.
         key == "log-level" || key.hasPrefix("gateway.") || key.hasPrefix("limits.")
-            || key == "replicas" || key.hasSuffix("].zone")
+            || key == "replicas" || key.utf8.reversed().starts(with: "].zone".utf8.reversed())
     }
 
     /// Whether the key names a node that was added to the file or removed from it. `holdfast

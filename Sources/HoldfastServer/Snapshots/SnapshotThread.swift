@@ -188,9 +188,7 @@ final class SnapshotThread: @unchecked Sendable {
             (self.resealing, self.mayNeedResealing) = (nil, true)
             do throws(LogStoreError) {
                 try self.files.removeAll(of: group)
-                let mark = SnapshotMark(position: .origin, membership: .none)
-                try StateMachine(emptyGroup: group, of: cluster)
-                    .store(with: self.files.writer(of: group, at: mark))
+                try StateMachine.storeAbsent(group, of: cluster, in: self.files)
             } catch {
                 fatal(FatalReason(error))
             }
