@@ -2,7 +2,7 @@
 // and the dashboard. Each node is asked separately; a node that does not answer is listed with the
 // error.
 
-import ClusterConfig
+package import ClusterConfig
 import HoldfastWire
 import NodeBasics
 import RaftCore
@@ -100,6 +100,22 @@ package struct ClusterStatus: Sendable {
     }
 
     package var isPlaced: Bool { nodes.contains(where: \.isPlaced) }
+
+    /// Returns the groups that would lose their majority with one zone, by that zone. The nodes do
+    /// not know their zones, so these come from `configured`.
+    package func groupsThatDependOnAZone(_ configured: [NodeConfiguration]) -> [String: [Int]] {
+        var found: [String: [Int]] = [:]
+        for zone in Set(configured.compactMap(\.zone)) {
+            let lost = configured.filter { $0.zone == zone }.map(\.number)
+            let groups = (0..<groupCount).filter { group in
+                view(of: group)?.voterSets.contains { voters in
+                    2 * voters.count(where: lost.contains) >= voters.count
+                } == true
+            }
+            if !groups.isEmpty { found[zone] = groups }
+        }
+        return found
+    }
 
     /// Whether every group has a leader, and all of its known members answer and know the leader.
     package var isReady: Bool { notReadyReasons.isEmpty }

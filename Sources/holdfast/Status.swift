@@ -17,8 +17,18 @@ struct Status: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let status = await ClusterStatus.fetch(cluster.discover())
+        let known = await cluster.discover()
+        let status = await ClusterStatus.fetch(known)
         printOutput(json ? [status.json.encoded] : status.lines)
+        for (zone, groups) in status.groupsThatDependOnAZone(known.nodes).sorted(by: {
+            $0.key < $1.key
+        }) {
+            reportError(
+                "warning: without zone \(zone), \(groups.count) of \(status.groupCount) groups "
+                    + "have no "
+                    + "majority; with 'replicas', 'holdfast rebalance' spreads them"
+            )
+        }
         let allGroupsHaveLeaders = (0..<status.groupCount).allSatisfy {
             status.leader(of: $0) != nil
         }

@@ -33,6 +33,21 @@ struct RedisSurfaceTests {
         return client
     }
 
+    @Test("with replicas, a database outside group 0 admits that it has no key events")
+    func placedKeyEvents() async throws {
+        try await TestCluster.with(settings: ["database-0: together", "replicas: 3"]) { cluster in
+            for database in [0, 1] {
+                let client = try await connect(cluster, "n1", database: database)
+                #expect(
+                    ask(client, "CONFIG", "GET", "notify-keyspace-events")
+                        == "notify-keyspace-events " + (database == 0 ? "gxE" : "")
+                )
+                let reply = ask(client, "SUBSCRIBE", "__keyevent@\(database)__:del")
+                #expect(reply.hasPrefix(database == 0 ? "subscribe" : "-ERR a cluster with"))
+            }
+        }
+    }
+
     @Test("with expire-slack, a refreshed timeout is written once, at any node")
     func slack() async throws {
         try await TestCluster.with(settings: [

@@ -36,6 +36,18 @@ struct ClusterStatusTests {
         )
     }
 
+    @Test("a group with two of three voters in a zone depends on that zone")
+    func zones() {
+        let groups = ["1/2/3", "1/3/4"].map {
+            "role=leader,term=1,leader=1,members=\($0),voters=\($0)"
+        }
+        let status = ClusterStatus(nodes: [node(1, groups)], groupCount: 2)
+        var nodes = (1...4).map(address)
+        #expect(status.groupsThatDependOnAZone(nodes).isEmpty)
+        for (index, zone) in ["a", "b", "c", "c"].enumerated() { nodes[index].zone = zone }
+        #expect(status.groupsThatDependOnAZone(nodes) == ["c": [1]])
+    }
+
     /// Returns the view of one group with three voters that answer and are up to date.
     private func membership(leader: UInt64) -> MembershipView {
         let ids: [UInt64] = [1, 2, 3]

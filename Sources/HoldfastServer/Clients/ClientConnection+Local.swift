@@ -119,7 +119,8 @@ extension ClientConnection {
             ("cluster-enabled", port == .cluster ? "yes" : "no"),
             ("databases", "\(Database.selectable)"),
             ("maxclients", String(limits.clientsMax)), ("maxmemory", String(limits.memoryBytesMax)),
-            ("maxmemory-policy", "noeviction"), ("notify-keyspace-events", "gxE"),
+            ("maxmemory-policy", "noeviction"),
+            ("notify-keyspace-events", hasKeyEvents(database) ? "gxE" : ""),
             ("proto-max-bulk-len", String(limits.valueBytesMax)), ("save", ""), ("timeout", "0"),
         ]
         let found = values.filter { value in patterns.contains { $0.matches(value.0.utf8) } }

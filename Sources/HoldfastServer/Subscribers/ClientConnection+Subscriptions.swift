@@ -59,18 +59,21 @@ extension ClientConnection {
         }
     }
 
-    /// Refuses the key events of a database that not every node holds: they would never arrive.
+    /// With `replicas`, only the databases in group 0 have key events: every node holds that group.
+    func hasKeyEvents(_ database: UInt8) -> Bool {
+        let scope = KeyScope(
+            database: database,
+            isTogether: reactor.isTogether == true,
+            groupCount: reactor.groupCount
+        )
+        return !reactor.isPlaced || scope.homeSlot == 0
+    }
+
+    /// Refuses a subscription to key events that would never arrive.
     private func requireFirstGroup(_ names: [[UInt8]]) throws(ErrorReply) {
-        for database in 0..<UInt8(Database.selectable) {
-            let scope = KeyScope(
-                database: database,
-                isTogether: reactor.isTogether == true,
-                groupCount: reactor.groupCount
-            )
+        for database in 0..<UInt8(Database.selectable) where !hasKeyEvents(database) {
             let prefix = "__keyevent@\(database)__".utf8
-            guard scope.homeSlot != 0, names.contains(where: { $0.starts(with: prefix) }) else {
-                continue
-            }
+            guard names.contains(where: { $0.starts(with: prefix) }) else { continue }
             throw ErrorReply(
                 "ERR a cluster with 'replicas' has key events only for database 0, if that is "
                     + "together"

@@ -29,7 +29,7 @@ def run(cluster: Cluster) -> None:
         cluster.placement.grow(cluster.spares)
         cluster.wait(lambda: all(len(cluster.placement.held_by(node)) <= 7 for node in first), "nothing is dropped")
         share = max(map(memory, cluster.members)) / before
-        cluster.note(f"grown: a node holds {share:.2f} of {before >> 20} MiB")
+        cluster.note(f"grown: a node holds {share:.3f} of {before >> 20} MiB")
         cluster.placement.rebalance(*cluster.spares)
         for node in cluster.spares:
             with cluster.membership.removing(node):
