@@ -74,11 +74,14 @@ build_release() {
         -Xcxx -include-pch -Xcxx "$parts/standard.pch" "${frontend[@]}" "$@"
 }
 
+# toolchain_programs: prints the directory of the compiler. The swiftc in PATH may be a link or a proxy.
+toolchain_programs() { swiftc -driver-print-jobs -typecheck - </dev/null | sed -n '1s|/swift-frontend -frontend .*||p'; }
+
 # install_frontend DIR: puts scripts/swift-frontend into DIR/bin, and fails unless it can build a program. The driver
 # looks for the toolchain's libraries beside that directory.
 install_frontend() {
     local real
-    real=$(swiftc -driver-print-jobs -typecheck - </dev/null | sed -n '1s|/swift-frontend -frontend .*||p')
+    real=$(toolchain_programs)
     [ -d "$real" ] && install -D "$ROOT/scripts/swift-frontend" "$1/bin/swift-frontend" \
         && ln -sfn "$real" "$1/bin/real" && ln -sfn "$real/../lib" "$1/lib" \
         && swiftc -driver-use-frontend-path "$1/bin/swift-frontend" -static-stdlib - -o "$1/probe" <<<'print(1)'
