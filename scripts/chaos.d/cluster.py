@@ -80,9 +80,10 @@ class Cluster:
             + (f", zone: {one.zone}}}" if "replicas" in self.settings else "}")
             for one in nodes
         ]
-        file = self.folder / name
+        # A node that is starting must never read a half-written file.
+        file = self.folder / f"{name}.new"
         file.write_text("\n".join([f"cluster-id: {cluster}", *self.settings.values(), "nodes:", *lines, ""]))
-        return file
+        return file.replace(self.folder / name)
 
     def __enter__(self):
         try:
