@@ -144,6 +144,7 @@ target("HoldfastServer")?.resources =
     .map { .embedInCode("Http/Dashboard/\($0)") }
 target("RaftCoreTests")?.exclude = ["Transcripts"]
 target("SimulationTests")?.exclude = ["failed-seeds.txt"]
+target("CommandsTests")?.exclude = ["expensive.txt"]
 target("ClusterTests")?.exclude = ["Released"]
 
 // With HOLDFAST_PROGRAMS=1 one `swift build` compiles just the two programs, side by side:

@@ -7,6 +7,7 @@
 //         policy `default` from the limit on policies
 //     3   a user can have two passwords; one log tag for all Redis commands (`Call`); refresh
 //         tokens, keys for retries, guests; rotations have no limit, and their secrets are erased
+//     4   `Price.budget` limits transactions; a leader can limit the memory that a command adds
 
 /// A cluster's level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
@@ -17,8 +18,9 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
     package static let first = ClusterLevel(rawValue: 1)
     package static let second = ClusterLevel(rawValue: 2)
     package static let third = ClusterLevel(rawValue: 3)
+    package static let fourth = ClusterLevel(rawValue: 4)
     /// The highest level that this build supports. It supports all lower ones too.
-    package static let latest = third
+    package static let latest = fourth
 
     package static func < (left: ClusterLevel, right: ClusterLevel) -> Bool {
         left.rawValue < right.rawValue

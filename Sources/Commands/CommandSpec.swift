@@ -32,6 +32,7 @@ package struct CommandRow: Sendable {
     package let syntax: CommandSyntax
     package let summary: String
     package let access: Access
+    package let tariff: RequestTariff
     /// The flags that COMMAND INFO reports. As in Redis, `write` means that the command may modify
     /// data, and `denyoom` that it may use more memory. `noauth` (in Redis, `no_auth`) means that
     /// it needs no login.
@@ -47,11 +48,13 @@ package struct CommandRow: Sendable {
         _ syntax: String,
         _ summary: String,
         _ access: Access,
+        _ tariff: RequestTariff,
         _ parser: Parser? = nil,
         flags: String = "",
         absent: RESPValue? = nil
     ) {
         self.syntax = CommandSyntax(syntax)
+        self.tariff = tariff
         (self.summary, self.access, self.parser, self.absent) = (summary, access, parser, absent)
         self.flags =
             flags.split(separator: " ").map(String.init) + (access == .anyone ? ["noauth"] : [])
@@ -62,10 +65,11 @@ package struct CommandRow: Sendable {
         _ syntax: String,
         _ summary: String,
         _ access: Access,
+        _ tariff: RequestTariff,
         local: LocalCommand,
         flags: String = ""
     ) {
-        self.init(syntax, summary, access, { _ in { _ in .local(local) } }, flags: flags)
+        self.init(syntax, summary, access, tariff, { _ in { _ in .local(local) } }, flags: flags)
     }
 
     init(_ command: RedisCommand) {
@@ -73,7 +77,13 @@ package struct CommandRow: Sendable {
             command.isWrite ? "write" : "readonly", command.flags.contains(.grows) ? "denyoom" : "",
             command.flags.contains(.fast) ? "fast" : "",
         ]
-        self.init(command.syntax.text, command.summary, .app, flags: flags.joined(separator: " "))
+        self.init(
+            command.syntax.text,
+            command.summary,
+            .app,
+            .commands,
+            flags: flags.joined(separator: " ")
+        )
         redis = command
     }
 }
@@ -112,7 +122,7 @@ package final class CommandSpec: Sendable {
         let reply = RESPValue.array(lines.map(RESPValue.status))
         // HELP has no row in the table, so the statistics count it as its parent command.
         return CommandSpec(
-            CommandRow("\(path) HELP", "", .user, local: .reply(reply)),
+            CommandRow("\(path) HELP", "", .user, .report, local: .reply(reply)),
             group: group,
             number: number
         )

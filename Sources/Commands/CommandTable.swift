@@ -19,6 +19,7 @@ package enum CommandTable {
                 "SESSION subcommand key [argument...]",
                 "Creates, validates, changes and ends sessions.",
                 .app,
+                .session,
                 flags: "write denyoom"
             )
         ]
@@ -34,12 +35,14 @@ package enum CommandTable {
                 "HOLDFAST subcommand argument...",
                 "Administers the cluster.",
                 .admin,
+                .report,
                 flags: "admin stale"
             ),
             CommandRow(
                 "HOLDFAST NONCE",
                 "Returns the nonce for a login with the cluster's keys.",
                 .anyone,
+                .arguments,
                 local: .nonce
             ),
         ] + [members, backup, policies, upgrade, users, allEvents, guestSteps, pinned].joined()

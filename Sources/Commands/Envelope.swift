@@ -68,7 +68,11 @@ package struct Envelope: Sendable {
 extension RequestReader {
     /// Returns a reader that parses one request in the same way on every node.
     package func reader(for envelope: Envelope) -> RequestReader {
-        envelope.seed.isEmpty
-            ? self : RequestReader(self, secrets: SystemSecrets(seed: envelope.seed))
+        guard envelope.hasSeed || envelope.isRepeat else { return self }
+        return RequestReader(
+            self,
+            secrets: envelope.hasSeed ? SystemSecrets(seed: envelope.seed) : secrets,
+            readsRepeat: envelope.isRepeat
+        )
     }
 }

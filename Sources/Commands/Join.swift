@@ -81,6 +81,18 @@ package struct Join: Sendable {
     /// By part. Above `KeyspaceLimits.replyBytes`, only whether a part has replied is kept.
     private var replies: [Int: RESPValue] = [:]
     private var replyBytes = 0
+    /// The names that KEYS has found so far.
+    private var listed: [RESPValue] = []
+
+    /// About the memory of the parts and their replies.
+    package var memoryBytes: Int {
+        min(replyBytes, KeyspaceLimits.replyBytes) + 512 * parts.count
+            + listed.count * MemoryLayout<RESPValue>.stride
+    }
+
+    private var isTooLarge: Bool {
+        replyBytes > KeyspaceLimits.replyBytes || listed.count > KeyspaceLimits.listedKeys
+    }
 
     /// A new policy gets `now` as its revision, so that the later of two changes wins, as far as
     /// the clocks of the nodes agree.
@@ -241,17 +253,17 @@ package struct Join: Sendable {
     /// Stores the reply to a part, unless it has one. That may add a part.
     package mutating func record(_ reply: RESPValue, ofPart index: Int) {
         guard parts.indices.contains(index), replies[index] == nil else { return }
+        if case .list(let call) = operation, let page = reply.page {
+            for case .bulk(let key) in page.keys { replyBytes += key.count }
+            listed += page.keys
+            replies[index] = .null
+            guard !page.cursor.elementsEqual("0".utf8), !isTooLarge else { return }
+            return list(call, from: page.cursor, at: parts[index].slot)
+        }
         if case .array(let values) = reply {
             for case .bulk(let value) in values { replyBytes += value.count }
         }
-        if case .list(let call) = operation, let page = reply.page {
-            // Each key also takes time to render.
-            for case .bulk(let key) in page.keys { replyBytes += key.count + 64 }
-            if !page.cursor.elementsEqual("0".utf8), replyBytes <= KeyspaceLimits.replyBytes {
-                list(call, from: page.cursor, at: parts[index].slot)
-            }
-        }
-        replies[index] = replyBytes > KeyspaceLimits.replyBytes ? .null : reply
+        replies[index] = isTooLarge ? .null : reply
         if case .login(let login) = operation, let next = login.step(after: values) {
             parts.append(next)
         }
@@ -262,7 +274,7 @@ package struct Join: Sendable {
     /// The reply to the whole request; `nil` until all parts have replied.
     package var reply: RESPValue? {
         guard replies.count == parts.count else { return nil }
-        guard replyBytes <= KeyspaceLimits.replyBytes else { return RESPValue(.replyLimit) }
+        guard !isTooLarge else { return RESPValue(listed.isEmpty ? .replyLimit : .listLimit) }
         let values = values
         if case .login(let login) = operation, let reply = login.reply(after: values) {
             return reply
@@ -290,7 +302,7 @@ package struct Join: Sendable {
         case .login: return nil
         case .events: return EventCursor.joined(values, of: groups.cluster)
         case .scan(let cursor, _): return page(values.first, from: cursor)
-        case .list: return .array(values.flatMap { $0.page?.keys ?? [] })
+        case .list: return .array(listed)
         case .database(let call) where call.command.flags.contains(.random):
             let keys = values.filter { $0 != .null }
             return keys.isEmpty ? .null : keys[Int(call.seed >> 8) % keys.count]

@@ -89,6 +89,7 @@ extension Refusal {
             RESPValue(.notDone("OVERLOADED other clients keep changing the script's keys"))
         case .overtaken: RESPValue(.notDone("UNAVAILABLE a later write was executed first"))
         case .forgotten: RESPValue(.unknown("the leader does not have the first attempt's reply"))
+        case .noMemory: RESPValue(.notDone("OOM the memory is full (limits.max-memory)"))
         case .recordLimitReached:
             RESPValue(.recordLimit)
         }

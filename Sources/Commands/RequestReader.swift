@@ -14,6 +14,8 @@ import StateMachine
 package final class RequestReader: Sendable {
     let secrets: any SessionSecrets
     let bounds: RequestBounds
+    /// Whether an earlier attempt of the request may have run, so that no setting may refuse it.
+    let readsRepeat: Bool
     /// Each reader has its own copy of the table: threads would contend for the reference counts.
     private let commands: [CommandSpec]
     private let index: CommandIndex
@@ -21,12 +23,14 @@ package final class RequestReader: Sendable {
     package init(secrets: any SessionSecrets, bounds: RequestBounds) {
         self.secrets = secrets
         self.bounds = bounds
+        readsRepeat = false
         (commands, index) = (CommandTable.specs(), CommandIndex(CommandTable.all.map(\.name)))
     }
 
     /// Creates a reader that shares the table of another.
-    init(_ other: RequestReader, secrets: any SessionSecrets) {
+    init(_ other: RequestReader, secrets: any SessionSecrets, readsRepeat: Bool = false) {
         self.secrets = secrets
+        self.readsRepeat = readsRepeat
         (bounds, commands, index) = (other.bounds, other.commands, other.index)
     }
 
@@ -66,6 +70,7 @@ package final class RequestReader: Sendable {
     ) throws(ErrorReply) -> Operation {
         if let redis = command.row.redis { return try call(redis, frame, in: scope) }
         guard let parser = command.row.parser else { throw .arity(command.name) }
+        try command.row.tariff.check(frame)
         do throws(ErrorReply) {
             return try parser(self)(frame)
         } catch  where error == .malformedID {

@@ -22,6 +22,8 @@ enum Limits {
     static let scriptTime: UInt64 = 2_000_000
     /// Maximum nanoseconds per turn for delivering messages to subscribers.
     static let deliveryTime: UInt64 = 2_000_000
+    /// Maximum nanoseconds per turn for passing replies to sockets.
+    static let flushTime: UInt64 = 4_000_000
     /// The pause between consecutive turns: long enough for the event loop to poll its sockets, but
     /// short compared to a turn.
     static let turnPause = TimeAmount.microseconds(50)
@@ -30,6 +32,38 @@ enum Limits {
     static let servingShare = 16
     /// Maximum nanoseconds for the steps of one `servingShare`. The last step may overrun.
     static let servingShareTime: UInt64 = 200_000
+
+    /// Maximum parts of a request for several groups that one step submits.
+    static let partsPerStep = 128
+    /// Maximum subscriptions of a connection that end in the event loop, not on another thread.
+    static let topicsPerStep = 64
+    /// Maximum long reads that wait at a reactor.
+    static let longReadsMax = 4_096
+    /// Ticks between long reads while the clients are short of memory.
+    static let longReadPauseTicks = 5
+
+    // MARK: Memory of clients
+
+    /// What all clients may hold without `limits.max-memory`, and at least with it.
+    static let clientBytesDefault = 1024 * 1024 * 1024
+    static let clientBytesMin = 128 * 1024 * 1024
+    /// What a connection holds is counted in these units, so that ordinary ones take no lock.
+    static let uncountedBytes = 16 * 1024
+    /// The memory of a request, and of a subscription, besides its arguments.
+    static let requestBytes = 512
+    static let topicBytes = 256
+    /// An incomplete request from this size on waits its turn if memory is short: any login fits.
+    static let largeRequestBytes = 128 * 1024
+    /// Ticks after which such a turn passes to the next client.
+    static let largeRequestTicks = 10
+    /// Ticks after which the stored values in a client's unsent replies count as its own.
+    static let sharedReplyTicks = 20
+    /// A larger reply is encoded in slices.
+    static let encodedBytesMax = 16 * 1024
+    /// With a last short element, a slice fits 64 KiB.
+    static let sliceBytes = 60 * 1024
+    /// A reply with more memory of its own is freed on another thread.
+    static let releasedBytesMax = 2 * 1024 * 1024
 
     // MARK: Client connections
 
@@ -65,8 +99,9 @@ enum Limits {
     /// The initial buffer capacity for a single reply: enough for a typical session.
     static let replyBytesExpected = 512
 
-    /// Maximum sources of scripts that a node remembers; at most 64 MiB.
+    /// Maximum sources of scripts that a node remembers, and their size together.
     static let cachedScriptsMax = 1_024
+    static let cachedScriptBytesMax = 8 * 1024 * 1024
     /// Maximum channels and patterns with subscribers at a node.
     static let topicsMax = 100_000
     /// Maximum patterns among them. Each message is matched against all.
@@ -76,6 +111,8 @@ enum Limits {
     static let unsentMessageBytesMax = 16 * 1024 * 1024
     /// Maximum messages that wait for their delivery: the events of several of the largest entries.
     static let queuedPublicationsMax = 262_144
+    /// Maximum size of those messages.
+    static let queuedMessageBytesMax = 64 * 1024 * 1024
 
     // MARK: Peer connections
 

@@ -62,6 +62,11 @@ package struct RESPPair: Hashable, Sendable {
 
     package var key: RESPValue { name.map { .text("\($0)") } ?? otherKey }
 
+    /// The length of the key, if it is a byte string.
+    var keySize: Int {
+        if case .bulk(let key) = otherKey { key.count } else { name?.utf8CodeUnitCount ?? 0 }
+    }
+
     package init(key: RESPValue, value: RESPValue) {
         (name, otherKey, self.value) = (nil, key, value)
     }

@@ -16,7 +16,7 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     package unowned(unsafe) let command: RedisCommand
     /// The leader's `limits.value-bytes`. It travels with the call, because replicas with
     /// different settings must still reach the same result.
-    package let valueBytesMax: Int
+    package private(set) var valueBytesMax: Int
     package let endIndex: Int
     private let storage: ArraySlice<UInt8>
     /// Decides the choice of a `random` command, equally on all replicas.
@@ -97,16 +97,8 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     /// Whether a read has the same reply on every node.
     package var suitsFollower: Bool { command.flags.isDisjoint(with: [.wholeDatabase, .scans]) }
 
-    /// Whether the call may visit all members of its keys.
-    var isBulk: Bool {
-        command.flags.contains(.bulk) || command.flags.contains(.random) && count > 2
-    }
-
-    /// How many ordinary commands this one counts as, in the limits of an entry and of a turn.
-    /// Copying and hashing the largest value takes about a millisecond.
-    package var weight: Int {
-        isBulk ? 1_024 : command.flags.contains(.copiesValue) ? 256 : 1 + count / 8
-    }
+    /// The work of reading the arguments.
+    var steps: Int { Steps.request(arguments: count, bytes: byteCount) }
 
     /// Returns whether an argument equals `keyword`, which is in upper case, ignoring case.
     func equals(_ index: Int, _ keyword: StaticString) -> Bool {
@@ -122,6 +114,21 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     package func check(valueBytes: Int) throws(ErrorReply) {
         guard valueBytes > valueBytesMax else { return }
         throw ErrorReply("ERR value is longer than \(valueBytesMax) bytes (limits.value-bytes)")
+    }
+
+    /// Applies the leader's `limits.value-bytes` to a write that another node has forwarded.
+    package mutating func limitValues(to bytes: Int) throws(ErrorReply) {
+        guard command.isWrite, database < Database.selectable, bytes < valueBytesMax else { return }
+        valueBytesMax = bytes
+        if byteCount > bytes { try checkValues() }
+    }
+
+    /// Throws if an argument that is no key is too long.
+    package func checkValues() throws(ErrorReply) {
+        let keys = Set(keyPositions)
+        for index in indices where !keys.contains(index) {
+            try check(valueBytes: self[index].count)
+        }
     }
 
     // MARK: In the log

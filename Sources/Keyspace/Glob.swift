@@ -1,80 +1,84 @@
 // Matches the patterns of SCAN MATCH and CONFIG GET as Redis does: `*`, `?`, `[a-c]`, `[^a]`, `\`.
-// Matching takes at most pattern length times text length steps, because only the latest star is
-// retried, without recursion.
+//
+// A pattern is an automaton with one bit for each position in it, and all positions advance at once
+// (shift-and; Baeza-Yates and Gonnet, 1992). So a text is read once, however many stars there are.
 
 /// A glob pattern over bytes.
 package struct GlobPattern: Hashable, Sendable {
-    private enum Element: Hashable, Sendable {
-        case byte(UInt8)
-        case any
-        case star
-        case set([ClosedRange<UInt8>], isNegated: Bool)
-    }
-
-    private let elements: [Element]
+    /// The number of words in a set of positions. Position n follows n elements, stars not counted.
+    private let words: Int
+    /// For each value of a byte, the positions that follow an element that matches it.
+    private var reached: [UInt64]
+    /// The positions with a star, which any byte keeps.
+    private var stars: [UInt64]
+    private var end = 0
     private let ignoresCase: Bool
+
+    /// Returns the work of reading a pattern of this length, and of matching texts against it.
+    package static func steps(_ length: Int, matching textBytes: Int) -> Int {
+        (length / 64 + 1) * 4 * (textBytes + 1_024) + 1_024 * length
+    }
 
     package init(_ pattern: some Sequence<UInt8>, ignoringCase: Bool = false) {
         ignoresCase = ignoringCase
         let bytes = pattern.map { Self.fold($0, ignoringCase) }
-        var elements: [Element] = []
+        words = bytes.count / 64 + 1
+        reached = Array(repeating: 0, count: 256 * words)
+        stars = Array(repeating: 0, count: words)
         var index = 0
         while index < bytes.count {
             let byte = bytes[index]
             index += 1
             switch byte {
-            case UInt8(ascii: "*"):
-                if elements.last != .star { elements.append(.star) }
-            case UInt8(ascii: "?"):
-                elements.append(.any)
+            case UInt8(ascii: "*"): stars[end / 64] |= 1 << UInt64(end % 64)
+            case UInt8(ascii: "?"): append([], isNegated: true)
             case UInt8(ascii: "["):
-                elements.append(Self.set(bytes, &index))
+                let (ranges, isNegated) = Self.set(bytes, &index)
+                append(ranges, isNegated: isNegated)
             case UInt8(ascii: "\\") where index < bytes.count:
-                elements.append(.byte(bytes[index]))
+                append([bytes[index]...bytes[index]])
                 index += 1
-            default:
-                elements.append(.byte(byte))
+            default: append([byte...byte])
             }
         }
-        self.elements = elements
     }
 
-    package func matches(_ text: some Collection<UInt8>) -> Bool {
-        let bytes = Array(text)
-        var element = 0
-        var index = 0
-        // Where to resume after a mismatch: the latest star then consumes one more byte.
-        var backtrack: (element: Int, index: Int)?
-        while index < bytes.count {
-            if element < elements.count, elements[element] == .star {
-                backtrack = (element + 1, index)
-                element += 1
-            } else if element < elements.count, isMatch(elements[element], bytes[index]) {
-                element += 1
-                index += 1
-            } else if let last = backtrack {
-                backtrack = (last.element, last.index + 1)
-                (element, index) = (last.element, last.index + 1)
-            } else {
-                return false
+    /// Adds an element that matches one byte.
+    private mutating func append(_ ranges: [ClosedRange<UInt8>], isNegated: Bool = false) {
+        end += 1
+        let (word, bit) = (end / 64, UInt64(1) << UInt64(end % 64))
+        for range in ranges {
+            for byte in range { reached[Int(byte) * words + word] |= bit }
+        }
+        guard isNegated else { return }
+        for byte in 0..<256 { reached[byte * words + word] ^= bit }
+    }
+
+    package func matches(_ text: ArraySlice<UInt8>) -> Bool {
+        withUnsafeTemporaryAllocation(of: UInt64.self, capacity: words) { positions in
+            positions.initialize(repeating: 0)
+            positions[0] = 1
+            for byte in text {
+                let row = Int(Self.fold(byte, ignoresCase)) * words
+                var (carry, any): (UInt64, UInt64) = (0, 0)
+                for word in 0..<words {
+                    let old = positions[word]
+                    positions[word] = (old << 1 | carry) & reached[row + word] | old & stars[word]
+                    carry = old >> 63
+                    any |= positions[word]
+                }
+                guard any != 0 else { return false }
             }
+            return positions[end / 64] >> UInt64(end % 64) & 1 == 1
         }
-        return elements[element...].allSatisfy { $0 == .star }
     }
 
-    private func isMatch(_ element: Element, _ byte: UInt8) -> Bool {
-        let byte = Self.fold(byte, ignoresCase)
-        return switch element {
-        case .byte(let expected): expected == byte
-        case .any: true
-        case .star: false
-        case .set(let ranges, let isNegated):
-            ranges.contains { $0.contains(byte) } != isNegated
-        }
-    }
+    package func matches(_ text: some Sequence<UInt8>) -> Bool { matches(ArraySlice(text)) }
 
     /// Parses a set after its `[`. As in Redis, a set that is not closed ends with the pattern.
-    private static func set(_ bytes: [UInt8], _ index: inout Int) -> Element {
+    private static func set(_ bytes: [UInt8], _ index: inout Int)
+        -> (ranges: [ClosedRange<UInt8>], isNegated: Bool)
+    {
         var isNegated = false
         if index < bytes.count, bytes[index] == UInt8(ascii: "^") {
             isNegated = true
@@ -94,7 +98,7 @@ package struct GlobPattern: Hashable, Sendable {
             ranges.append(min(low, high)...max(low, high))
         }
         if index < bytes.count { index += 1 }
-        return .set(ranges, isNegated: isNegated)
+        return (ranges, isNegated)
     }
 
     /// Converts an ASCII letter to lower case if case is ignored.

@@ -8,38 +8,72 @@ enum Hashes {
             "HSET key <field value>...",
             "Sets fields, and returns how many are new.",
             [.grows, .fast],
+            price: .put(hasValues: true),
             write: hset
         ),
-        .init("HMSET key <field value>...", "Sets fields.", [.grows, .fast], write: hset),
+        .init(
+            "HMSET key <field value>...",
+            "Sets fields.",
+            [.grows, .fast],
+            price: .put(hasValues: true),
+            write: hset
+        ),
         .init(
             "HSETNX key field value",
             "Sets a field if it does not exist.",
             [.grows, .fast],
+            price: .put(hasValues: true),
             write: hsetnx
         ),
-        .init("HGET key field", "Returns the value of a field.", [.fast], read: hget),
-        .init("HMGET key field...", "Returns the value of each given field.", [.fast], read: hmget),
-        .init("HGETALL key", "Returns all fields with their values.", [.bulk], read: hgetall),
-        .init("HKEYS key", "Returns all fields.", [.bulk], read: hkeys),
-        .init("HVALS key", "Returns all values.", [.bulk], read: hvals),
+        .init(
+            "HGET key field",
+            "Returns the value of a field.",
+            [.fast],
+            price: .fields,
+            read: hget
+        ),
+        .init(
+            "HMGET key field...",
+            "Returns the value of each given field.",
+            [.fast],
+            price: .fields,
+            read: hmget
+        ),
+        .init(
+            "HGETALL key",
+            "Returns all fields with their values.",
+            price: .members,
+            read: hgetall
+        ),
+        .init("HKEYS key", "Returns all fields.", price: .members, read: hkeys),
+        .init("HVALS key", "Returns all values.", price: .members, read: hvals),
         .init(
             "HDEL key field...",
             "Removes fields, and returns how many existed.",
             [.fast],
+            price: .remove,
             write: hdel
         ),
-        .init("HLEN key", "Returns the number of fields.", [.fast], read: hlen),
-        .init("HEXISTS key field", "Returns whether a field exists.", [.fast], read: hexists),
+        .init("HLEN key", "Returns the number of fields.", [.fast], price: .lookup, read: hlen),
+        .init(
+            "HEXISTS key field",
+            "Returns whether a field exists.",
+            [.fast],
+            price: .lookup,
+            read: hexists
+        ),
         .init(
             "HSTRLEN key field",
             "Returns the length of a field's value in bytes.",
             [.fast],
+            price: .lookup,
             read: hstrlen
         ),
         .init(
             "HINCRBY key field increment",
             "Adds to the number in a field.",
             [.grows, .fast],
+            price: .integerSum(inField: true),
             write: hincrby
         ),
         .init(
@@ -47,6 +81,7 @@ enum Hashes {
             "Adds a fraction to the number in a field.",
             [.grows, .fast],
             differs: Numbers.precision,
+            price: .decimalSum(inField: true),
             write: hincrbyfloat
         ),
         .init(
@@ -54,12 +89,14 @@ enum Hashes {
             "Returns any fields.",
             [.random],
             differs: Sets.choice + " In RESP3 too the reply is a flat array.",
+            price: .draws,
             read: hrandfield
         ),
         .init(
             "HSCAN key cursor [MATCH pattern] [COUNT count]",
             "Returns a page of fields with their values, and the next cursor.",
             [.scans],
+            price: .memberPage,
             read: hscan
         ),
     ]

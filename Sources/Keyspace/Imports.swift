@@ -14,6 +14,7 @@ enum Imports {
             "Begins an import into the database, or continues it. AGAIN follows one "
                 + "that has ended.",
             [.wholeDatabase, .imports],
+            price: .lookup,
             write: begin
         ),
         .init(
@@ -21,18 +22,21 @@ enum Imports {
             "Stores a copied key, and returns 1; or 0 if the key was written here. A deadline of "
                 + "-1 is none.",
             [.grows, .imports],
+            price: .importPart,
             write: put
         ),
         .init(
             "IMPORT.DEL key",
             "Deletes a key if it is a copy, and returns whether it did.",
             [.imports],
+            price: .expiry,
             write: del
         ),
         .init(
             "IMPORT.END",
             "Ends the import, and frees the marks of written keys. Returns 0 if there is none.",
             [.wholeDatabase, .imports],
+            price: .flush,
             write: end
         ),
     ]
@@ -125,6 +129,16 @@ extension Keyspace {
         databases[Int(database)].importEndsAt > time && database < Database.selectable
     }
 
+    /// The memory of the marks that these writes may leave.
+    package func markBytes(of calls: some Sequence<Call>) -> Int {
+        calls.reduce(0) { bytes, call in
+            guard isImporting(call.database), call.command.isWrite,
+                !call.command.flags.contains(.imports)
+            else { return bytes }
+            return call.keys.reduce(bytes) { $0 + Forecast.memory(of: $1) }
+        }
+    }
+
     mutating func markWritten(by call: Call) {
         guard !call.command.flags.contains(.imports) else { return }
         let end = databases[Int(call.database)].importEndsAt
@@ -139,6 +153,15 @@ extension Keyspace {
         databases[Int(database)].importEndsAt = .zero
         flush(Database.marks(of: database))
         flush(Database.stage(of: database))
+    }
+}
+
+extension Call {
+    /// Returns the command that ends the import into the database of this call.
+    package var endingImport: Call? {
+        var end = Call([ArraySlice("IMPORT.END".utf8)])
+        end?.database = database
+        return end
     }
 }
 

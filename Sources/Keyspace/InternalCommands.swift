@@ -5,8 +5,19 @@ import HoldfastWire
 
 enum InternalCommands {
     static let commands: [RedisCommand] = [
-        .init("WATCH key...", "Returns the version and the deadline of each key.", read: watch),
-        .init("SCRIPT key text", "Stores a script under its SHA-1 sum.", [.grows], write: load),
+        .init(
+            "WATCH key...",
+            "Returns the version and the deadline of each key.",
+            price: .lookupEach,
+            read: watch
+        ),
+        .init(
+            "SCRIPT key text",
+            "Stores a script under its SHA-1 sum.",
+            [.grows],
+            price: .store(),
+            write: load
+        ),
     ]
 
     static func watch(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)

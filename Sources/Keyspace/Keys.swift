@@ -4,52 +4,99 @@ import HoldfastWire
 
 enum Keys {
     static let commands: [RedisCommand] = [
-        .init("DEL key...", "Deletes keys, and returns how many existed.", [.splits], write: del),
-        .init("UNLINK key...", "Deletes keys, exactly as DEL does.", [.fast, .splits], write: del),
+        .init(
+            "DEL key...",
+            "Deletes keys, and returns how many existed.",
+            [.splits],
+            price: .delete,
+            write: del
+        ),
+        .init(
+            "UNLINK key...",
+            "Deletes keys, exactly as DEL does.",
+            [.fast, .splits],
+            price: .delete,
+            write: del
+        ),
         .init(
             "EXISTS key...",
             "Returns how many of the keys exist.",
             [.fast, .splits],
+            price: .lookup,
             read: exists
         ),
-        .init("TYPE key", "Returns 'string', 'hash', 'set' or 'none'.", [.fast], read: type),
+        .init(
+            "TYPE key",
+            "Returns 'string', 'hash', 'set' or 'none'.",
+            [.fast],
+            price: .lookup,
+            read: type
+        ),
         expire("EXPIRE key seconds", "after a number of seconds"),
         expire("PEXPIRE key milliseconds", "after a number of milliseconds"),
         expire("EXPIREAT key unix-seconds", "at a Unix time given in seconds"),
         expire("PEXPIREAT key unix-milliseconds", "at a Unix time given in milliseconds"),
-        .init("PERSIST key", "Removes the expiry of a key.", [.fast], write: persist),
-        .init("TTL key", "Returns the seconds until a key expires.", [.fast], read: ttl),
-        .init("PTTL key", "Returns the milliseconds until a key expires.", [.fast], read: ttl),
-        .init("EXPIRETIME key", "Returns when a key expires, in Unix seconds.", [.fast], read: ttl),
+        .init(
+            "PERSIST key",
+            "Removes the expiry of a key.",
+            [.fast],
+            price: .expiry,
+            write: persist
+        ),
+        .init(
+            "TTL key",
+            "Returns the seconds until a key expires.",
+            [.fast],
+            price: .lookup,
+            read: ttl
+        ),
+        .init(
+            "PTTL key",
+            "Returns the milliseconds until a key expires.",
+            [.fast],
+            price: .lookup,
+            read: ttl
+        ),
+        .init(
+            "EXPIRETIME key",
+            "Returns when a key expires, in Unix seconds.",
+            [.fast],
+            price: .lookup,
+            read: ttl
+        ),
         .init(
             "PEXPIRETIME key",
             "Returns when a key expires, in Unix milliseconds.",
             [.fast],
+            price: .lookup,
             read: ttl
         ),
         .init(
             "TOUCH key...",
             "Returns how many of the keys exist, as EXISTS does.",
             [.fast, .splits],
+            price: .lookup,
             read: exists
         ),
         .init(
             "RENAME key newkey",
             "Gives a key another name, and deletes the key that had it.",
-            [.copiesValue],
+            price: .move,
             write: rename
         ),
         .init(
             "RENAMENX key newkey",
             "Gives a key another name, if no key has it.",
-            [.fast, .copiesValue],
+            [.fast],
+            price: .move,
             write: rename
         ),
         .init(
             "COPY source destination [DB database] [REPLACE]",
             "Copies a key with its expiry.",
-            [.grows, .bulk],
+            [.grows],
             differs: "The database must be the selected one. \(Sets.copyLimit)",
+            price: .copy,
             write: copy
         ),
         .init(
@@ -61,6 +108,7 @@ enum Keys {
                 and a pattern has at most \(KeyspaceLimits.patternBytes) bytes. No key is \
                 returned twice.
                 """,
+            price: .keyPage,
             read: scan
         ),
         .init(
@@ -71,13 +119,21 @@ enum Keys {
                 "It is a whole SCAN, so it blocks no other client, and may miss a key that is "
                 + "renamed meanwhile.",
             // `Join` turns it into calls of SCAN.
+            price: .lookup,
             read: { _, _, _ throws(ErrorReply) in throw .syntax }
         ),
-        .init("RANDOMKEY", "Returns any key.", [.wholeDatabase, .random], read: randomkey),
+        .init(
+            "RANDOMKEY",
+            "Returns any key.",
+            [.wholeDatabase, .random],
+            price: .anyKey,
+            read: randomkey
+        ),
         .init(
             "DBSIZE",
             "Returns the number of keys, not counting sessions.",
             [.fast, .wholeDatabase],
+            price: .lookup,
             read: { keyspace, call, _ in .number(keyspace.databases[Int(call.database)].index.count)
             }
         ),
@@ -85,18 +141,26 @@ enum Keys {
             "FLUSHDB [ASYNC|SYNC]",
             "Deletes all keys of the database, and no session.",
             [.wholeDatabase],
+            price: .flush,
             write: flush
         ),
         .init(
             "FLUSHALL [ASYNC|SYNC]",
             "Deletes all keys of all databases, and no session.",
             [.wholeDatabase],
+            price: .flush,
             write: flush
         ),
     ]
 
     private static func expire(_ syntax: String, _ when: String) -> RedisCommand {
-        .init("\(syntax) [NX|XX|GT|LT]", "Sets a key to expire \(when).", [.fast], write: expire)
+        .init(
+            "\(syntax) [NX|XX|GT|LT]",
+            "Sets a key to expire \(when).",
+            [.fast],
+            price: .expiry,
+            write: expire
+        )
     }
 
     static func del(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {

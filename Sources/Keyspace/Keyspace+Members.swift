@@ -20,21 +20,32 @@ extension Keyspace {
 
     func member(_ name: ArraySlice<UInt8>, of owner: RecordID?) -> RecordID? {
         guard let owner else { return nil }
-        let hash = hash(name)
-        return record(named: name, hash: hash, among: members[owner].index.candidates(for: hash))
+        return member(name, hash: hash(name), in: members[owner].index)
+    }
+
+    @inline(__always)
+    func member(_ name: ArraySlice<UInt8>, hash: UInt32, in index: HashIndex) -> RecordID? {
+        record(named: name, hash: hash, among: index.candidates(for: hash))
     }
 
     /// Returns members in their order, from a position on and then from the start.
     func members(of owner: RecordID?, from start: UInt32 = 0, limit: Int = .max) -> [RecordID] {
+        entries(of: owner, from: start, limit: limit).map(\.record)
+    }
+
+    /// Returns the same with the hashes of their names.
+    func entries(of owner: RecordID?, from start: UInt32 = 0, limit: Int = .max)
+        -> [HashIndex.Entry]
+    {
         guard let owner else { return [] }
         let index = members[owner].index
         let count = min(limit, index.count)
-        var found: [RecordID] = []
+        var found: [HashIndex.Entry] = []
         found.reserveCapacity(count)
         var position = start
         while found.count < count {
             let step = index.scan(from: position)
-            found += step.entries.sorted(by: precedes).prefix(count - found.count).map(\.record)
+            found += step.entries.sorted(by: precedes).prefix(count - found.count)
             position = step.next
         }
         return found
@@ -55,7 +66,9 @@ extension Keyspace {
             )
         }
         let room = KeyspaceLimits.members - memberCount(of: owner)
-        guard names.count > room, Set(names).count(where: { member($0, of: owner) == nil }) > room
+        guard names.count > room,
+            Set(names.map { DatabaseKey($0) }).count(where: { member($0.name, of: owner) == nil })
+                > room
         else { return }
         throw ErrorReply(
             "ERR a hash or set has at most \(KeyspaceLimits.members) members; use several keys"
@@ -79,13 +92,7 @@ extension Keyspace {
         in owner: RecordID
     ) -> Bool {
         let (hash, payload) = (hash(name), ValueLayout.payload(.member, UInt64(owner), name, value))
-        guard
-            let old = record(
-                named: name,
-                hash: hash,
-                among: members[owner].index.candidates(for: hash)
-            )
-        else {
+        guard let old = member(name, hash: hash, in: members[owner].index) else {
             list(member: records.insert(payload, deadline: nil), hash: hash, in: owner)
             return true
         }
@@ -105,8 +112,9 @@ extension Keyspace {
         guard let owner else { return 0 }
         var count = 0
         for name in names {
-            guard let record = member(name, of: owner) else { continue }
-            free(member: record, of: owner)
+            let hash = hash(name)
+            guard let record = member(name, hash: hash, in: members[owner].index) else { continue }
+            free(HashIndex.Entry(hash: hash, record: record), of: owner)
             count += 1
         }
         if memberCount(of: owner) == 0 { delete(owner) } else if count > 0 { restamp(owner) }
@@ -123,10 +131,10 @@ extension Keyspace {
         )
     }
 
-    private mutating func free(member: RecordID, of owner: RecordID) {
-        members[owner].index.remove(member, hash: hash(name(of: member)))
-        members[owner].bytes -= records.payload(member).count
-        records.remove(member)
+    private mutating func free(_ member: HashIndex.Entry, of owner: RecordID) {
+        members[owner].index.remove(member.record, hash: member.hash)
+        members[owner].bytes -= records.payload(member.record).count
+        records.remove(member.record)
     }
 
     // MARK: Remains
@@ -147,9 +155,9 @@ extension Keyspace {
     /// Frees some members of a `remains` record, and the record with the last. Returns how many.
     package mutating func free(remains: RecordID) -> Int {
         let start = UInt32(truncatingIfNeeded: records.payload(remains).word(at: 1))
-        let some = members(of: remains, from: start, limit: KeyspaceLimits.membersPerStep)
-        let position = some.last.map { hash(name(of: $0)).bitReversed } ?? 0
-        for member in some { free(member: member, of: remains) }
+        let some = entries(of: remains, from: start, limit: KeyspaceLimits.membersPerStep)
+        let position = some.last?.hash.bitReversed ?? 0
+        for member in some { free(member, of: remains) }
         if memberCount(of: remains) == 0 {
             discard(remains)
         } else {
@@ -158,19 +166,18 @@ extension Keyspace {
         return some.count
     }
 
-    // MARK: Work
+    // MARK: Limits
 
-    /// The work of reading a whole key, in the unit of `KeyspaceLimits.work`.
-    func work(ofReading record: RecordID?) -> Int {
-        guard let record else { return 0 }
-        guard records.kind(record).isCollection else { return records.payload(record).count }
-        return members[record].bytes + memberCount(of: record) * KeyspaceLimits.workPerMember
-    }
-
-    /// Throws if one command may not read all of these keys.
+    /// Throws if one command may not read all members of these keys.
     func check(reading keys: [RecordID?], advice: String) throws(ErrorReply) {
-        guard keys.reduce(0, { $0 + work(ofReading: $1) }) > KeyspaceLimits.work else { return }
-        throw ErrorReply("ERR this is too much for one command; \(advice)")
+        let bytes = keys.compactMap(\.self).reduce(0) {
+            $0 + members[$1].bytes + memberCount(of: $1) * KeyspaceLimits.elementBytes
+        }
+        guard bytes > KeyspaceLimits.readBytes else { return }
+        throw ErrorReply(
+            "ERR one command reads at most \(KeyspaceLimits.readBytes >> 20) MiB, with "
+                + "\(KeyspaceLimits.elementBytes) bytes more for each member; \(advice)"
+        )
     }
 
     /// Throws if one write may not copy the members of these keys.

@@ -7,6 +7,7 @@
 // A key has expired if its deadline is at or before `time`. Lookups check that themselves, so the
 // timer wheel can spread the removals over later entries.
 
+package import Bytes
 import HoldfastWire
 
 /// A key's name in a database.
@@ -16,6 +17,12 @@ package struct DatabaseKey: Hashable, Sendable {
 
     package init(_ name: ArraySlice<UInt8>, in database: UInt8 = 0) {
         (self.name, self.database) = (name, database)
+    }
+
+    /// An array would hash each of its bytes separately, which takes ten times as long.
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(database)
+        name.withUnsafeBytes { hasher.combine(bytes: $0) }
     }
 }
 
@@ -32,6 +39,8 @@ package struct Keyspace: Sendable {
     package var expiredCount: UInt64 = 0
     /// Whether new records have a version, which they do from cluster level 3 on.
     package var isVersioned = true
+    /// Whether `Price.budget` limits transactions, which it does from cluster level 4 on.
+    var isPriced = true
     /// Each change of a value takes the next version, so a key never has the same one twice.
     var lastVersion = ValueLayout.firstVersion
     var flushSweep: FlushSweep?
@@ -42,8 +51,21 @@ package struct Keyspace: Sendable {
 
     package init(seed: HashSeed) { self.seed = seed }
 
+    /// Adopts the rules of a cluster level.
+    package mutating func follow(_ level: ClusterLevel) {
+        isVersioned = level >= .third
+        isPriced = level >= .fourth
+    }
+
     package func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 {
         UInt32(truncatingIfNeeded: SipHash.hash(bytes, seed: seed))
+    }
+
+    /// The memory of all records, with their indexes.
+    package var memoryBytes: Int {
+        records.payloadBytes + records.count * KeyspaceLimits.recordOverheadBytes
+            + records.free.count * KeyspaceLimits.freeSlotBytes
+            + collectionCount * KeyspaceLimits.collectionOverheadBytes
     }
 
     // MARK: Reading

@@ -4,6 +4,8 @@ import HoldfastWire
 
 enum Numbers {
     static let zero = ArraySlice("0".utf8)
+    /// The length of the longest integer.
+    static let integerBytes = 20
     static let notFloat = ErrorReply("ERR value is not a valid float")
     static let precision =
         "The sum is decimal, with 30 digits, so it has no "
@@ -24,13 +26,15 @@ struct DecimalNumber {
     private var exponent = 0
     private(set) var isInfinite = false
 
+    /// No number's text is this long.
+    static let bytesMax = 5_120
     private static let digitsMax: UInt128 = 1_000_000_000_000_000_000_000_000_000_000
     /// About the range of `long double`.
     private static let exponentMax = 4_932
 
     /// Returns `nil` if the text is no number. Like Redis, refuses a long one.
     init?(_ text: ArraySlice<UInt8>) {
-        guard text.count < 5_120 else { return nil }
+        guard text.count < Self.bytesMax else { return nil }
         var rest = text
         let sign: Int128 = rest.first == UInt8(ascii: "-") ? -1 : 1
         if sign < 0 || rest.first == UInt8(ascii: "+") { rest.removeFirst() }

@@ -7,6 +7,11 @@ import HoldfastWire
 package struct Publication: Equatable, Sendable {
     package var channel: ArraySlice<UInt8>
     package var message: ArraySlice<UInt8>
+
+    package init(channel: ArraySlice<UInt8>, message: ArraySlice<UInt8>) {
+        self.channel = channel
+        self.message = message
+    }
 }
 
 enum Publications {
@@ -19,6 +24,7 @@ enum Publications {
                 The message is logged like a write. The reply counts the subscribers of the \
                 client's node; in a transaction or a script it is 0.
                 """,
+            price: .lookup,
             write: publish
         )
     ]

@@ -21,18 +21,14 @@ package final class RedisCommand: Sendable {
 
         /// Redis reports the command as taking constant or logarithmic time.
         package static var fast: Flags { Flags(rawValue: 1) }
-        /// May use more memory, so it is refused if memory or disk space is short.
+        /// May store more, so it is refused if disk space is short. For memory its price decides.
         package static var grows: Flags { Flags(rawValue: 2) }
-        /// A small request may copy a large value, so only a few share a log entry.
-        package static var copiesValue: Flags { Flags(rawValue: 4) }
         /// Treats each key alone, so the standalone port may split it by slot.
         package static var splits: Flags { Flags(rawValue: 8) }
         /// Without options it is a GET, and needs no log entry.
         package static var getsWithoutOptions: Flags { Flags(rawValue: 16) }
         /// Has no key, and concerns each group that has a part of the database (`Join`).
         package static var wholeDatabase: Flags { Flags(rawValue: 32) }
-        /// Visits all members of its keys.
-        package static var bulk: Flags { Flags(rawValue: 64) }
         /// Chooses by `Call.seed`.
         package static var random: Flags { Flags(rawValue: 128) }
         /// Is a step of an import, and does not count as a client's write.
@@ -48,6 +44,7 @@ package final class RedisCommand: Sendable {
     package let flags: Flags
     /// The cluster level from which every node can apply a write as a `Call`.
     package let level: ClusterLevel
+    let tariff: Tariff
     let read: Read?
     let write: Write?
 
@@ -60,6 +57,7 @@ package final class RedisCommand: Sendable {
         _ flags: Flags = [],
         level: ClusterLevel = .third,
         differs: String = "",
+        price: Tariff,
         read: Read? = nil,
         write: Write? = nil
     ) {
@@ -68,6 +66,7 @@ package final class RedisCommand: Sendable {
         (name, self.level) = (self.syntax.path[0], level)
         (self.summary, self.flags, self.differs) = (summary, flags, differs)
         (self.read, self.write) = (read, write)
+        tariff = price
     }
 
     /// All commands, by their categories in Redis.
@@ -93,8 +92,15 @@ extension Keyspace {
         do { return try read(self, call, now) } catch { return RESPValue(error) }
     }
 
-    /// Runs any command.
+    /// Whether a read may take too long for an event loop.
+    package func isLong(reading call: Call) -> Bool {
+        Forecast.price(of: call, in: nil).steps > Steps.readInTurn
+            && Forecast.price(of: call, in: self).steps > Steps.readInTurn
+    }
+
+    /// Runs any command. The limits of each command keep it within `Price.budget`.
     package mutating func apply(_ call: Call) -> RESPValue {
+        records.steps &+= call.steps
         guard let write = call.command.write else { return read(call, now: time) }
         if call.command.flags.contains(.grows), isNearlyFull { return RESPValue(.recordLimit) }
         do {

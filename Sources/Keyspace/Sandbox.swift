@@ -2,7 +2,7 @@
 // a guard for each key that the script has used, and the writes that have changed something. If the
 // guards hold when it is applied, the writes do what they did here.
 //
-// The first write to a key copies it into a scratch keyspace. A large collection would take too
+// The first write to a key copies it into a scratch keyspace. Large keys would take too
 // long, so then the scratch becomes a copy of the whole keyspace, which shares its pages.
 
 package import HoldfastWire
@@ -14,6 +14,19 @@ package struct Sandbox {
     private var isWholeCopy = false
     private var guarded: Set<DatabaseKey> = []
     private var copied: Set<DatabaseKey> = []
+    private var copiedBytes = 0
+    private var meter = Meter(limit: Sandbox.budget)
+
+    /// A script runs in the event loop, and no clock can stop one of its commands. The steps are
+    /// well above what fits its processor time, so that only the clock ends a loop of small ones.
+    package static let budget = Price(
+        added: 32 * 1024 * 1024,
+        reply: Price.budget.reply,
+        steps: 96 * 1024 * 1024
+    )
+    /// The same for one command, which may begin just before the time is over.
+    private static let stepsPerCall = 48 * 1024 * 1024
+    private static let copiedBytesMax = 8 * 1024 * 1024
 
     /// The script sees the keyspace at one time, `now` or the keyspace's own.
     package init(_ keyspace: Keyspace, now: MachineTime) {
@@ -30,20 +43,32 @@ package struct Sandbox {
         return base.holds(guards)
     }
 
-    /// Returns a command's reply. Throws if the effects would be too large.
+    /// Returns a command's reply. Throws if the command or the effects would be too large.
     package mutating func run(_ call: Call) throws(ErrorReply) -> RESPValue {
         let keys = call.keys
         try watch(keys)
         guard call.command.isWrite || isWholeCopy || keys.contains(where: copied.contains) else {
+            try charge(Forecast.price(of: call, in: base))
             return base.read(call, now: time)
         }
         var own = scratch.take() ?? emptyScratch(for: call.database)
         defer { scratch = own }
         for key in keys where !isWholeCopy && copied.insert(key).inserted { copy(key, to: &own) }
+        try charge(Forecast.price(of: call, in: own))
         let count = own.changeCount
         let reply = own.apply(call)
         if own.changeCount != count { try effects.add(call) }
         return reply
+    }
+
+    /// The replies go to the script, which has its own limit on memory.
+    private mutating func charge(_ price: Price) throws(ErrorReply) {
+        let price = Price(added: price.added, steps: price.steps)
+        guard price.steps > Self.stepsPerCall || !meter.charge(price) else { return }
+        throw .notDone(
+            "ERR the script's commands would read or write too many values or members",
+            advice: ". Send large commands on their own"
+        )
     }
 
     private mutating func watch(_ keys: [DatabaseKey]) throws(ErrorReply) {
@@ -60,7 +85,10 @@ package struct Sandbox {
 
     private mutating func copy(_ key: DatabaseKey, to scratch: inout Keyspace) {
         guard let record = base.find(key) else { return }
-        guard base.memberCount(of: record) <= KeyspaceLimits.membersPerStep else {
+        copiedBytes += base.records.payload(record).count + base.members[record].bytes
+        guard base.memberCount(of: record) <= KeyspaceLimits.membersPerStep,
+            copiedBytes <= Self.copiedBytesMax
+        else {
             (scratch, isWholeCopy) = (base, true)
             for call in effects.calls { _ = scratch.apply(call) }
             return

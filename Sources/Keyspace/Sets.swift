@@ -9,32 +9,43 @@ enum Sets {
                 "SADD key member...",
                 "Adds members, and returns how many are new.",
                 [.grows, .fast],
+                price: .put(hasValues: false),
                 write: sadd
             ),
             .init(
                 "SREM key member...",
                 "Removes members, and returns how many existed.",
                 [.fast],
+                price: .remove,
                 write: srem
             ),
-            .init("SMEMBERS key", "Returns all members.", [.bulk], read: combine),
-            .init("SCARD key", "Returns the number of members.", [.fast], read: scard),
+            .init("SMEMBERS key", "Returns all members.", price: .members, read: combine),
+            .init(
+                "SCARD key",
+                "Returns the number of members.",
+                [.fast],
+                price: .lookup,
+                read: scard
+            ),
             .init(
                 "SISMEMBER key member",
                 "Returns whether a set has a member.",
                 [.fast],
+                price: .lookup,
                 read: sismember
             ),
             .init(
                 "SMISMEMBER key member...",
                 "Returns that for each given member.",
                 [.fast],
+                price: .lookupEach,
                 read: sismember
             ),
             .init(
                 "SMOVE source destination member",
                 "Moves a member to another set.",
                 [.fast, .grows],
+                price: .moveMember,
                 write: smove
             ),
             .init(
@@ -42,6 +53,7 @@ enum Sets {
                 "Removes and returns any members.",
                 [.fast, .random],
                 differs: choice,
+                price: .pop,
                 write: spop
             ),
             .init(
@@ -49,30 +61,32 @@ enum Sets {
                 "Returns any members.",
                 [.random],
                 differs: choice,
+                price: .draws,
                 read: srandmember
             ),
             .init(
                 "SSCAN key cursor [MATCH pattern] [COUNT count]",
                 "Returns a page of members and the next cursor.",
                 [.scans],
+                price: .memberPage,
                 read: sscan
             ),
             .init(
                 "SUNION key...",
                 "Returns the members that any of the sets has.",
-                [.bulk],
+                price: .members,
                 read: combine
             ),
             .init(
                 "SINTER key...",
                 "Returns the members that all sets have.",
-                [.bulk],
+                price: .members,
                 read: combine
             ),
             .init(
                 "SDIFF key...",
                 "Returns the members that only the first set has.",
-                [.bulk],
+                price: .members,
                 read: combine
             ),
         ]
@@ -80,8 +94,9 @@ enum Sets {
             .init(
                 "\($0)STORE destination key...",
                 "Stores the result of \($0).",
-                [.grows, .bulk],
+                [.grows],
                 differs: copyLimit,
+                price: .combine,
                 write: store
             )
         }
@@ -216,23 +231,34 @@ enum Sets {
         return .number(try add(names, to: call.key(1), &keyspace))
     }
 
-    /// Visits each member of each set at most once.
+    /// Visits each member of each set at most once, and hashes none: the indexes have the hashes.
     private static func combined(_ sets: [RecordID?], _ keyspace: Keyspace, _ call: Call)
         -> [ArraySlice<UInt8>]
     {
-        func names(_ set: RecordID?) -> [ArraySlice<UInt8>] {
-            keyspace.members(of: set).map(keyspace.name)
+        func has(_ index: HashIndex, _ member: HashIndex.Entry) -> Bool {
+            keyspace.member(keyspace.name(of: member.record), hash: member.hash, in: index) != nil
         }
-        guard sets.count > 1 else { return names(sets[0]) }
-        if call.command.name.hasPrefix("sinter") {
+        var found: [HashIndex.Entry] = []
+        if sets.count == 1 {
+            found = keyspace.entries(of: sets[0])
+        } else if call.command.name.hasPrefix("sinter") {
             let smallest =
                 sets.min { keyspace.memberCount(of: $0) < keyspace.memberCount(of: $1) } ?? nil
-            return names(smallest).filter { name in
-                sets.allSatisfy { keyspace.member(name, of: $0) != nil }
+            let indexes = sets.compactMap { $0.map { keyspace.members[$0].index } }
+            found = keyspace.entries(of: smallest).filter { member in
+                indexes.allSatisfy { has($0, member) }
+            }
+        } else {
+            let isUnion = call.command.name.hasPrefix("sunion")
+            var seen = HashIndex()
+            // The first set of a difference comes last: what is new then, only that set has.
+            for position in isUnion ? Array(sets.indices) : Array(sets.indices.dropFirst()) + [0] {
+                for member in keyspace.entries(of: sets[position]) where !has(seen, member) {
+                    seen.insert(member.record, hash: member.hash)
+                    if isUnion || position == 0 { found.append(member) }
+                }
             }
         }
-        let isUnion = call.command.name.hasPrefix("sunion")
-        var seen = Set(isUnion ? [] : sets.dropFirst().flatMap(names))
-        return (isUnion ? sets : [sets[0]]).flatMap(names).filter { seen.insert($0).inserted }
+        return found.map { keyspace.name(of: $0.record) }
     }
 }

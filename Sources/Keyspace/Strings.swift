@@ -4,99 +4,137 @@ import HoldfastWire
 
 enum Strings {
     static let commands: [RedisCommand] = [
-        .init("GET key", "Returns the value of a key.", [.fast], read: get),
-        .init("MGET key...", "Returns the value of each given key.", [.fast, .splits], read: mget),
-        .init("STRLEN key", "Returns the length of a key's value in bytes.", [.fast], read: strlen),
+        .init("GET key", "Returns the value of a key.", [.fast], price: .values, read: get),
+        .init(
+            "MGET key...",
+            "Returns the value of each given key.",
+            [.fast, .splits],
+            price: .values,
+            read: mget
+        ),
+        .init(
+            "STRLEN key",
+            "Returns the length of a key's value in bytes.",
+            [.fast],
+            price: .lookup,
+            read: strlen
+        ),
         .init(
             "SET key value [NX|XX] [GET] [\(expiry)|KEEPTTL]",
             "Sets the value of a key, optionally with an expiry or a condition.",
             [.grows],
+            price: .oldValueIfAsked + .store(),
             write: set
         ),
         .init(
             "SETEX key seconds value",
             "Sets the value of a key and its time to live in seconds.",
             [.grows],
+            price: .store(at: 2),
             write: set
         ),
         .init(
             "PSETEX key milliseconds value",
             "Sets the value of a key and its time to live in milliseconds.",
             [.grows],
+            price: .store(at: 2),
             write: set
         ),
         .init(
             "SETNX key value",
             "Sets the value of a key if the key does not exist.",
             [.grows, .fast],
+            price: .store(),
             write: setnx
         ),
         .init(
             "GETEX key [\(expiry)|PERSIST]",
             "Returns the value of a key, and optionally sets or removes its expiry.",
             [.fast, .getsWithoutOptions],
+            price: .oldValue + .expiry,
             write: getex
         ),
         .init(
             "GETDEL key",
             "Returns the value of a key and deletes the key.",
             [.fast],
+            price: .oldValue + .expiry,
             write: getdel
         ),
         .init(
             "APPEND key value",
             "Appends to the value of a key, and returns the new length.",
-            [.grows, .copiesValue],
+            [.grows],
             differs: "It takes time in proportion to the whole value.",
+            price: .rewrite { old, call in old + call[2].count },
             write: append
         ),
         .init(
             "GETSET key value",
             "Sets the value of a key, and returns the previous one.",
             [.grows, .fast],
+            price: .oldValue + .store(),
             write: getset
         ),
         .init(
             "MSET <key value>...",
             "Sets the values of several keys at once.",
             [.grows],
+            price: .store(),
             write: mset
         ),
         .init(
             "MSETNX <key value>...",
             "Sets the values of several keys if none of them exists.",
             [.grows],
+            price: .store(),
             write: msetnx
         ),
-        .init("GETRANGE key start end", "Returns a part of a value.", read: getrange),
+        .init(
+            "GETRANGE key start end",
+            "Returns a part of a value.",
+            price: .values,
+            read: getrange
+        ),
         .init(
             "SUBSTR key start end",
             "Returns a part of a value, as GETRANGE does.",
+            price: .values,
             read: getrange
         ),
         .init(
             "SETRANGE key offset value",
             "Overwrites a part of a value, and returns the new length.",
-            [.grows, .copiesValue],
+            [.grows],
+            price: .rewrite(setrangeLength),
             write: setrange
         ),
         .init(
             "INCR key",
             "Adds 1 to the number in a key, and returns the result.",
             [.grows, .fast],
+            price: .integerSum(),
             write: incr
         ),
-        .init("DECR key", "Subtracts 1 from the number in a key.", [.grows, .fast], write: decr),
+        .init(
+            "DECR key",
+            "Subtracts 1 from the number in a key.",
+            [.grows, .fast],
+            price: .integerSum(subtracts: true),
+            write: decr
+        ),
         .init(
             "INCRBY key increment",
             "Adds to the number in a key.",
             [.grows, .fast],
+            price: .integerSum(),
             write: incr
         ),
         .init(
             "DECRBY key decrement",
             "Subtracts from the number in a key.",
             [.grows, .fast],
+            price: .integerSum(subtracts: true),
             write: decr
         ),
         .init(
@@ -104,6 +142,7 @@ enum Strings {
             "Adds a fraction to the number in a key.",
             [.grows, .fast],
             differs: Numbers.precision,
+            price: .decimalSum(),
             write: incrbyfloat
         ),
     ]
@@ -195,6 +234,11 @@ enum Strings {
         try call.check(valueBytes: old.count + call[2].count)
         keyspace.store(old + call[2], in: entry, .keep)
         return .number(old.count + call[2].count)
+    }
+
+    private static func setrangeLength(_ old: Int, _ call: Call) -> Int {
+        let offset = Int(clamping: (try? call.integer(2)) ?? 0)
+        return max(old, min(offset, KeyspaceLimits.valueBytes) + call[3].count)
     }
 
     static func setrange(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {

@@ -38,13 +38,20 @@ package struct Transaction: Equatable, Sendable {
     /// Nothing runs unless all hold.
     package private(set) var guards: [KeyGuard] = []
     package private(set) var calls: [Call] = []
-    private var byteCount = 0
+    package private(set) var byteCount = 0
 
     package init() {}
 
     package var isWrite: Bool { calls.contains { $0.command.isWrite } }
     package var grows: Bool { calls.contains { $0.command.flags.contains(.grows) } }
-    package var weight: Int { calls.reduce(1 + guards.count / 8) { $0 + $1.weight } }
+    var guardSteps: Int {
+        guards.reduce(0) { $0 + Steps.record + Steps.requestByte * $1.key.name.count }
+    }
+
+    /// See `Call.limitValues`.
+    package mutating func limitValues(to bytes: Int) throws(ErrorReply) {
+        for index in calls.indices { try calls[index].limitValues(to: bytes) }
+    }
 
     package mutating func add(_ condition: KeyGuard) throws(ErrorReply) {
         try reserve(condition.key.name.count, after: guards.count)
@@ -126,79 +133,80 @@ extension Keyspace {
     /// Runs a transaction that only reads, and returns the reply to EXEC.
     package func read(_ transaction: Transaction, now: MachineTime) -> RESPValue {
         guard holds(transaction.guards) else { return .nullArray }
-        var work = 0
-        return .array(transaction.calls.map { read($0, now: now, &work) })
+        var meter = Meter()
+        return .array(transaction.calls.map { read($0, now: now, &meter) })
+    }
+
+    /// Whether a transaction may take more than so many steps. One with very many commands counts
+    /// as long without a look at its keys, which would take long too.
+    package func exceeds(_ steps: Int, _ transaction: Transaction) -> Bool {
+        func exceeds(in keyspace: Keyspace?) -> Bool {
+            let (writes, reads) = Forecast.price(of: transaction, in: keyspace)
+            return writes.steps + reads.steps > steps
+        }
+        return transaction.calls.count * 4 * Steps.command > steps
+            || exceeds(in: nil) && exceeds(in: self)
+    }
+
+    /// Returns the error for a transaction whose writes exceed the budget; `nil` if they fit.
+    package func refusal(of transaction: Transaction) -> ErrorReply? {
+        priceOfWrites(in: transaction).excess.map(ErrorReply.aborted)
+    }
+
+    /// Looks at the keys only if the worst price would leave too little for the reads, or nothing.
+    private func priceOfWrites(in transaction: Transaction) -> Price {
+        let worst = Forecast.price(of: transaction, in: nil).writes
+        let isSmall = worst.fits(.budget) && worst.reply <= Price.budget.reply / 16
+        return isSmall ? worst : Forecast.price(of: transaction, in: self).writes
     }
 
     /// Runs a transaction, and returns the reply to EXEC.
     package mutating func apply(_ transaction: Transaction) -> RESPValue {
+        records.steps &+= transaction.guardSteps
         guard holds(transaction.guards) else { return .nullArray }
-        guard canWrite(transaction.calls) else {
-            return .error(
-                "EXECABORT Transaction discarded because of: its writes would copy too many "
-                    + "large values or "
-                    + "collections; split it"
-            )
+        let writes = priceOfWrites(in: transaction)
+        if isPriced {
+            if let excess = writes.excess { return RESPValue(.aborted(excess)) }
+        } else if !fitsThirdLevel(transaction.calls) {
+            return RESPValue(.aborted("would copy too many large values or collections"))
         }
-        var work = 0
+        var meter = Meter()
+        _ = meter.charge(Price(reply: writes.reply))
+        defer { records.steps &+= meter.spent.steps }
         return .array(
-            transaction.calls.map { $0.command.isWrite ? apply($0) : read($0, now: time, &work) }
+            transaction.calls.map { $0.command.isWrite ? apply($0) : read($0, now: time, &meter) }
         )
     }
 
     /// Runs the writes of a script. Returns `false`, and changes nothing, if a guard does not hold.
     package mutating func apply(effects: Transaction) -> Bool {
+        records.steps &+= effects.guardSteps
         guard holds(effects.guards) else { return false }
         for call in effects.calls { _ = apply(call) }
         return true
     }
 
-    /// Runs a read, unless the earlier ones of its transaction have done too much `work`.
-    private func read(_ call: Call, now: MachineTime, _ work: inout Int) -> RESPValue {
-        if call.isBulk { work += call.keys.reduce(0) { $0 + self.work(ofReading: find($1)) } }
-        guard work <= KeyspaceLimits.work else {
-            return .error("ERR the transaction has read too much for one reply; split it")
+    /// Runs a read of a transaction, unless the meter is used up. A reply shares the bytes of its
+    /// values, so it costs little before it is charged.
+    private func read(_ call: Call, now: MachineTime, _ meter: inout Meter) -> RESPValue {
+        if meter.charge(Price()), meter.charge(Price(steps: steps(reading: call))) {
+            let reply = read(call, now: now)
+            if meter.charge(Price(reply: reply.size)) { return reply }
         }
-        let reply = read(call, now: now)
-        if !call.isBulk { work += reply.work }
-        return reply
+        return .error(
+            "ERR the transaction has read too much for one reply, which has at most "
+                + "\(KeyspaceLimits.readBytes >> 20) MiB; split it"
+        )
     }
 
-    /// Estimates the work of the writes beforehand, because they cannot be undone. A write may copy
-    /// or hash the whole string in each of its keys.
-    private func canWrite(_ calls: [Call]) -> Bool {
-        var sizes: [DatabaseKey: Int] = [:]
-        var (work, bulkWrites) = (0, 0)
-        for call in calls where call.command.isWrite {
-            let keys = call.keys
-            let old = keys.map { sizes[$0] ?? value(of: find($0))?.count ?? 0 }
-            work += old.reduce(0, +)
-            bulkWrites += call.isBulk ? 1 : 0
-            let copies = call.command.flags.contains(.copiesValue) || call.isBulk
-            let growth =
-                call.command.name == "setrange"
-                ? Int(min(max(0, (try? call.integer(2)) ?? 0), Int64(call.valueBytesMax))) : 0
-            for (key, size) in zip(keys, old) {
-                let own = call.byteCount / keys.count
-                sizes[key] =
-                    copies
-                    ? max(old.max() ?? 0, growth) + own : max(size, min(own, call.valueBytesMax))
-            }
-        }
-        return work <= KeyspaceLimits.work && bulkWrites <= KeyspaceLimits.bulkWritesPerTransaction
+    private func steps(reading call: Call) -> Int {
+        let worst = Forecast.price(of: call, in: nil).steps
+        return worst == call.steps ? worst : Forecast.price(of: call, in: self).steps
     }
 }
 
-extension RESPValue {
-    /// The work of sending a reply, in the unit of `KeyspaceLimits.work`.
-    package var work: Int {
-        switch self {
-        case .bulk(let bytes): bytes.count
-        case .array(let values), .set(let values):
-            values.reduce(0) { $0 + $1.work + KeyspaceLimits.workPerMember }
-        case .map(let pairs):
-            pairs.reduce(0) { $0 + $1.key.work + $1.value.work + KeyspaceLimits.workPerMember }
-        default: 0
-        }
+extension ErrorReply {
+    fileprivate static func aborted(_ reason: String) -> ErrorReply {
+        ErrorReply("EXECABORT Transaction discarded because of: its writes \(reason); split it")
     }
 }

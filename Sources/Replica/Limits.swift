@@ -17,13 +17,31 @@ package enum Limits {
     /// the reads. The gateway gives up after less than three.
     static let followerReadTicks = 2
 
+    /// Maximum size of the writes that wait for a leader, and again of those that wait to be
+    /// proposed. Their clients may be gone, so no limit of a connection bounds them.
+    static let waitingBytesMax = 64 * 1024 * 1024
+
+    // MARK: Memory
+
+    /// A pass of a turn takes no further write once it has priced writes of this size.
+    static let pricedBytesPerPass = 512 * 1024
+    /// With a limit on memory, further writes wait once a group has reserved this much.
+    static let reservedBytesMax = 8 * 1024 * 1024
+    /// A write may reserve this part of the free memory beyond its expected price.
+    static let roomShareDivisor = 64
+    /// The last write may exceed the limit by a large value. Otherwise the memory would never be
+    /// full, and no alert would say why logins fail.
+    static let overdraftBytes = 1024 * 1024 + 64 * 1024
+    /// The marks of imports may exceed the limit by this part of it.
+    static let markShareDivisor = 8
+
     // MARK: Log entries
 
     /// An entry takes no further writes once its encoded commands reach this size, because a large
     /// append delays the heartbeats behind it. The last write and the replica's own commands can
     /// exceed it.
     package static let entryBytesMax = 256 * 1024
-    /// Maximum client writes in one entry. Bounds the time to apply an entry.
+    /// Maximum client writes in one entry, which is decoded in one turn.
     package static let entryCommandsMax = 4_096
     /// Maximum follow-ups in one entry, duplicates included. Some session validations must write to
     /// the log: to restart the idle timeout, to record a misused id, or to advance the clock. Such

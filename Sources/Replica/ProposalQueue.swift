@@ -1,6 +1,7 @@
 // Tracks a leader's writes on their way through the log:
 //
-//   queued      waiting for the end of the turn (one batch of inputs, see `Replica`)
+//   waiting     until the end of the turn (one batch of inputs, see `Replica`), or for memory
+//   queued      priced, and about to be proposed
 //   proposing   encoded with other writes as one entry, and offered to the Raft core
 //   pending     in the log, waiting to be committed and applied
 //
@@ -19,8 +20,10 @@ import StateMachine
 
 /// The requests that wait for one entry.
 struct Waiters: Sendable {
-    /// One token per client write, in order. Client writes come first in the entry.
-    var writes: [RequestToken] = []
+    /// One token per write, in order; `nil` for the leader's own. Writes come first in the entry.
+    var writes: [RequestToken?] = []
+    /// The memory that the writes may add.
+    var reservedBytes = 0
     /// Validations that can be answered once the entry is applied.
     var validationsToAnswer: [(proof: ValidateSession, token: RequestToken)] = []
     /// Validations to repeat once the entry is applied, because its timestamp may end the session
@@ -30,7 +33,7 @@ struct Waiters: Sendable {
     static let none = Waiters()
 
     var tokens: [RequestToken] {
-        writes + (validationsToAnswer + validationsToRestart).map(\.token)
+        writes.compactMap(\.self) + (validationsToAnswer + validationsToRestart).map(\.token)
     }
 }
 
@@ -55,10 +58,16 @@ struct ProposalQueue: Sendable {
 
     private struct QueuedWrite: Sendable {
         var command: Command
-        var token: RequestToken
+        var token: RequestToken?
+        var reservedBytes = 0
     }
 
-    /// Client writes, in order of arrival.
+    /// Client writes, in order of arrival. The first `takenCount` have been taken.
+    private var waiting: [(command: Command, token: RequestToken)] = []
+    private var takenCount = 0
+    private var waitingBytes = 0
+    /// Whether the waiting writes need an entry to be applied first.
+    var isPaused = false
     private var queued: [QueuedWrite] = []
     private var followUps: [QueuedFollowUp] = []
     /// The replicas' state hashes, which the leader logs so that each replica can check its own.
@@ -77,7 +86,10 @@ struct ProposalQueue: Sendable {
     private var pendingWrites = 0
     private var lastToken: UInt64 = 0
 
-    var hasQueued: Bool {
+    var hasWaiting: Bool { takenCount < waiting.count }
+    /// Whether a turn could propose something.
+    var hasQueued: Bool { hasWaiting && !isPaused || hasProposal }
+    private var hasProposal: Bool {
         !queued.isEmpty || !followUps.isEmpty || attestation != nil
             || !bootstrapCommands.isEmpty || !events.isEmpty || needsTimeEntry
     }
@@ -89,9 +101,43 @@ struct ProposalQueue: Sendable {
 
     /// Adds a write. Returns `false` if too many are waiting.
     mutating func enqueue(_ command: Command, _ token: RequestToken) -> Bool {
-        guard pendingWrites + queued.count < Limits.pendingWritesMax else { return false }
-        queued.append(QueuedWrite(command: command, token: token))
+        guard pendingWrites + waiting.count < Limits.pendingWritesMax,
+            waitingBytes < Limits.waitingBytesMax
+        else { return false }
+        waiting.append((command, token))
+        waitingBytes += command.byteCount
         return true
+    }
+
+    /// Returns the next waiting write. Call `removeTaken` after the last.
+    mutating func takeWaiting() -> (command: Command, token: RequestToken) {
+        defer { takenCount += 1 }
+        waitingBytes -= waiting[takenCount].command.byteCount
+        return waiting[takenCount]
+    }
+
+    mutating func removeTaken() {
+        waiting.removeFirst(takenCount)
+        takenCount = 0
+    }
+
+    /// Adds a write that has been priced to the next entry.
+    mutating func queue(_ command: Command, _ token: RequestToken, reserving bytes: Int) {
+        queued.append(QueuedWrite(command: command, token: token, reservedBytes: bytes))
+    }
+
+    /// Adds a write of the leader itself. Returns `false` if the next entry has it already.
+    mutating func queue(own command: Command) -> Bool {
+        guard !queued.contains(where: { $0.token == nil && $0.command == command }) else {
+            return false
+        }
+        queued.append(QueuedWrite(command: command))
+        return true
+    }
+
+    /// The memory that the proposals of `term` may add. Those of earlier terms may be lost.
+    func reservedBytes(in term: Term) -> Int {
+        pending.reduce(0) { $0 + ($1.position.term == term ? $1.waiters.reservedBytes : 0) }
     }
 
     /// Adds a validation that needs a log entry, such as a touch that restarts the idle timeout.
@@ -120,9 +166,10 @@ struct ProposalQueue: Sendable {
     /// Removes and returns the queued requests, because this node can no longer propose them. Drops
     /// the queued commands that no client requested.
     mutating func takeQueued() -> [(Request, RequestToken)] {
-        var requests: [(Request, RequestToken)] = queued.map { (.write($0.command), $0.token) }
+        var requests: [(Request, RequestToken)] = waiting.map { (.write($0.command), $0.token) }
         requests += followUps.map { (.validate($0.proof), $0.token) }
-        queued.removeAll()
+        waiting.removeAll()
+        waitingBytes = 0
         followUps.removeAll()
         attestation = nil
         bootstrapCommands = []
@@ -139,17 +186,16 @@ struct ProposalQueue: Sendable {
         at time: MachineTime,
         tick: Int
     ) -> (payload: ArraySlice<UInt8>, token: ProposalToken)? {
-        guard hasQueued else { return nil }
+        guard hasProposal else { return nil }
         var commands = ByteWriter(capacity: 4_096)
         var waiters = Waiters()
-        var weight = 0
-        while waiters.writes.count < queued.count, weight < Limits.entryCommandsMax,
+        while waiters.writes.count < min(queued.count, Limits.entryCommandsMax),
             commands.count < Limits.entryBytesMax
         {
             let next = queued[waiters.writes.count]
             next.command.encode(into: &commands)
             waiters.writes.append(next.token)
-            weight += next.command.weight
+            waiters.reservedBytes += next.reservedBytes
         }
         queued.removeFirst(waiters.writes.count)
         var count = waiters.writes.count
@@ -288,7 +334,7 @@ struct ProposalQueue: Sendable {
         for index in pending.indices where pending[index].tick < start {
             expired.append(contentsOf: pending[index].waiters.tokens)
             pendingWrites -= pending[index].waiters.writes.count
-            pending[index].waiters = .none
+            pending[index].waiters = Waiters(reservedBytes: pending[index].waiters.reservedBytes)
         }
         return expired
     }

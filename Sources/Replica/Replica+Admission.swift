@@ -54,7 +54,6 @@ extension Replica {
             }
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
-            if isMemoryFull, command.addsState { return effects.answer(token, .noMemory) }
             if isApplyLagging || isCommitBacklogged || !proposals.enqueue(command, token) {
                 effects.answer(token, .overloaded)
             }

@@ -2,36 +2,60 @@
 // requests that wait for them. An entry holds a batch of commands and the leader's timestamp.
 //
 // The replica works in turns: it takes a batch of inputs, then produces its `effects`, such as
-// answers to clients. Each turn has a budget of commands to apply, so that a backlog does not delay
-// heartbeats. An entry is never split between turns.
+// answers to clients. Each turn has a budget of commands and of steps, so that a backlog does not
+// delay heartbeats. An expensive entry is split between turns; no snapshot is taken in between.
 //
 // Applying also detects replicas that have diverged. After every Nth entry, called a checkpoint,
 // each replica sends a digest (hash) of its state to the leader. The leader appends the digests to
 // the log as one command, an attestation, and each replica that applies it compares its own digest.
 
 import Bytes
+import Keyspace
 import RaftCore
 import StateMachine
 
+/// An entry whose commands are being applied.
+struct EntryInProgress: Sendable {
+    let position: LogPosition
+    let commands: [Command]
+    let waiters: Waiters
+    /// Whether its messages go to subscribers.
+    let publishes: Bool
+    /// The number of the next command.
+    var next = 0
+    /// Whether that command is running as a `LongCommand`.
+    var isWaiting = false
+    /// Its outcome, once it has run.
+    var longOutcome: Outcome?
+}
+
 extension Replica {
+    private var hasStepsLeft: Bool { machine.steps &- stepsBeforeTurn < tuning.stepsPerTurnMax }
+
     /// Applies committed entries until none is left or this turn's budget is spent.
     mutating func applyCommitted(_ effects: inout ReplicaEffects) {
-        while applied < committed, applyBudget > 0, !isStopped {
-            applyBudget -= 1
+        while applied < committed, applyBudget > 0, hasStepsLeft, !isStopped {
+            // A resumed entry is the turn's last, or a snapshot might never find the gap it needs.
+            applyBudget = currentEntry == nil ? applyBudget - 1 : 0
             let entry = raft.log[applied.next]
+            if var current = currentEntry.take() ?? begin(entry, &effects) {
+                guard applyCommands(of: &current, &effects) else { return currentEntry = current }
+                resumeValidations(of: current.waiters, &effects)
+            }
             applied = applied.next
-            applyEntry(entry, &effects)
+            proposals.isPaused = false
             snapshots.recordApplied(bytes: entry.payloadBytes)
             if applied == checkpoints.next { recordStateDigest() }
         }
     }
 
-    /// Applies one entry and answers the requests that wait for it. Only the node that proposed an
-    /// entry has such requests.
+    /// Decodes an entry, and finds the requests that wait for it. Only the node that proposed an
+    /// entry has such requests. Returns `nil` if the entry is not for the state machine.
     ///
     /// Stops the replica if this release cannot apply the entry. If it skipped the entry instead,
     /// it would diverge from the replicas that can.
-    private mutating func applyEntry(_ entry: Entry, _ effects: inout ReplicaEffects) {
+    private mutating func begin(_ entry: Entry, _ effects: inout ReplicaEffects) -> EntryInProgress?
+    {
         // If this node's own proposal for this index lost to another leader's entry, the proposal
         // can never commit. Answer its requests with `.noLeader`: not executed, safe to retry.
         let waiters = proposals.takeWaiters(
@@ -39,11 +63,11 @@ extension Replica {
             onOverwritten: { token in effects.answer(token, .noLeader) }
         )
         // No-op and membership entries concern only Raft.
-        guard case .command(let payload) = entry.content else { return }
+        guard case .command(let payload) = entry.content else { return nil }
         do {
             var batch = try EntryPayload(decoding: payload)
-            if let publishesSince, batch.time >= publishesSince { machine.publications = [] }
-            defer { effects.publications += machine.publications.take() ?? [] }
+            let publishes = publishesSince.map { batch.time >= $0 } ?? false
+            if publishes { machine.publications = [] }
             // Advance the state machine's clock to the entry's timestamp.
             machine.beginEntry(
                 at: batch.time,
@@ -52,14 +76,29 @@ extension Replica {
             )
             let commands = try decodeCommands(from: &batch)
             // `applyCommitted` has charged one unit for this entry.
-            applyBudget -= max(0, commands.reduce(-1) { $0 + $1.weight })
-            applyCommands(commands, answering: waiters.writes, &effects)
-            resumeValidations(of: waiters, &effects)
+            applyBudget -= max(0, commands.count - 1)
+            // Prefetch the keys and sessions that the commands use, so that cache misses overlap.
+            if commands.count >= StateMachine.prefetchCountMin { machine.prefetch(for: commands) }
+            return EntryInProgress(
+                position: entry.position,
+                commands: commands,
+                waiters: waiters,
+                publishes: publishes
+            )
         } catch DecodeError.newerLevel(let level) {
             stop(.newerLevel(group, level, supported: highestLevel))
         } catch {
             stop(.undecodableEntry(group, entry.position))
         }
+        return nil
+    }
+
+    /// Gives up the rest of an entry whose state is being replaced.
+    mutating func abandonCurrentEntry(_ effects: inout ReplicaEffects) {
+        guard let entry = currentEntry.take() else { return }
+        var waiters = entry.waiters
+        waiters.writes = Array(waiters.writes.dropFirst(entry.next))
+        for token in waiters.tokens { effects.answer(token, .unknown) }
     }
 
     /// Decodes all commands of an entry. Throws if the bytes are invalid.
@@ -80,27 +119,55 @@ extension Replica {
         return commands
     }
 
-    /// Applies the commands of an entry, and answers each client write with its outcome.
+    /// Applies the next commands of an entry, and answers each client write with its outcome.
+    /// Returns `false` if some remain for a later turn.
     ///
-    /// Client writes come first in an entry, and `writeTokens` identifies their requests in the
-    /// same order. The leader's own commands follow and need no answer.
+    /// Client writes come first in an entry, and its waiters identify their requests in the same
+    /// order. The leader's own commands follow and need no answer.
     private mutating func applyCommands(
-        _ commands: [Command],
-        answering writeTokens: [RequestToken],
+        of entry: inout EntryInProgress,
         _ effects: inout ReplicaEffects
-    ) {
-        // Prefetch the keys and sessions that the commands use, so that CPU cache misses overlap.
-        if commands.count >= StateMachine.prefetchCountMin { machine.prefetch(for: commands) }
-        for commandIndex in commands.indices {
-            let command = commands[commandIndex]
-            let outcome = machine.apply(command)
-            if commandIndex < writeTokens.count {
-                effects.answer(writeTokens[commandIndex], .applied(outcome))
+    ) -> Bool {
+        guard !entry.isWaiting else { return false }
+        if entry.publishes, machine.publications == nil { machine.publications = [] }
+        defer { effects.publications += machine.publications.take() ?? [] }
+        while entry.next < entry.commands.count {
+            let command = entry.commands[entry.next]
+            guard entry.longOutcome != nil || hasStepsLeft && !handOver(command, &entry, &effects)
+            else { return false }
+            let outcome = entry.longOutcome.take() ?? machine.apply(command)
+            if entry.next < entry.waiters.writes.count, let token = entry.waiters.writes[entry.next]
+            {
+                let isFull = if case .refused(.noMemory) = outcome { true } else { false }
+                effects.answer(token, isFull ? .noMemory : .applied(outcome))
             }
             // Stop if this replica's digest at the checkpoint differs from the majority's. The loop
             // may continue: `endTurn` discards all output of a stopped replica.
             if case .attest(let attestation) = command { stopIfDiverged(from: attestation) }
+            entry.next += 1
         }
+        return true
+    }
+
+    /// Passes the entry's next command to the driver if it is long. Returns whether it is.
+    private func handOver(
+        _ command: Command,
+        _ entry: inout EntryInProgress,
+        _ effects: inout ReplicaEffects
+    ) -> Bool {
+        guard let limit = tuning.stepsPerCommandMax, machine.exceeds(limit, command) else {
+            return false
+        }
+        var copy = machine
+        copy.publications = entry.publishes ? [] : nil
+        effects.longCommand = LongCommand(
+            command,
+            number: entry.next,
+            at: entry.position,
+            machine: copy
+        )
+        entry.isWaiting = true
+        return true
     }
 
     /// Continues the session validations that waited for the entry that was just applied.

@@ -27,6 +27,7 @@ extension Replica {
         (ticks, clock, peerLevels, leaderHint) = (
             old.ticks, old.clock, old.peerLevels, old.leaderHint
         )
+        old.abandonCurrentEntry(&effects)
         for token in old.proposals.expire(before: .max) { effects.answer(token, .unknown) }
         // A replica that does not lead has no other requests.
         for waiting in old.followerReads.barriers.takeAll() + old.parkedRequests.takeAll() {

@@ -93,7 +93,9 @@ extension Replica {
         }
         precondition(mark.position.index > applied, "a snapshot never moves the state back")
         receivedSnapshot = nil
+        abandonCurrentEntry(&effects)
         machine = received.machine
+        stepsBeforeTurn = machine.steps
         effects.hasSkippedEntries = true
         applied = mark.position.index
         committed = max(committed, applied)

@@ -19,6 +19,7 @@
 //   +Divergence      compares the state with that of the other replicas
 //   +FollowerReads   serves reads and validations while another node leads
 //   +Level           enforces and raises the cluster level (feature version)
+//   +Memory          refuses the writes that exceed the budget or the memory
 //   +Placement       drops the replica of a group that has moved away
 //   +Reads           serves reads and validations
 //   +Snapshots       creates and loads snapshots
@@ -43,6 +44,10 @@ package struct Replica: Sendable {
     var committed: LogIndex
     /// Commands that can still be applied in this turn; an entry without commands counts as one.
     var applyBudget = 0
+    /// The state machine's `steps` when this turn began.
+    var stepsBeforeTurn = 0
+    /// The entry after `applied`, if a turn has applied a part of it.
+    var currentEntry: EntryInProgress?
 
     /// The leader, if the connection to it broke and it has sent nothing since. Requests wait for
     /// the likely election instead of being redirected to a dead node.
@@ -53,8 +58,8 @@ package struct Replica: Sendable {
     private var stopReason: StopReason?
     /// The free space that the driver last measured. It applies to all later requests.
     package var space = SpaceLevel.ample { didSet { raft.isDiskFull = space == .exhausted } }
-    /// Whether the node's memory is full: then a leader refuses commands that add to the state.
-    package var isMemoryFull = false
+    /// A leader refuses the commands that do not fit. The driver updates it before each turn.
+    package var memoryLimit: MemoryLimit?
     /// Whether the cluster is being created, so that no earlier release has served the group.
     /// Cleared if a peer turns out to run the first release.
     package var isNewCluster = false
@@ -232,6 +237,7 @@ package struct Replica: Sendable {
         raft.timeOfDay = wallTime.millisecondsSince1970
         followerReads.ownTime = wallTime
         applyBudget = tuning.appliedPerTurnMax
+        stepsBeforeTurn = machine.steps
         if stopReason == nil { runTurn(at: wallTime, &effects) }
         guard let stopReason else { return }
         // The replica's state cannot be trusted any more: discard this turn's output.
@@ -250,10 +256,11 @@ package struct Replica: Sendable {
         if proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported || canAskLeader {
             runPass(at: now, &effects)
         }
-        startSnapshotIfDue(&effects)
+        if currentEntry == nil { startSnapshotIfDue(&effects) }
         effects.redirect = parkedRequests.count == 0 ? remoteLeader : nil
         effects.isUnfinished =
-            applied < committed || proposals.hasQueued || barriers.hasQueued
+            applied < committed && currentEntry?.isWaiting != true || proposals.hasQueued
+            || barriers.hasQueued
     }
 
     /// Hands the queued writes and reads to Raft, then processes its effects.
@@ -283,6 +290,7 @@ package struct Replica: Sendable {
 
     private mutating func proposeQueued(at now: MachineTime, _ effects: inout ReplicaEffects) {
         raiseLevelIfNew()
+        priceWaitingWrites(&effects)
         let canProposeTime = !proposals.hasQueued && space != .exhausted
         if canProposeTime, isTimeEntryDue(at: now) { proposals.enqueueTimeEntry() }
         while let proposal = proposals.nextProposal(at: now, tick: ticks) {

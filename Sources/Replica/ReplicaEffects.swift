@@ -74,6 +74,10 @@ package struct ReplicaEffects: Sendable {
     package var publications: [Publication] = []
     /// Whether a snapshot has replaced entries, so that their messages are lost.
     package var hasSkippedEntries = false
+    /// A command to run on another thread. Call `finished` with it afterwards.
+    package var longCommand: LongCommand?
+    /// The databases whose imports this leader ends, because their marks have no room.
+    package var endedImports: [UInt8] = []
     package var leadership: Leadership?
     /// Answers to `changeMembership`.
     package var changes: [(token: ChangeToken, answer: ChangeAnswer)] = []
@@ -114,6 +118,8 @@ package struct ReplicaEffects: Sendable {
         leaderTime = nil
         publications.clear()
         hasSkippedEntries = false
+        longCommand = nil
+        endedImports.clear()
         leadership = nil
         changes.clear()
         membership = nil
@@ -146,6 +152,10 @@ package struct Tuning: Sendable {
     /// Maximum commands applied per turn, rounded up to a whole entry. Keeps a node from delaying
     /// heartbeats while it catches up or works off a backlog after a slow write.
     package var appliedPerTurnMax = 4_096
+    /// After so many `Steps` a turn applies no further command: about 8 ms.
+    package var stepsPerTurnMax = 24 * 1024 * 1024
+    /// A command of more steps becomes a `LongCommand`; `nil` for a driver without threads.
+    package var stepsPerCommandMax: Int?
     /// Maximum committed but unapplied entries before a leader refuses writes.
     package var applyLagMax = 65_536
 

@@ -31,7 +31,7 @@ package struct Evaluation: Sendable {
             reply = try run.all()
             var effects = run.sandbox.effects
             if logsReply(effects) {
-                guard reply.work <= limits.bytes else { throw ErrorReply.largeTransaction }
+                guard reply.size <= limits.bytes else { throw ErrorReply.largeTransaction }
                 let bytes = Self.encoded(reply)
                 try effects.reserve(bytes.count, after: 0)
                 loggedReply = bytes
@@ -91,7 +91,7 @@ private final class Run {
             } else {
                 return .array(replies)
             }
-            work += replies[replies.count - 1].work
+            work += replies[replies.count - 1].size
             guard script_processor_time() < deadline, work <= limits.bytes else {
                 throw .notDone(
                     "ERR a transaction with scripts took too long or read too much",

@@ -97,6 +97,10 @@ package enum Limits {
     /// Maximum number of receipts for a sender. It has some hundred writes in flight; more receipts
     /// pile up only while it retries an early one.
     static let receiptsPerSender = 16_384
+    /// Maximum size of the large outcomes that a group keeps for repeats: the largest value's.
+    static let receiptBytes = KeyspaceLimits.valueBytes + 64 * 1024
+    /// An outcome up to this size is always kept.
+    static let smallOutcomeBytes = 1_024
     /// How long an idle sender's receipts are kept at least: the maximum of `timing.parking`.
     static let receiptLifetime = Milliseconds.seconds(60)
     /// Maximum number of handles per touch: enough for one iteration of the event loop.
@@ -125,17 +129,10 @@ package enum Limits {
     /// idle timeout.
     package static let touchGranularity = Milliseconds.seconds(60)
 
-    /// Memory overhead per record: array header (32), allocator (12), table slot (8), timer (16),
-    /// index entry (13). Measured with 1,000,000 records.
-    package static let recordOverheadBytes = 81
-    /// What remains of that when a record is freed: table slot, timer, and its number (4).
-    static let freeSlotBytes = 28
     /// Memory of a subject in the index: its list (8) and an index entry (13).
     static let subjectOverheadBytes = 21
     /// The smallest array, which a subject with several sessions needs in addition.
     static let subjectArrayBytes = 48
-    /// Memory of the index that each hash or set has: three arrays, and its entry in a table.
-    static let collectionOverheadBytes = 190
 
     /// Size at which a snapshot section is closed. A section holds at least one record.
     package static let snapshotSectionBytes = 256 * 1024

@@ -5,11 +5,12 @@
 // that number on, and refuses all below it.
 //
 // The numbers are replicated. The outcomes are only a cache: they are in no snapshot or digest, and
-// a replica that lacks one reports the outcome as unknown.
+// a replica that lacks one reports the outcome as unknown. Only a few large ones are kept.
 //
 // Safety does not depend on time: a sender is dropped only to make room for thousands of others.
 
 package import Bytes
+import HoldfastWire
 import Keyspace
 
 /// Identifies a forwarded write in all its attempts.
@@ -46,6 +47,8 @@ struct Receipts: Sendable {
         var number: UInt64
         var lane: UInt64
         var outcome: Outcome?
+        /// The size of `outcome`, if that is large.
+        var bytes = 0
     }
 
     struct Sender: Sendable {
@@ -55,6 +58,8 @@ struct Receipts: Sendable {
         fileprivate var floor: UInt64 = 0
         /// Ascending, from `floor` on.
         fileprivate var receipts: [Receipt] = []
+        /// The sum of their `bytes`.
+        fileprivate var bytes = 0
     }
 
     /// Ascending by id.
@@ -83,6 +88,21 @@ struct Receipts: Sendable {
         _modify { yield &senders[position] }
     }
 
+    fileprivate mutating func record(_ outcome: Outcome, of id: ForwardID, from sender: Int) {
+        var receipt = Receipt(number: id.number, lane: id.lane, outcome: outcome)
+        let size =
+            switch outcome {
+            case .reply(let reply): reply.size
+            case .value(let value): value?.count ?? 0
+            default: 0
+            }
+        if size > Limits.smallOutcomeBytes {
+            let fits = senders.reduce(size) { $0 + $1.bytes } <= Limits.receiptBytes
+            if fits { receipt.bytes = size } else { receipt.outcome = nil }
+        }
+        senders[sender].add(receipt)
+    }
+
     /// Drops the receipts of idle senders, once in each period: outcomes contain users' data.
     mutating func advance(from old: MachineTime, to time: MachineTime) {
         let period = Limits.receiptLifetime.count
@@ -94,6 +114,7 @@ struct Receipts: Sendable {
                 time.duration(since: senders[index].usedAt) >= Limits.receiptLifetime
             else { continue }
             (senders[index].floor, senders[index].receipts) = (last.number + 1, [])
+            senders[index].bytes = 0
         }
     }
 
@@ -141,16 +162,18 @@ extension Receipts.Sender {
         return isOvertaken ? .refused(.overtaken) : nil
     }
 
-    fileprivate mutating func record(_ outcome: Outcome, of id: ForwardID) {
-        let before = receipts.lastIndex { $0.number < id.number }
-        let receipt = Receipts.Receipt(number: id.number, lane: id.lane, outcome: outcome)
+    fileprivate mutating func add(_ receipt: Receipts.Receipt) {
+        let before = receipts.lastIndex { $0.number < receipt.number }
+        bytes += receipt.bytes
         receipts.insert(receipt, at: before.map { $0 + 1 } ?? 0)
     }
 
     private mutating func forget(below number: UInt64) {
         guard number > floor else { return }
         floor = number
-        receipts.removeFirst(receipts.firstIndex { $0.number >= number } ?? receipts.count)
+        let count = receipts.firstIndex { $0.number >= number } ?? receipts.count
+        if bytes > 0 { bytes -= receipts.prefix(count).reduce(0) { $0 + $1.bytes } }
+        receipts.removeFirst(count)
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -174,7 +197,7 @@ extension StateMachine {
         let outcome = apply(command)
         // The script's next run has the same id.
         if case .refused(.keysChanged) = outcome { return outcome }
-        receipts[sender].record(outcome, of: id)
+        receipts.record(outcome, of: id, from: sender)
         return outcome
     }
 }
@@ -186,7 +209,7 @@ extension Command {
         case .call, .transaction, .script, .create, .renew, .revoke, .revokeAll, .setFields,
             .unsetFields, .takeField,
             .rotate, .refresh, .handOver, .adopt, .changeSubject, .lock, .unlock, .challenge,
-            .prove:
+            .prove, .limited:
             true
         case .touch, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
             .raiseLevel, .keepTogether, .audited, .report, .forwarded:
@@ -198,12 +221,19 @@ extension Command {
 extension ByteReader {
     mutating func readForwardedCommand() throws(DecodeError) -> Command {
         let id = try ForwardID(from: &self)
+        return .forwarded(try readWrappedCommand(except: .forwarded), id)
+    }
+
+    /// Reads a client's command after a wrapper with this tag.
+    mutating func readWrappedCommand(except wrapper: CommandTag) throws(DecodeError) -> Command {
         // Check the tag before decoding, or commands could be nested without limit.
         var lookahead = self
         let tag = try lookahead.readUInt8()
-        guard tag < CommandTag.time.rawValue else { throw .unknownTag(tag) }
+        guard tag < CommandTag.time.rawValue, tag != wrapper.rawValue else {
+            throw .unknownTag(tag)
+        }
         let command = try Command(from: &self)
         guard command.takesForwardID else { throw .unknownTag(tag) }
-        return .forwarded(command, id)
+        return command
     }
 }

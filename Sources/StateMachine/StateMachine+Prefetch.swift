@@ -21,9 +21,8 @@ extension StateMachine {
     package func prefetch(for commands: [Command]) {
         var keys: [DatabaseKey] = []
         var handles: [SessionHandle] = []
-        for var command in commands {
-            if case .forwarded(let inner, _) = command { command = inner }
-            switch command {
+        for command in commands {
+            switch command.unwrapped {
             case .call(let call): if let key = call.key { keys.append(key) }
             case .oldCall(.set(let set)): keys.append(DatabaseKey(set.key))
             case .touch(let touched): handles += touched

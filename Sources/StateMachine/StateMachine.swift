@@ -23,7 +23,7 @@ package struct StateMachine: Sendable {
     /// The cluster's feature version. Determines which commands are allowed and how they are
     /// applied.
     package internal(set) var level: ClusterLevel {
-        didSet { keyspace.isVersioned = level >= .third }
+        didSet { keyspace.follow(level) }
     }
     /// Whether all keys of database 0 are in group 0. Only that group has the answer.
     package internal(set) var isTogether = false
@@ -45,7 +45,7 @@ package struct StateMachine: Sendable {
     /// Creates an empty group. All replicas must use the same seed and level.
     package init(seed: HashSeed, level: ClusterLevel = .first) {
         keyspace = Keyspace(seed: seed)
-        keyspace.isVersioned = level >= .third
+        keyspace.follow(level)
         self.level = level
     }
 
@@ -85,7 +85,14 @@ package struct StateMachine: Sendable {
         }
         events.startNumbering(forEntryAt: index)
         let commands = min(max(commandCount, 0), Limits.commandsPerEntry)
-        var budget = Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand
+        removeDue(steps: Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand)
+        continueSweep()
+        keyspace.continueFlush()
+    }
+
+    /// Removes expired records, and the members of deleted keys.
+    mutating func removeDue(steps: Int) {
+        var budget = steps
         while let record = records.due(at: time, budget: &budget) {
             if records.kind(record) == .remains {
                 budget -= keyspace.free(remains: record)
@@ -93,8 +100,6 @@ package struct StateMachine: Sendable {
                 expireIfDue(record)
             }
         }
-        continueSweep()
-        keyspace.continueFlush()
     }
 
     /// Applies one command at machine time.
@@ -103,13 +108,21 @@ package struct StateMachine: Sendable {
             return apply(change, by: requester)
         }
         if case .forwarded(let command, let id) = command { return apply(command, as: id) }
+        if case .limited(let command, let bytes) = command {
+            return apply(command, addingAtMost: bytes)
+        }
         counters.commands &+= 1
         switch command {
         case .call(let call): return .reply(keyspace.apply(call))
         case .oldCall(let call): return .reply(call.run(in: &keyspace))
         case .transaction(let transaction): return .reply(keyspace.apply(transaction))
         case .script(let effects, let reply):
-            return keyspace.apply(effects: effects) ? .value(reply) : .refused(.keysChanged)
+            if level >= .fourth, let refusal = keyspace.refusal(of: effects) {
+                return .reply(RESPValue(refusal))
+            }
+            // A copy: in a receipt, a slice would keep the whole entry alive.
+            return keyspace.apply(effects: effects)
+                ? .value(Array(reply)[...]) : .refused(.keysChanged)
         case .keepTogether:
             isTogether = true
             return .ok
@@ -135,8 +148,8 @@ package struct StateMachine: Sendable {
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end): return apply(end)
         case .user(let command): return users.apply(command)
-        // The two wrappers are handled above.
-        case .time, .attest, .audited, .forwarded: return .ok
+        // The wrappers are handled above.
+        case .time, .attest, .audited, .forwarded, .limited: return .ok
         case .report(let events):
             report(events)
             return .ok
@@ -188,12 +201,14 @@ package struct StateMachine: Sendable {
             tombstones: tombstones,
             subjects: subjects.count,
             payloadBytes: records.payloadBytes,
-            memoryBytes: records.payloadBytes + records.count * Limits.recordOverheadBytes + records
-                .free.count * Limits.freeSlotBytes
-                + keyspace.collectionCount * Limits.collectionOverheadBytes + events.byteCount
-                + subjects.memoryBytes
+            memoryBytes: memoryBytes
         )
     }
+
+    package var memoryBytes: Int { keyspace.memoryBytes + events.byteCount + subjects.memoryBytes }
+
+    /// Counts the work of all commands, in `Steps`. It wraps.
+    package var steps: Int { records.steps }
 }
 
 extension StateMachine {

@@ -1,6 +1,7 @@
 // Tests that patterns match as in Redis.
 
 import Keyspace
+import TestKit
 import Testing
 
 @Suite("Patterns")
@@ -19,11 +20,43 @@ struct GlobTests {
         #expect(GlobPattern(pattern.utf8).matches(Array(text.utf8)) == isMatch)
     }
 
-    @Test("matching many stars takes at most pattern length times text length steps")
-    func noBlowUp() {
-        let pattern = String(repeating: "a*", count: 200) + "b"
-        let text = Array(String(repeating: "a", count: 5_000).utf8)
-        #expect(!GlobPattern(pattern.utf8).matches(text))
+    /// Tries every way to match, as the definition says.
+    private func isMatch(_ pattern: ArraySlice<String>, _ text: [UInt8]) -> Bool {
+        var ends: Set = [0]
+        for element in pattern {
+            guard let first = ends.min() else { return false }
+            let accepted = ["?": "ab", "[^a]": "b", "[a-b]": "ab"][element] ?? element
+            ends =
+                element == "*"
+                ? Set(first...text.count)
+                : Set(
+                    ends.filter { $0 < text.count && accepted.utf8.contains(text[$0]) }.map {
+                        $0 + 1
+                    }
+                )
+        }
+        return ends.contains(text.count)
+    }
+
+    @Test("patterns of several words match as defined", arguments: 1...3)
+    func random(seed: UInt64) {
+        var random = SeededRandom(seed)
+        var matches = 0
+        for _ in 0..<100 {
+            let text = (0..<random.below(200)).map { _ in UInt8(0x61 + random.below(2)) }
+            var pattern = text.map { byte in
+                ["?", "*", "[a-b]", byte == 0x61 ? "a" : "[^a]", byte == 0x61 ? "a" : "b"][
+                    random.below(5)
+                ]
+            }
+            for _ in 0..<random.below(3) {
+                pattern.insert("b", at: random.below(pattern.count + 1))
+            }
+            let expected = isMatch(pattern[...], text)
+            #expect(GlobPattern(pattern.joined().utf8).matches(text) == expected)
+            if expected { matches += 1 }
+        }
+        #expect(20...95 ~= matches)
     }
 
     @Test func ignoresCase() {

@@ -54,14 +54,16 @@ struct DiskSpaceTests {
     )
     func memory() {
         var (group, leader) = Self.group(.ample)
-        group.turn(leader) { replica, _ in replica.isMemoryFull = true }
+        group.turn(leader) { replica, _ in
+            replica.memoryLimit = MemoryLimit(bytes: 1, usedByOthers: 1)
+        }
         let refused = group.submit(Self.adding.map { .write($0) }, at: leader)
         let taken = group.submit(Self.lasting.map { .write($0) }, at: leader)
         group.settle()
         #expect(group.answers.words(refused) == [.noMemory, .noMemory, .noMemory])
         #expect(group.answers.words(taken) == taken.map { _ in .applied })
         #expect(group[leader].machine.status(3) == .unknown)
-        group.turn(leader) { replica, _ in replica.isMemoryFull = false }
+        group.turn(leader) { replica, _ in replica.memoryLimit = nil }
         let again = group.submit(Self.adding.map { .write($0) }, at: leader)
         group.settle()
         #expect(group.answers.words(again) == again.map { _ in .applied })

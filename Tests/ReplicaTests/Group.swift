@@ -66,6 +66,8 @@ struct Group {
     /// The percentage of snapshot chunks in which a bit flips in transit. Other messages have
     /// checksums of their own.
     var chunkDamage = 0
+    /// The most steps that any state machine has taken in one turn.
+    var stepsPerTurnMax = 0
     var failure: String?
     let tuning: Tuning
     let configure: @Sendable (inout RaftConfiguration) -> Void
@@ -179,7 +181,9 @@ struct Group {
         }
         members[index].again = []
         let time = now.advanced(by: members[index].ahead)
+        let steps = members[index].replica.machine.steps
         members[index].replica.endTurn(wallTime: time, monotonicTime: clock, into: &effects)
+        stepsPerTurnMax = max(stepsPerTurnMax, members[index].replica.machine.steps - steps)
         members[index].isUnfinished = effects.isUnfinished
         if effects.stop == nil { check(index, before: before.raft) }
         carryOut(effects, at: index)
@@ -194,6 +198,7 @@ struct Group {
             if members[index].replica.isLeader { countAttestations(batch.entries) }
         }
         takeSnapshotEffects(effects, at: index)
+        if let command = effects.longCommand { members[index].work.append(.run(command)) }
         changes += effects.changes.map(\.answer)
         if let index = effects.dispute { disputes.append(index) }
         if let latest = effects.membership {

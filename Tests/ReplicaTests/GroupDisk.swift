@@ -12,6 +12,7 @@ enum DriverWork {
     case store(SnapshotCapture)
     case keep(LogPosition, through: UInt64)
     case receive(SnapshotMark, [UInt8])
+    case run(LongCommand)
 }
 
 extension Group {
@@ -56,6 +57,9 @@ extension Group {
         let index = index(of: id)
         guard isAwake(id), !members[index].work.isEmpty else { return }
         switch members[index].work.removeFirst() {
+        case .run(var command):
+            command.run()
+            turn(id) { replica, _ in replica.finished(&command) }
         case .read(let fetch):
             let chunk = chunk(of: fetch, at: index)
             turn(id) { replica, _ in replica.fetched(fetch, chunk) }

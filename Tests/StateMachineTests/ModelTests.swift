@@ -116,7 +116,7 @@ private struct Histories {
         case .challenge(let request): check(request.handle)
         case .prove(let proof): check(proof.handle)
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
-        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded: break
+        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited: break
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
             .keepTogether:
             Issue.record("the model is of level 1")
@@ -234,6 +234,7 @@ private struct Histories {
             case .user: "user"
             case .audited: "audited"
             case .forwarded: "forwarded"
+            case .limited: "limited"
             case .report: "report"
             case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
                 .keepTogether:

@@ -162,7 +162,7 @@ struct PlainMachine {
             ended[name] = end.request
             for handle in sessions(under: end.name) { _ = self.end(handle, end.note) }
             return .ok
-        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded: return .ok
+        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited: return .ok
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
             preconditionFailure("the model is of level 1")
         }

@@ -20,18 +20,21 @@ extension CommandTable {
         .init(
             "HOLDFAST BACKUP subcommand [argument...]",
             "Takes and downloads snapshots for a backup.",
-            .admin
+            .admin,
+            .report
         ),
         .init(
             "HOLDFAST BACKUP CUT group",
             "Returns the term and index of a current snapshot.",
             .admin,
+            .report,
             RequestReader.cutBackup
         ),
         .init(
             "HOLDFAST BACKUP READ group term index offset [tag]",
             "Returns a snapshot's size, its tag, and the chunk at an offset.",
             .admin,
+            .report,
             RequestReader.readBackup
         ),
     ]

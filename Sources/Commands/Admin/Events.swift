@@ -14,6 +14,7 @@ extension CommandTable {
             "SESSION EVENTS * [AFTER cursor] [COUNT count] [SLOT slot]",
             "Returns the events of sessions after a cursor.",
             .app,
+            .report,
             RequestReader.events
         )
     ]
@@ -23,12 +24,14 @@ extension CommandTable {
             "HOLDFAST EVENTS [AFTER cursor] [COUNT count] [SLOT slot]",
             "Returns the events of sessions and of administration after a cursor.",
             .admin,
+            .report,
             RequestReader.allEvents
         ),
         .init(
             "HOLDFAST LOG command",
             "Records an administrative change or event.",
             .node,
+            .commands,
             RequestReader.logEvent
         ),
     ]

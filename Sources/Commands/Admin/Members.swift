@@ -26,36 +26,42 @@ extension CommandTable {
         .init(
             "HOLDFAST MEMBERS subcommand [argument...]",
             "Lists and changes the members of the shard groups.",
-            .admin
+            .admin,
+            .report
         ),
         .init(
             "HOLDFAST MEMBERS LIST",
             "Lists the members of each group.",
             .monitor,
+            .report,
             local: .members(.list)
         ),
         .init(
             "HOLDFAST MEMBERS ADD group id contact [LEARNER|REPLACES id]",
             "Adds a node to a group.",
             .admin,
+            .report,
             RequestReader.addMember
         ),
         .init(
             "HOLDFAST MEMBERS PROMOTE group id",
             "Makes a learner a voter.",
             .admin,
+            .report,
             RequestReader.promoteMember
         ),
         .init(
             "HOLDFAST MEMBERS REMOVE group id",
             "Removes a node from a group.",
             .admin,
+            .report,
             RequestReader.removeMember
         ),
         .init(
             "HOLDFAST MEMBERS PLACE group leader voter [voter...] [LEARNERS id...]",
             "Sets all members of a group, and its preferred leader.",
             .admin,
+            .report,
             RequestReader.placeMembers
         ),
     ]

@@ -83,7 +83,12 @@ package enum PolicyCommand: Sendable {
 
 extension CommandTable {
     static let policies: [CommandRow] = [
-        .init("HOLDFAST POLICY subcommand [argument...]", "Manages session policies.", .admin),
+        .init(
+            "HOLDFAST POLICY subcommand [argument...]",
+            "Manages session policies.",
+            .admin,
+            .report
+        ),
         .init(
             """
             HOLDFAST POLICY SET name [IDLE seconds] [TTL seconds] [MAX count <EVICT|REJECT>] \
@@ -93,18 +98,21 @@ extension CommandTable {
             """,
             "Creates or replaces a policy.",
             .admin,
+            .report,
             RequestReader.setPolicy
         ),
         .init(
             "HOLDFAST POLICY END name [REASON text] [BY actor] [REQ number] [SLOT slot]",
             "Ends all sessions of a policy.",
             .admin,
+            .report,
             RequestReader.endPolicy
         ),
         .init(
             "HOLDFAST POLICY LIST [SLOT slot]",
             "Lists the policies.",
             .monitor,
+            .report,
             RequestReader.listPolicies
         ),
     ]

@@ -13,18 +13,21 @@ extension CommandTable {
         .init(
             "HOLDFAST UPGRADE subcommand [argument...]",
             "Reports and raises the cluster level.",
-            .admin
+            .admin,
+            .report
         ),
         .init(
             "HOLDFAST UPGRADE STATUS",
             "Returns the levels of this node's groups, and the highest that it supports.",
             .monitor,
+            .report,
             local: .upgradeStatus
         ),
         .init(
             "HOLDFAST UPGRADE FINALIZE [LEVEL level] [SLOT slot]",
             "Raises the level of all groups, by default to the latest.",
             .admin,
+            .report,
             RequestReader.finalizeUpgrade
         ),
     ]

@@ -27,18 +27,21 @@ extension CommandTable {
         .init(
             "HOLDFAST USERS subcommand [argument...]",
             "Manages the users of the cluster.",
-            .admin
+            .admin,
+            .report
         ),
         .init(
             "HOLDFAST USERS LIST [SLOT slot]",
             "Lists the users.",
             .monitor,
+            .report,
             RequestReader.listUsers
         ),
         .init(
             "HOLDFAST USERS ADD name role verifier",
             "Adds a user.",
             .admin,
+            .report,
             RequestReader.addUser
         ),
         .init(
@@ -46,24 +49,28 @@ extension CommandTable {
                 + "[SLOT slot]",
             "Changes a user's role, state or password.",
             .admin,
+            .report,
             RequestReader.changeUser
         ),
         .init(
             "HOLDFAST USERS REMOVE name [SLOT slot]",
             "Removes a user.",
             .admin,
+            .report,
             RequestReader.removeUser
         ),
         .init(
             "HOLDFAST USERS PASSWORD name <ADD verifier|DISCARD <OLD|NEW>>",
             "Adds a second password, or discards one of two.",
             .admin,
+            .report,
             RequestReader.changePassword
         ),
         .init(
             "HOLDFAST USERS SALT name",
             "Returns the salt of a user's password.",
             .admin,
+            .report,
             RequestReader.readSalt
         ),
     ]

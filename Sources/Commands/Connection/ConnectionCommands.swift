@@ -9,6 +9,7 @@ extension CommandTable {
             "PING [message]",
             "Returns PONG, or the given message.",
             .user,
+            .arguments,
             RequestReader.ping,
             flags: "fast"
         ),
@@ -16,6 +17,7 @@ extension CommandTable {
             "ECHO message",
             "Returns the given message.",
             .user,
+            .arguments,
             RequestReader.echo,
             flags: "fast"
         ),
@@ -23,6 +25,7 @@ extension CommandTable {
             "HELLO [version [AUTH user password] [SETNAME name]]",
             "Describes the server, and optionally selects the protocol and logs in.",
             .anyone,
+            .arguments,
             RequestReader.hello,
             flags: "fast"
         ),
@@ -30,6 +33,7 @@ extension CommandTable {
             "SELECT database",
             "Selects one of the databases 0 to 15.",
             .user,
+            .arguments,
             RequestReader.select,
             flags: "fast"
         ),
@@ -37,36 +41,88 @@ extension CommandTable {
             "AUTH [user] password",
             "Logs the connection in as a user.",
             .anyone,
+            .arguments,
             RequestReader.auth,
             flags: "fast"
         ),
-        .init("CLIENT subcommand [argument...]", "Describes and names client connections.", .user),
-        .init("CLIENT ID", "Returns the connection's id.", .user, local: .client(.id)),
-        .init("CLIENT GETNAME", "Returns the connection's name.", .user, local: .client(.name)),
-        .init("CLIENT SETNAME name", "Names the connection.", .user, RequestReader.clientSetName),
-        .init("CLIENT SETINFO attribute value", "Has no effect.", .user, local: .reply(.ok)),
-        .init("CLIENT NO-EVICT <ON|OFF>", "Has no effect.", .user, local: .reply(.ok)),
-        .init("CLIENT NO-TOUCH <ON|OFF>", "Has no effect.", .user, local: .reply(.ok)),
-        .init("CLIENT INFO", "Describes the connection.", .user, local: .client(.info)),
+        .init(
+            "CLIENT subcommand [argument...]",
+            "Describes and names client connections.",
+            .user,
+            .arguments
+        ),
+        .init("CLIENT ID", "Returns the connection's id.", .user, .arguments, local: .client(.id)),
+        .init(
+            "CLIENT GETNAME",
+            "Returns the connection's name.",
+            .user,
+            .arguments,
+            local: .client(.name)
+        ),
+        .init(
+            "CLIENT SETNAME name",
+            "Names the connection.",
+            .user,
+            .arguments,
+            RequestReader.clientSetName
+        ),
+        .init(
+            "CLIENT SETINFO attribute value",
+            "Has no effect.",
+            .user,
+            .arguments,
+            local: .reply(.ok)
+        ),
+        .init("CLIENT NO-EVICT <ON|OFF>", "Has no effect.", .user, .arguments, local: .reply(.ok)),
+        .init("CLIENT NO-TOUCH <ON|OFF>", "Has no effect.", .user, .arguments, local: .reply(.ok)),
+        .init("CLIENT INFO", "Describes the connection.", .user, .arguments, local: .client(.info)),
         .init(
             "CLIENT LIST [filter...]",
             "Describes the connections of the same event loop; ignores filters.",
             .user,
+            .report,
             local: .client(.list)
         ),
         .init(
             "ACL subcommand [argument...]",
             "Lists the users, or returns the user of the connection.",
-            .user
+            .user,
+            .report
         ),
-        .init("ACL WHOAMI", "Returns the connection's user.", .user, local: .client(.user)),
-        .init("ACL USERS", "Lists the names of the users.", .monitor, local: .users(.names)),
-        .init("ACL LIST", "Lists the users with their roles.", .monitor, local: .users(.rules)),
-        .init("QUIT [argument...]", "Closes the connection.", .anyone, local: .quit, flags: "fast"),
+        .init(
+            "ACL WHOAMI",
+            "Returns the connection's user.",
+            .user,
+            .arguments,
+            local: .client(.user)
+        ),
+        .init(
+            "ACL USERS",
+            "Lists the names of the users.",
+            .monitor,
+            .report,
+            local: .users(.names)
+        ),
+        .init(
+            "ACL LIST",
+            "Lists the users with their roles.",
+            .monitor,
+            .report,
+            local: .users(.rules)
+        ),
+        .init(
+            "QUIT [argument...]",
+            "Closes the connection.",
+            .anyone,
+            .arguments,
+            local: .quit,
+            flags: "fast"
+        ),
         .init(
             "RESET",
             "Logs the connection out, and makes it like a new one.",
             .anyone,
+            .arguments,
             local: .reset,
             flags: "fast"
         ),
@@ -77,6 +133,7 @@ extension CommandTable {
             "INFO [section...]",
             "Returns the state and the statistics of this node.",
             .user,
+            .report,
             RequestReader.info,
             flags: "loading stale"
         ),
@@ -84,72 +141,107 @@ extension CommandTable {
             "COMMAND [subcommand [argument...]]",
             "Describes the supported commands.",
             .user,
+            .report,
             local: .command(.all),
             flags: "loading stale"
         ),
-        .init("COMMAND COUNT", "Returns the number of commands.", .user, local: .command(.count)),
+        .init(
+            "COMMAND COUNT",
+            "Returns the number of commands.",
+            .user,
+            .report,
+            local: .command(.count)
+        ),
         .init(
             "COMMAND DOCS [name...]",
             "Returns summaries and arguments.",
             .user,
+            .report,
             RequestReader.commandDocs
         ),
         .init(
             "COMMAND INFO [name...]",
             "Returns arities, flags and keys.",
             .user,
+            .report,
             RequestReader.commandInfo
         ),
-        .init("COMMAND LIST", "Lists the names of the commands.", .user, local: .command(.list)),
+        .init(
+            "COMMAND LIST",
+            "Lists the names of the commands.",
+            .user,
+            .report,
+            local: .command(.list)
+        ),
         .init(
             "CONFIG subcommand [argument...]",
             "Returns settings under their Redis names.",
             .user,
+            .report,
             flags: "admin loading"
         ),
         .init(
             "CONFIG GET pattern...",
             "Returns the settings that match.",
             .user,
+            .report,
             RequestReader.configGet
         ),
         .init(
             "CONFIG SET <setting value>...",
             "Accepts a value of notify-keyspace-events within the fixed 'Egx'; changes nothing.",
             .user,
+            .arguments,
             RequestReader.configSet
         ),
         .init(
             "SLOWLOG subcommand [argument...]",
             "Reads or clears this node's log of slow requests.",
             .user,
+            .report,
             flags: "loading stale"
         ),
         .init(
             "SLOWLOG GET [count]",
             "Returns slow requests, without their arguments.",
             .user,
+            .report,
             RequestReader.slowLog
         ),
-        .init("SLOWLOG LEN", "Returns the number of entries.", .user, local: .slowLog(.count)),
-        .init("SLOWLOG RESET", "Removes all entries.", .admin, local: .slowLog(.reset)),
+        .init(
+            "SLOWLOG LEN",
+            "Returns the number of entries.",
+            .user,
+            .report,
+            local: .slowLog(.count)
+        ),
+        .init("SLOWLOG RESET", "Removes all entries.", .admin, .report, local: .slowLog(.reset)),
         .init(
             "LATENCY subcommand [argument...]",
             "Returns the latency statistics of this node.",
             .user,
+            .report,
             flags: "loading stale"
         ),
-        .init("LATENCY LATEST", "Returns an empty list.", .user, local: .reply(.array([]))),
+        .init(
+            "LATENCY LATEST",
+            "Returns an empty list.",
+            .user,
+            .report,
+            local: .reply(.array([]))
+        ),
         .init(
             "LATENCY HISTOGRAM [name...]",
             "Returns the latencies of commands.",
             .user,
+            .report,
             RequestReader.latencyHistogram
         ),
         .init(
             "ROLE",
             "Returns 'master' on every node, whichever shard groups it leads.",
             .user,
+            .arguments,
             local: .reply(.array([.text("master"), .integer(0), .array([])])),
             flags: "fast"
         ),
@@ -157,6 +249,7 @@ extension CommandTable {
             "TIME",
             "Returns this node's Unix time in seconds and microseconds.",
             .user,
+            .arguments,
             local: .time,
             flags: "fast"
         ),
@@ -167,28 +260,50 @@ extension CommandTable {
             "CLUSTER subcommand [argument...]",
             "Describes the cluster's nodes and slots in the formats of Redis Cluster.",
             .user,
+            .report,
             flags: "stale"
         ),
-        .init("CLUSTER SLOTS", "Lists the slots of each leader.", .user, local: .cluster(.slots)),
-        .init("CLUSTER SHARDS", "Lists each leader as a shard.", .user, local: .cluster(.shards)),
-        .init("CLUSTER NODES", "Lists the leaders and this node.", .user, local: .cluster(.nodes)),
+        .init(
+            "CLUSTER SLOTS",
+            "Lists the slots of each leader.",
+            .user,
+            .report,
+            local: .cluster(.slots)
+        ),
+        .init(
+            "CLUSTER SHARDS",
+            "Lists each leader as a shard.",
+            .user,
+            .report,
+            local: .cluster(.shards)
+        ),
+        .init(
+            "CLUSTER NODES",
+            "Lists the leaders and this node.",
+            .user,
+            .report,
+            local: .cluster(.nodes)
+        ),
         .init(
             "CLUSTER INFO",
             "Reports whether all slots have leaders.",
             .user,
+            .report,
             local: .cluster(.info)
         ),
-        .init("CLUSTER MYID", "Returns this node's id.", .user, local: .cluster(.myID)),
+        .init("CLUSTER MYID", "Returns this node's id.", .user, .arguments, local: .cluster(.myID)),
         .init(
             "CLUSTER KEYSLOT text",
             "Returns the hash slot of a key.",
             .user,
+            .arguments,
             RequestReader.keySlot
         ),
         .init(
             "READONLY",
             "Has no effect, because reads always return current data.",
             .user,
+            .arguments,
             local: .reply(.ok),
             flags: "fast"
         ),
@@ -196,6 +311,7 @@ extension CommandTable {
             "READWRITE",
             "Has no effect, because reads always return current data.",
             .user,
+            .arguments,
             local: .reply(.ok),
             flags: "fast"
         ),
@@ -275,7 +391,9 @@ extension RequestReader {
         .local(.info(strings(frame, from: 1).map { $0.lowercased() }))
     }
 
-    func configGet(_ frame: RequestFrame) -> Operation {
+    func configGet(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard (2..<frame.count).allSatisfy({ frame.byteCount($0) <= KeyspaceLimits.patternBytes })
+        else { throw .longPattern }
         let patterns = (2..<frame.count).map { GlobPattern(frame.bytes($0), ignoringCase: true) }
         return .local(.configGet(patterns))
     }

@@ -23,6 +23,7 @@ extension CommandTable {
             "HOLDFAST RUN slot part...",
             "Runs a forwarded command, transaction or script.",
             .node,
+            .commands,
             RequestReader.runPinned
         )
     ]
@@ -71,17 +72,25 @@ extension RequestReader {
         bytes.reserveCapacity(frame.byteCount)
         for index in 3..<frame.count { frame.withBytes(index) { bytes += $0 } }
         var reader = ByteReader(bytes)
-        do throws(DecodeError) {
-            let action: Action =
-                switch try reader.readEnum(PinnedKind.self) {
-                case .call: Action(try Call(from: &reader, allowsReads: true))
-                case .transaction: Action(try Transaction(from: &reader))
-                case .program: .script(try Program(from: &reader), nil)
-                }
-            try reader.expectEnd()
-            return .keyed(slot: slot, action: action)
-        } catch {
-            throw .syntax
+        let action: Action
+        // The sender may have a higher `limits.value-bytes` than this node.
+        let limit = readsRepeat ? .max : bounds.valueBytesMax
+        switch try? reader.readEnum(PinnedKind.self) {
+        case .call:
+            guard var call = try? Call(from: &reader, allowsReads: true) else { throw .syntax }
+            try call.limitValues(to: limit)
+            action = Action(call)
+        case .transaction:
+            guard var transaction = try? Transaction(from: &reader) else { throw .syntax }
+            try transaction.limitValues(to: limit)
+            action = Action(transaction)
+        case .program:
+            guard var program = try? Program(from: &reader) else { throw .syntax }
+            try program.transaction.limitValues(to: limit)
+            action = .script(program, nil)
+        case nil: throw .syntax
         }
+        guard reader.remaining == 0 else { throw .syntax }
+        return .keyed(slot: slot, action: action)
     }
 }

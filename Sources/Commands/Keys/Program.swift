@@ -17,6 +17,8 @@ package struct Program: Sendable {
     /// `nil` if the database is spread, and no key is named.
     private(set) var slot: UInt16?
     private var isSpread = false
+    /// The number of keys and arguments of the scripts that were added.
+    private(set) var valueCount = 0
 
     init(isTransaction: Bool) { self.isTransaction = isTransaction }
 
@@ -38,12 +40,21 @@ package struct Program: Sendable {
         guard scripts.count < Self.scriptsMax else {
             throw ErrorReply("ERR a transaction has at most \(Self.scriptsMax) scripts; split it")
         }
+        guard valueCount + script.values.count <= Self.valuesMax else {
+            throw ErrorReply(
+                "ERR the scripts of a transaction have at most \(Self.valuesMax) keys and "
+                    + "arguments together; split it"
+            )
+        }
         try transaction.reserve(bytes, after: 0)
+        valueCount += script.values.count
         scripts.append((transaction.calls.count, script))
     }
 
     /// With their longest sources they still fit one forwarded request.
     private static let scriptsMax = 256
+    /// Far more than scripts can take in their time. Each is copied and looked up in one turn.
+    private static let valuesMax = 4 * KeyspaceLimits.keysPerCall
 
     /// The keys that the scripts declare.
     package var declaredKeys: [DatabaseKey] {

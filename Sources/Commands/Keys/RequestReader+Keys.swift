@@ -34,7 +34,8 @@ extension RequestReader {
         }
         if hasLongKey { return try absent(call, keyCount: keyCount) }
         // At a home group even a read may travel in the log's format.
-        if command.isWrite || scope.homeSlot != nil, frame.byteCount > bounds.valueBytesMax {
+        if frame.byteCount > bounds.valueBytesMax {
+            if command.isWrite || scope.homeSlot != nil { try call.checkValues() }
             try checkSize(of: call)
         }
         if command.flags.contains(.wholeDatabase) { return .multiGroup(try .init(call, in: scope)) }
@@ -46,14 +47,11 @@ extension RequestReader {
     }
 
     private func checkSize(of call: Call) throws(ErrorReply) {
-        let keys = Set(call.keyPositions)
-        for index in call.indices where !keys.contains(index) {
-            try call.check(valueBytes: call[index].count)
-        }
-        guard keys.reduce(0, { $0 + call[$1].count }) <= KeyspaceLimits.valueBytes else {
+        guard call.keyPositions.reduce(0, { $0 + call[$1].count }) <= KeyspaceLimits.valueBytes
+        else {
             throw ErrorReply(
                 "ERR the keys have more than \(KeyspaceLimits.valueBytes) bytes together; "
-                    + "delete them in several commands"
+                    + "\(call.command.isWrite ? "delete" : "read") them in several commands"
             )
         }
         guard call.reduce(0, { $0 + $1.count }) > KeyspaceLimits.argumentBytes else { return }

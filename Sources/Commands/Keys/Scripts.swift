@@ -57,17 +57,19 @@ extension CommandTable {
     private static let values = "numkeys [argument...]"
 
     static let scripts: [CommandRow] = [
-        .init("EVAL script \(values)", "Runs a Lua script.", .app, RequestReader.eval),
+        .init("EVAL script \(values)", "Runs a Lua script.", .app, .commands, RequestReader.eval),
         .init(
             "EVALSHA sha1 \(values)",
             "Runs a script that was loaded or run before.",
             .app,
+            .commands,
             RequestReader.eval
         ),
         .init(
             "EVAL_RO script \(values)",
             "Runs a script that may only read.",
             .app,
+            .commands,
             RequestReader.eval,
             flags: "readonly"
         ),
@@ -75,32 +77,37 @@ extension CommandTable {
             "EVALSHA_RO sha1 \(values)",
             "Runs a known script that may only read.",
             .app,
+            .commands,
             RequestReader.eval,
             flags: "readonly"
         ),
-        .init("SCRIPT subcommand [argument...]", "Manages the known scripts.", .app),
+        .init("SCRIPT subcommand [argument...]", "Manages the known scripts.", .app, .arguments),
         .init(
             "SCRIPT LOAD script",
             "Stores a script for all nodes, and returns its SHA-1 sum.",
             .app,
+            .arguments,
             RequestReader.loadScript
         ),
         .init(
             "SCRIPT EXISTS sha1...",
             "Returns whether each script is known.",
             .app,
+            .arguments,
             RequestReader.findScripts
         ),
         .init(
             "SCRIPT FLUSH [ASYNC|SYNC]",
             "Forgets the loaded scripts, and those that this node has run.",
             .app,
+            .arguments,
             local: .script(.flush)
         ),
         .init(
             "SCRIPT KILL",
             "Fails, because no script runs for long.",
             .app,
+            .arguments,
             local: .reply(.error("NOTBUSY No scripts in execution right now."))
         ),
     ]

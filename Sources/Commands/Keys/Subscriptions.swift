@@ -18,6 +18,7 @@ extension CommandTable {
             "SUBSCRIBE channel...",
             "Listens to channels.",
             .app,
+            .arguments,
             RequestReader.subscribe,
             flags: "pubsub"
         ),
@@ -25,6 +26,7 @@ extension CommandTable {
             "PSUBSCRIBE pattern...",
             "Listens to the channels that match.",
             .app,
+            .arguments,
             RequestReader.subscribe,
             flags: "pubsub"
         ),
@@ -32,6 +34,7 @@ extension CommandTable {
             "UNSUBSCRIBE [channel...]",
             "Stops listening to channels.",
             .user,
+            .arguments,
             RequestReader.unsubscribe,
             flags: "pubsub"
         ),
@@ -39,26 +42,35 @@ extension CommandTable {
             "PUNSUBSCRIBE [pattern...]",
             "Stops listening to patterns.",
             .user,
+            .arguments,
             RequestReader.unsubscribe,
             flags: "pubsub"
         ),
-        .init("PUBSUB subcommand [argument...]", "Describes the subscriptions at this node.", .app),
+        .init(
+            "PUBSUB subcommand [argument...]",
+            "Describes the subscriptions at this node.",
+            .app,
+            .arguments
+        ),
         .init(
             "PUBSUB CHANNELS [pattern]",
             "Lists the channels with subscribers at this node.",
             .app,
+            .commands,
             RequestReader.channels
         ),
         .init(
             "PUBSUB NUMSUB [channel...]",
             "Counts their subscribers at this node.",
             .app,
+            .arguments,
             RequestReader.countSubscribers
         ),
         .init(
             "PUBSUB NUMPAT",
             "Counts the patterns at this node.",
             .app,
+            .arguments,
             local: .subscription(.countPatterns)
         ),
     ]

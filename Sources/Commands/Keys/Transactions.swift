@@ -11,17 +11,26 @@ package enum TransactionCommand: Sendable {
 
 extension CommandTable {
     static let transactions: [CommandRow] = [
-        .init("MULTI", "Begins a transaction.", .app, local: .transaction(.multi), flags: "fast"),
+        .init(
+            "MULTI",
+            "Begins a transaction.",
+            .app,
+            .arguments,
+            local: .transaction(.multi),
+            flags: "fast"
+        ),
         .init(
             "EXEC",
             "Runs the transaction, unless a watched key has changed.",
             .app,
+            .commands,
             local: .transaction(.exec)
         ),
         .init(
             "DISCARD",
             "Drops the transaction.",
             .app,
+            .arguments,
             local: .transaction(.discard),
             flags: "fast"
         ),
@@ -29,6 +38,7 @@ extension CommandTable {
             "WATCH key...",
             "Lets EXEC fail if one of the keys changes.",
             .app,
+            .commands,
             RequestReader.watch,
             flags: "fast"
         ),
@@ -36,6 +46,7 @@ extension CommandTable {
             "UNWATCH",
             "Forgets the watched keys.",
             .app,
+            .arguments,
             local: .transaction(.unwatch),
             flags: "fast"
         ),
@@ -72,6 +83,11 @@ package struct ClientTransaction: Sendable {
 
     package init() {}
 
+    /// About the memory of the watched keys and the queued commands.
+    package var memoryBytes: Int {
+        program.transaction.byteCount + 160 * (count + watched.count + program.valueCount)
+    }
+
     package mutating func begin() throws(ErrorReply) {
         guard !isOpen else { throw ErrorReply("ERR MULTI calls can not be nested") }
         isOpen = true
@@ -104,7 +120,9 @@ package struct ClientTransaction: Sendable {
             }
             for (key, state) in zip(keys, states) {
                 guard let condition = KeyGuard(key, reply: state) else { throw .syntax }
-                if watched.insert(condition.key).inserted { try program.transaction.add(condition) }
+                guard !watched.contains(condition.key) else { continue }
+                try program.transaction.add(condition)
+                watched.insert(condition.key)
             }
             return .ok
         } catch {
@@ -129,7 +147,7 @@ package struct ClientTransaction: Sendable {
 
     /// Queues a command whose reply is known already.
     package mutating func queue(reply: RESPValue) throws(ErrorReply) {
-        try program.transaction.reserve(reply.work, after: known.count)
+        try program.transaction.reserve(reply.size, after: known.count)
         known.append((count, reply))
         count += 1
     }

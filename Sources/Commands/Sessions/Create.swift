@@ -16,6 +16,7 @@ extension CommandTable {
             """,
             "Creates a session, and returns its id.",
             .app,
+            .session,
             RequestReader.create
         )
     ]

@@ -16,6 +16,7 @@ extension CommandTable {
             "SESSION GET id [field...]",
             "Returns the named fields of a session, or all.",
             .app,
+            .session,
             RequestReader.getFields,
             absent: .null
         ),
@@ -23,6 +24,7 @@ extension CommandTable {
             "SESSION SET id [IFVERSION version] [REQ number] <field value>...",
             "Sets fields, and returns the session's new version.",
             .app,
+            .session,
             RequestReader.setFields,
             absent: .null
         ),
@@ -30,6 +32,7 @@ extension CommandTable {
             "SESSION UNSET id [REQ number] field...",
             "Removes fields, and returns how many existed.",
             .app,
+            .session,
             RequestReader.unsetFields,
             absent: .null
         ),
@@ -37,6 +40,7 @@ extension CommandTable {
             "SESSION TAKE id [REQ number] field",
             "Returns a field and removes it.",
             .app,
+            .session,
             RequestReader.takeField,
             absent: .null
         ),

@@ -12,18 +12,21 @@ extension CommandTable {
             "HOLDFAST LOGIN subject argument...",
             "Creates the session of a login with FROM.",
             .node,
+            .session,
             { reader in { frame throws(ErrorReply) in .keyed(try reader.login(frame).step) } }
         ),
         .init(
             "HOLDFAST HANDOVER id handle",
             "Ends the guest's session of a login with FROM.",
             .node,
+            .session,
             RequestReader.handOver
         ),
         .init(
             "HOLDFAST ADOPT handle <field value>...",
             "Adds the guest's fields to the session of a login with FROM.",
             .node,
+            .session,
             RequestReader.adopt
         ),
     ]

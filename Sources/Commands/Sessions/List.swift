@@ -14,6 +14,7 @@ extension CommandTable {
             "SESSION LIST subject [AFTER cursor] [COUNT count]",
             "Lists the live sessions of a subject.",
             .app,
+            .subject,
             RequestReader.list
         )
     ]

@@ -14,6 +14,7 @@ extension CommandTable {
             "SESSION LOCK id milliseconds [REQ number [WAIT]]",
             "Takes a session's lock, and returns a fencing number; 0 if it is held.",
             .app,
+            .session,
             RequestReader.lock,
             absent: .null
         ),
@@ -21,6 +22,7 @@ extension CommandTable {
             "SESSION UNLOCK id fence",
             "Releases a session's lock.",
             .app,
+            .session,
             RequestReader.unlock,
             absent: .null
         ),

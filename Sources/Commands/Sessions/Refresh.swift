@@ -15,6 +15,7 @@ extension CommandTable {
             """,
             "Exchanges a refresh token for a new id and a new refresh token.",
             .app,
+            .session,
             RequestReader.refresh,
             absent: .unknownSession
         )

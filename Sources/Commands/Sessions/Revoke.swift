@@ -11,6 +11,7 @@ extension CommandTable {
             "SESSION REVOKE <id|handle|token> [SUBJECT subject] [REASON text] [BY actor]",
             "Ends a session.",
             .app,
+            .session,
             RequestReader.revoke,
             absent: .integer(0)
         ),
@@ -18,6 +19,7 @@ extension CommandTable {
             "SESSION REVOKEALL subject [EXCEPT <id|handle|token>] [REASON text] [BY actor]",
             "Ends all sessions of a subject.",
             .app,
+            .subject,
             RequestReader.revokeAll
         ),
     ]

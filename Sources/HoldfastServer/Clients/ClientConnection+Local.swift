@@ -26,8 +26,7 @@ extension ClientConnection {
         case .reset:
             (writer.version, name, identity) = (.two, [], .anonymous)
             (database, transaction) = (0, ClientTransaction())
-            endSubscriptions()
-            return .status("RESET")
+            endSubscriptions { [self] in answerFront(.status("RESET")) }
         case .info(let sections):
             var info = NodeInfo(reactor.node, port: port)
             return .text(info.text(sections))

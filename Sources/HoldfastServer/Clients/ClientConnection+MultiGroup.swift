@@ -47,13 +47,22 @@ extension ClientConnection {
             self.join = join
             let localCount = join.parts.count - counters.count
             let sequence = pipeline.front
-            for index in 0..<localCount { submit(target(of: sequence, part: index)) }
+            waitingParts = 0..<localCount
+            submitWaitingParts()
             for (index, leader) in counters.enumerated() {
                 follow(.forward(leader), for: target(of: sequence, part: localCount + index))
             }
         } catch {
             answerFront(RESPValue(error))
         }
+    }
+
+    /// Submits some of the parts. A request can have one for each slot, too many for one turn.
+    func submitWaitingParts() {
+        let some = waitingParts.prefix(Limits.partsPerStep)
+        waitingParts.removeFirst(some.count)
+        let sequence = pipeline.front
+        for index in some { submit(target(of: sequence, part: index)) }
     }
 
     private func check(_ command: UserCommand) throws(ErrorReply) {
@@ -79,6 +88,7 @@ extension ClientConnection {
         // Changed in place: a copy of the join would copy all replies for each part.
         let count = join?.parts.count ?? 0
         join?.record(reply, ofPart: index)
+        countMemory()
         if join?.parts.count == count + 1 { return submit(target(of: pipeline.front, part: count)) }
         guard let whole = join?.reply else { return }
         join = nil

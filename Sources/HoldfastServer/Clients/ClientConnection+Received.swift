@@ -47,6 +47,11 @@ extension ClientConnection {
         private var ticket: ForwardTicket?
         private var partTickets: [Int: ForwardTicket] = [:]
 
+        var replySource: LargeReply.Source {
+            if case .local = operation { return .copy }
+            return if case .forwarded = place { .copy } else { .store }
+        }
+
         /// The ticket under which this node forwards the write, or one part of it.
         subscript(ticketOf target: ReplyTarget) -> ForwardTicket? {
             get { if let part = target.part { partTickets[part] } else { ticket } }

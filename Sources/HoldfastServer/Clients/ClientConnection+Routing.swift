@@ -247,6 +247,7 @@ extension ClientConnection {
     func tick() {
         // A request that waits for the list of users must be checked again, too.
         if reactor.loginRule == .unknown || heldFrame != nil { serveLater() }
+        if !backlog.isEmpty { countMemory() }
         submitPostponed()
     }
 

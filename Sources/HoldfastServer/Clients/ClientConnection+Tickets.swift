@@ -60,13 +60,13 @@ extension ClientConnection {
 
 extension ClientConnection.Received {
     /// Ends the ticket of a write, and returns its final reply. If an attempt was lost, only the
-    /// state machine can say that nothing was done.
+    /// state machine can say that nothing was done. EXECABORT may come from the leader instead.
     func endTicket(of target: ReplyTarget, with reply: RESPValue) -> RESPValue {
         guard let ticket = self[ticketOf: target] else { return reply }
         self[ticketOf: target] = nil
         guard ticket.wasLost, let error = reply.asError, error.effect == .notDone,
             error != .unconfirmed,
-            !["ERR", "WRONGTYPE", "EXECABORT", "CONFLICT", "LIMIT"].contains(error.code)
+            !["ERR", "WRONGTYPE", "CONFLICT", "LIMIT"].contains(error.code)
         else { return reply }
         return RESPValue(.unknown(ErrorReply.lostLeader, detail: error.cause))
     }

@@ -5,8 +5,8 @@
 // `RequestPipeline` holds the unanswered requests and decides which may start. The oldest one is
 // the request "in front". Its reply goes directly into the output; later replies are buffered.
 //
-// This file: serving, output, closing. `+MultiGroup`: requests that several groups answer.
-// `+Routing`: groups that other nodes lead. `+Login`, `+Permissions`: access control.
+// This file: serving, closing. `+Output`: replies. `+MultiGroup`: requests that several groups
+// answer. `+Routing`: groups that other nodes lead. `+Login`, `+Permissions`: access control.
 // `+Transactions`, `+Scripts`, `+Subscriptions`: the commands with state.
 
 import ClusterConfig
@@ -46,6 +46,10 @@ final class ClientConnection {
     var call: LocalCall?
     var parser: RequestParser
     var writer: ReplyWriter
+    var backlog = ReplyBacklog()
+    var socketBytes = SocketBytes()
+    /// What the connection has reported to `ClientMemory`.
+    var countedBytes = 0
     let openedAt = MonotonicClock.now()
     /// The name from CLIENT SETNAME or HELLO.
     var name: [UInt8] = []
@@ -53,6 +57,8 @@ final class ClientConnection {
     let pipeline: RequestPipeline<Received>
     /// The parts of the request in front, if several groups answer it.
     var join: Join?
+    /// The parts of `join` that have not been submitted.
+    var waitingParts = 0..<0
     var category = Category.client
     var identity = Identity.anonymous
     /// Whether the client has announced itself as a node, whose requests the statistics leave out.
@@ -71,8 +77,6 @@ final class ClientConnection {
     var nonce: [UInt8] = []
     /// Whether a password is being checked.
     var isLoggingIn = false
-    /// Whether replies that were sent before a login still wait for the socket.
-    private(set) var hasUnsentReplies = false
     /// The tick since which a large, incomplete request waits for the list of users.
     var largeRequestTick: Int?
     var database: UInt8 = 0
@@ -89,7 +93,7 @@ final class ClientConnection {
     /// Whether the client has closed its sending side: no more input follows.
     private(set) var hasInputEnded = false
     /// Whether the channel is closed.
-    private var isClosed = false
+    private(set) var isClosed = false
     private var isFlushPending = false
     /// Whether the connection is queued in the reactor's `turnOrder`.
     private var isQueued = false
@@ -120,6 +124,7 @@ final class ClientConnection {
 
     func received(_ bytes: inout ByteBuffer) {
         parser.feed(&bytes)
+        countMemory()
         serveLater()
     }
 
@@ -139,6 +144,7 @@ final class ClientConnection {
     private func readIfNeeded() {
         guard needsRead, let channel, !isClosing, !hasInputEnded, !isPaused, hasCapacity,
             largeRequestTick == nil, channel.isWritable,
+            writer.buffer.readableBytes < Limits.unsentReplyBytesMax, mayReadOn,
             // Reading a little ahead notices the end of the connection (`+Confirm`).
             !isParsingHeld || parser.bufferedBytes < Limits.readAheadMax
         else { return }
@@ -164,6 +170,7 @@ final class ClientConnection {
             // A local command such as INFO can take as long as hundreds of other requests.
             if MonotonicClock.now() >= end { remaining = 0 }
         }
+        countMemory()
         guard remaining > 0 else { return true }
         isQueued = false
         // After the end of the input, close unless a pause or a full pipeline has left requests
@@ -186,9 +193,15 @@ final class ClientConnection {
     /// Starts a request, or parses one. Returns `false` if neither is possible now.
     private func step() -> Bool {
         guard !isPaused else { return false }
+        if !waitingParts.isEmpty {
+            submitWaitingParts()
+            return true
+        }
         // A client that does not read its replies gets no new ones.
         if pipeline.hasWaiting, channel?.isWritable != false,
-            let next = pipeline.startNext(unsentBytes: writer.buffer.readableBytes)
+            let next = pipeline.startNext(
+                unsentBytes: writer.buffer.readableBytes + backlog.wireBytes
+            )
         {
             start(next.request, next.sequence)
             return true
@@ -337,16 +350,26 @@ final class ClientConnection {
         if target.sequence == pipeline.front { return answerFront(reply) }
         let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
         var writer = ReplyWriter(buffer: buffer, version: writer.version)
-        writer.value(reply)
+        if let large = large(reply, from: request.replySource) {
+            backlog.hold(large, of: target.sequence)
+        } else {
+            writer.value(reply)
+        }
         measure(request, error: reply.asError?.code)
         pipeline.finish(target.sequence, with: writer.buffer)
+        countMemory()
         continueServing()
     }
 
     /// Answers the request in front.
     func answerFront(_ reply: RESPValue) {
-        if channel == nil { call?.reply = reply } else { writer.value(reply) }
-        if let request = pipeline.removeFront() { measure(request, error: reply.asError?.code) }
+        let request = pipeline.removeFront()
+        if channel == nil {
+            call?.reply = reply
+        } else {
+            write(reply, from: request?.replySource ?? .copy)
+        }
+        if let request { measure(request, error: reply.asError?.code) }
         writeReplies()
         flushLater()
         continueServing()
@@ -356,6 +379,9 @@ final class ClientConnection {
     private func writeReplies() {
         while let reply = pipeline.popReply() {
             writer.buffer.writeImmutableBuffer(reply)
+            if let large = backlog.takeHeld(of: pipeline.front - 1) {
+                backlog.append(large, after: &writer.buffer)
+            }
             flushLater()
         }
         if isClosing, pipeline.isEmpty { flushLater() }
@@ -381,33 +407,16 @@ final class ClientConnection {
             if let reply = call?.reply { endCall(.success(reply)) }
             return
         }
-        if writer.buffer.readableBytes > 0 {
-            channel.writeAndFlush(writer.buffer, promise: isBeforeLogin ? pauseUntilSent() : nil)
-            // Reuse only a small buffer, so that idle connections hold little memory.
-            if writer.buffer.storageCapacity == Limits.replyBytesKept {
-                writer.buffer.clear()
-            } else {
-                writer.buffer = channel.allocator.buffer(capacity: Limits.replyBytesKept)
-            }
-            // Unsent replies may have blocked requests. Resume them unless the socket is full.
-            if channel.isWritable, pipeline.hasWaiting { serveLater() }
-        }
-        guard isClosing, pipeline.isEmpty, !isClosed else { return }
+        guard !isClosed else { return }
+        sendOutput(to: channel)
+        countMemory()
+        // Unsent replies may have blocked requests. Resume them unless the socket is full.
+        if channel.isWritable, pipeline.hasWaiting { serveLater() }
+        guard isClosing, pipeline.isEmpty, backlog.isEmpty, !isClosed else { return }
         // An empty write completes after all earlier writes; closing immediately would drop them.
         channel.writeAndFlush(ByteBuffer()).whenComplete { [channel] _ in
             channel.close(promise: nil)
         }
-    }
-
-    /// Accepts no request until the returned promise is completed.
-    private func pauseUntilSent() -> EventLoopPromise<Void> {
-        hasUnsentReplies = true
-        let promise = reactor.loop.makePromise(of: Void.self)
-        promise.futureResult.assumeIsolated().whenSuccess {
-            self.hasUnsentReplies = false
-            self.serveLater()
-        }
-        return promise
     }
 
     // MARK: Closing
@@ -426,6 +435,9 @@ final class ClientConnection {
 
     func close() {
         isClosing = true
+        // A TLS connection may take seconds to close.
+        backlog = ReplyBacklog()
+        writer.buffer = ByteBuffer()
         channel?.close(promise: nil)
         endCall(.failure(LocalCall.stopping))
     }
@@ -433,7 +445,8 @@ final class ClientConnection {
     /// Handles the end of the channel. Groups finish the requests that they have started.
     func closed() {
         isClosed = true
-        endSubscriptions()
+        releaseMemory()
+        endSubscriptions {}
         reportMissingLogin()
     }
 }

@@ -74,13 +74,14 @@ final class RequestPipeline<Request> {
     private var runningWrites = 0
     /// The running reads that `mayWrite`.
     private var runningUpdates = 0
-    private var requestBytes = 0
-    private var replyBytes = 0
+    private(set) var requestBytes = 0
+    private(set) var replyBytes = 0
     private var postponed: [Postponed] = []
 
     init(bounds: Bounds) { self.bounds = bounds }
 
     var isEmpty: Bool { entries.isEmpty }
+    var count: Int { entries.count }
 
     /// Whether the pipeline can accept another request.
     var hasCapacity: Bool {

@@ -10,6 +10,7 @@ import PeerWire
 import RaftCore
 import Routing
 import StateMachine
+import Synchronization
 import Transport
 
 final class NodeContext: Sendable {
@@ -40,6 +41,11 @@ final class NodeContext: Sendable {
     /// One for each reactor.
     let meters: [ReactorMeter]
     let slowLog = SlowLog()
+    /// The sum of `Replica.memoryUse` over all groups.
+    let memoryUse = Atomic(0)
+    let clientMemory = NIOLockedValueBox(ClientMemory())
+    /// The highest result of any `TurnWatch`.
+    let longestTurn = NIOLockedValueBox<UInt64>(0)
     let scripts = NIOLockedValueBox(ScriptCache())
     let subscribers = NIOLockedValueBox(Subscribers())
     /// Whether database 0 is together; `nil` until that is known. Reactors use their own copies.
@@ -145,7 +151,7 @@ final class NodeContext: Sendable {
     /// Whether the sessions and values have reached `limits.max-memory`.
     var isMemoryFull: Bool {
         let limit = limits.memoryBytesMax
-        return limit > 0 && board.memoryBytes >= limit
+        return limit > 0 && memoryUse.load(ordering: .relaxed) >= limit
     }
 
     /// Logs that a message was dropped because the peer's version cannot express it. Raft tolerates

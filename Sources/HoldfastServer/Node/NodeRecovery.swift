@@ -23,6 +23,7 @@
 import Bytes
 import ClusterConfig
 import Glibc
+import Keyspace
 import LogStore
 import Logging
 import NodeBasics
@@ -486,6 +487,7 @@ struct NodeRecovery {
         )
         tuning.snapshotEntries = configuration.snapshot.entries
         tuning.snapshotBytes = configuration.snapshot.bytes
+        tuning.stepsPerCommandMax = Steps.inTurn
         return tuning
     }
 }

@@ -119,17 +119,13 @@ extension Reactor {
             // The lease is not checked again: a backup needs only the writes that were acknowledged
             // before its request, and this leader has applied those.
             return beginBackup(request.target, group)
-        case (.readable(let validUntil), .readKeys(let call)):
-            group.replica.withMachine { value = $0.keyspace.read(call, now: now) }
-            lease = validUntil
-        case (.readable(let validUntil), .readTransaction(let transaction)):
+        case (.readable(let validUntil), .readKeys), (.readable(let validUntil), .readTransaction):
+            var isLong = false
             group.replica.withMachine {
-                // Earlier levels have no versions, so WATCH would miss changes.
-                value =
-                    $0.level >= .third
-                    ? $0.keyspace.read(transaction, now: now)
-                    : RESPValue(.oldLevel(needing: .third))
+                isLong = request.action.isLong(in: $0.keyspace)
+                if !isLong { value = request.action.read($0.keyspace, now: now) }
             }
+            if isLong, !hasEnded(validUntil) { return readLater(request, in: group, now: now) }
             lease = validUntil
         case (.readable, .script(let program, let envelope)):
             return queueScript(request, program, envelope, in: group)

@@ -6,12 +6,13 @@
 //     4. The groups' answers are rendered as replies, and their messages for subscribers.
 //     5. Replies go to clients and to other reactors.
 //
-// Steps 1, 2 and 4 have time limits, and leftover work waits for the next turn. Between turns the
+// All but step 3 have time limits, and leftover work waits for the next turn. Between turns the
 // loop polls its sockets and runs the Raft timer, so busy clients do not hold back heartbeats.
 //
 // While groups or answers have a backlog, each turn serves only one connection. This finishes
 // started requests first and bounds memory use.
 
+import ClusterConfig
 import ClusterStatus
 import Commands
 import HoldfastWire
@@ -23,6 +24,7 @@ import NodeBasics
 import RaftCore
 import Replica
 import StateMachine
+import Synchronization
 
 /// A replica's answer that has not been rendered as a reply yet.
 struct PendingAnswer {
@@ -39,6 +41,9 @@ extension Reactor {
         guard !isStopped else { return }
         isInTurn = true
         let start = MonotonicClock.now()
+        if let used = turnWatch.measure(at: start) {
+            node.longestTurn.withLockedValue { $0 = max($0, used) }
+        }
         clock.read(wall: WallClock.now(), at: start)
         if hasNewLeader { resumePostponed() }
         serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
@@ -48,15 +53,16 @@ extension Reactor {
         let isComplete = endTurns(at: clock.time)
         sendToPeersAndDisk()
         writeAnswers(at: clock.time)
-        if !publications.isEmpty {
-            deliverPublications(until: MonotonicClock.now().advanced(by: Limits.deliveryTime))
+        if !messages.isEmpty {
+            deliverMessages(until: MonotonicClock.now().advanced(by: Limits.deliveryTime))
         }
-        isBehind = !isComplete || !answers.isEmpty || !publications.isEmpty
+        isBehind = !isComplete || !answers.isEmpty || !messages.isEmpty
         sendToClients()
         isInTurn = false
-        guard !turnOrder.isEmpty || isBehind || !dirtyGroups.isEmpty || !scriptGroups.isEmpty else {
-            return
-        }
+        guard
+            !turnOrder.isEmpty || isBehind || !dirtyGroups.isEmpty || !scriptGroups.isEmpty
+                || !unflushed.isEmpty
+        else { return }
         // The event loop drains its task queue before it polls sockets. Without a pause, busy
         // clients would starve the messages from peers.
         isTurnScheduled = true
@@ -100,7 +106,9 @@ extension Reactor {
             if !clock.isSteady, group.replica.isLeader { clock.markSteady() }
             // Of placed groups only the first is on every node.
             group.replica.publishesSince = isPlaced && group.id.rawValue > 0 ? nil : publishesSince
+            group.replica.memoryLimit = memoryLimit(of: group)
             group.replica.endTurn(wallTime: now, monotonicTime: clockNow, into: &group.effects)
+            countMemory(of: group)
             clock.catchUp(to: group.replica.inspect { $0.machine.time })
             executeEffects(of: group)
         }
@@ -110,11 +118,36 @@ extension Reactor {
         return processed == count
     }
 
+    private func memoryLimit(of group: LocalGroup) -> MemoryLimit? {
+        let limit = limits.memoryBytesMax
+        guard limit > 0 || group.hasFullVoter else { return nil }
+        let total = node.memoryUse.load(ordering: .relaxed)
+        return MemoryLimit(
+            bytes: limit,
+            usedByOthers: total - group.countedBytes,
+            isReachedElsewhere: group.hasFullVoter
+        )
+    }
+
+    func countMemory(of group: LocalGroup) {
+        let bytes = group.replica.inspect { $0.memoryUse }
+        guard bytes != group.countedBytes else { return }
+        node.memoryUse.add(bytes - group.countedBytes, ordering: .relaxed)
+        group.countedBytes = bytes
+    }
+
     private func executeEffects(of group: LocalGroup) {
         if let reason = group.effects.stop { stop(reason, group) }
         for message in group.effects.send { post(message, group.id) }
         if let batch = group.effects.persist {
             diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
+        }
+        if let command = group.effects.longCommand { run(command, of: group) }
+        for database in group.effects.endedImports {
+            node.logger.warning(
+                "ended an import, because the memory has no room for its marks of written keys",
+                metadata: ["group": "\(group.id.rawValue)", "database": "\(database)"]
+            )
         }
         prefetchValues(of: group)
         collectPublications(of: group)
@@ -185,10 +218,10 @@ extension Reactor {
     private func sendToClients() {
         for forwarder in forwarders.values { forwarder.flush() }
         // If the socket accepts a write immediately, the connection may queue another flush.
-        while !unflushed.isEmpty {
-            let count = unflushed.count
-            for number in 0..<count { unflushed[number].flush() }
-            unflushed.removeFirst(count)
+        let end = unflushed.isEmpty ? .zero : MonotonicClock.now().advanced(by: Limits.flushTime)
+        while let connection = unflushed.popFirst() {
+            connection.flush()
+            if !unflushed.isEmpty, MonotonicClock.now() >= end { break }
         }
         for number in outgoing.indices where !outgoing[number].isEmpty {
             let outbox = outgoing[number]

@@ -57,6 +57,10 @@ final class LocalGroup {
     var excludedAt: LogPosition?
     /// Whether the files of a dropped replica are being removed. The empty one gets no input yet.
     var isDropping = false
+    /// The group's part in `NodeContext.memoryUse`.
+    var countedBytes = 0
+    /// Whether the memory of another node that holds the group was full at the last tick.
+    var hasFullVoter = false
 
     /// This node's membership state, according to the group's log.
     ///
@@ -139,14 +143,18 @@ final class Reactor: @unchecked Sendable {
     /// Groups with scripts that may run.
     var scriptGroups = CircularBuffer<LocalGroup>()
     var scriptBrake = ScriptBrake()
-    /// Messages that are not delivered yet.
-    var publications = CircularBuffer<Publication>()
+    var messages = DeliveryQueue()
+    var longReads = LongReads()
+    /// Whether the clients of all reactors hold more than half of their limit (`ClientMemory`).
+    var areClientsShortOfMemory = false
+    var largeRequests = LargeRequestGate()
+    var turnWatch = TurnWatch()
     /// Answers of the groups that are not written yet.
     var answers = CircularBuffer<PendingAnswer>()
     /// Connections with requests to read or start.
     var turnOrder = FairQueue<ClientConnection>()
     /// Connections with replies to write out.
-    var unflushed: [ClientConnection] = []
+    var unflushed = CircularBuffer<ClientConnection>()
     var diskBatches: [DiskBatch] = []
     /// Data for the other reactors, by reactor index. It is passed on when the turn ends.
     var outgoing: [Outbox]
@@ -198,6 +206,7 @@ final class Reactor: @unchecked Sendable {
         for case let group? in groups {
             membershipChanged(group.replica.raft.membership, group)
             publish(group)
+            countMemory(of: group)
         }
         let tick = TimeAmount.milliseconds(Int64(node.configuration.timing.tick))
         // Capture `self` strongly: a weak reference would slow down each retain of the reactor.
@@ -229,19 +238,20 @@ final class Reactor: @unchecked Sendable {
             resumedAt = now
         }
         let level = node.space.level
-        let isMemoryFull = node.isMemoryFull
         isPlaced = node.board.isPlaced
         for case let group? in groups {
             dropIfExcluded(group)
             group.replica.space = level
-            group.replica.isMemoryFull = isMemoryFull || fullVoter(of: group) != nil
+            group.hasFullVoter = fullVoter(of: group) != nil
             group.replica.tick(at: MonotonicClock.now(), into: &group.effects)
             markDirty(group)
         }
         tickPeers()
         shareLiveness()
         for forwarder in forwarders.values { forwarder.tick() }
+        checkClientMemory()
         for connection in connections.values { connection.tick() }
+        continueLongReads()
         endTrials()
         balanceLeaders()
         if groups.prefix(isPlaced ? 1 : groups.count).contains(where: {
@@ -401,6 +411,6 @@ final class Reactor: @unchecked Sendable {
         for request in outbox.requests { submit(request) }
         for change in outbox.changes { submit(change) }
         for (target, reply) in outbox.replies { send(reply, to: target) }
-        for delivery in outbox.deliveries { deliver(delivery) }
+        for delivery in outbox.deliveries { queue(delivery) }
     }
 }

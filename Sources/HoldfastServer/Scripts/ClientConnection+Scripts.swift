@@ -10,11 +10,15 @@ import Scripting
 /// The sources that this node has seen, by their sums. Clients repeat a forgotten one with EVAL.
 struct ScriptCache: Sendable {
     private(set) var sources: [String: [UInt8]] = [:]
+    private var bytes = 0
 
     mutating func add(_ script: Script) {
         guard sources[script.sum] == nil else { return }
-        if sources.count >= Limits.cachedScriptsMax, let any = sources.keys.randomElement() {
-            sources[any] = nil
+        bytes += script.source?.count ?? 0
+        while sources.count >= Limits.cachedScriptsMax || bytes > Limits.cachedScriptBytesMax,
+            let any = sources.keys.randomElement()
+        {
+            bytes -= sources.removeValue(forKey: any)?.count ?? 0
         }
         sources[script.sum] = script.source
     }

@@ -9,44 +9,82 @@ import NIOCore
 
 /// The subscriptions of one connection.
 struct Subscriptions {
-    fileprivate var topics: Set<Topic> = []
-    /// The size of the messages since the socket was last able to take more.
-    fileprivate var unsentBytes = 0
+    /// The channels, or the patterns.
+    fileprivate struct Topics {
+        var all: Set<Topic> = []
+        /// Their memory here and in `Subscribers`.
+        var bytes = 0
+    }
 
-    var count: Int { topics.count }
+    private var channels = Topics()
+    private var patterns = Topics()
+
+    var count: Int { channels.all.count + patterns.all.count }
+    var memoryBytes: Int { channels.bytes + patterns.bytes }
+
+    fileprivate subscript(arePatterns arePatterns: Bool) -> Topics {
+        get { arePatterns ? patterns : channels }
+        _modify { if arePatterns { yield &patterns } else { yield &channels } }
+    }
+
+    fileprivate mutating func insert(_ topic: Topic) {
+        guard self[arePatterns: topic.isPattern].all.insert(topic).inserted else { return }
+        self[arePatterns: topic.isPattern].bytes += topic.name.count + Limits.topicBytes
+    }
+
+    fileprivate mutating func remove(_ topic: Topic) {
+        guard self[arePatterns: topic.isPattern].all.remove(topic) != nil else { return }
+        self[arePatterns: topic.isPattern].bytes -= topic.name.count + Limits.topicBytes
+    }
+
+    fileprivate mutating func takeAll(arePatterns: Bool) -> Set<Topic> {
+        defer { self[arePatterns: arePatterns] = Topics() }
+        return self[arePatterns: arePatterns].all
+    }
+}
+
+extension RESPValue {
+    /// The reply to the change of one subscription.
+    fileprivate static func confirmation(_ word: RESPValue, _ topic: Topic?, count: Int)
+        -> RESPValue
+    {
+        .push([word, .bulkOrNull(topic?.name[...]), .number(count)])
+    }
 }
 
 extension ClientConnection {
     static let publish = RedisCommand.groups.flatMap(\.commands).first { $0.name == "publish" }
 
     private var subscribers: NIOLockedValueBox<Subscribers> { reactor.node.subscribers }
-    private var client: Subscribers.Client { .init(reactor: reactor.index, connection: id) }
 
-    func start(_ command: SubscriptionCommand) throws(ErrorReply) -> RESPValue {
+    /// Returns the reply; `nil` if the command is answered otherwise.
+    func start(_ command: SubscriptionCommand) throws(ErrorReply) -> RESPValue? {
         switch command {
         case .add(let arePatterns, let names):
             let topics = names.map { Topic(name: $0, isPattern: arePatterns) }
             if reactor.isPlaced { try requireFirstGroup(names) }
-            guard subscribers.withLockedValue({ $0.add(client, to: topics) }) else {
+            guard subscribers.withLockedValue({ $0.add(clientID, to: topics) }) else {
                 throw ErrorReply(
                     "ERR a node has at most \(Limits.topicsMax) channels and "
                         + "\(Limits.patternsMax) patterns with subscribers"
                 )
             }
-            return confirm(arePatterns ? "psubscribe" : "subscribe", topics) {
-                subscriptions.topics.insert($0)
-            }
+            confirm(arePatterns ? "psubscribe" : "subscribe", topics) { subscriptions.insert($0) }
         case .remove(let arePatterns, let names):
-            let topics =
-                names.isEmpty
-                ? Array(subscriptions.topics.filter { $0.isPattern == arePatterns })
-                : names.map { Topic(name: $0, isPattern: arePatterns) }
-            return confirm(arePatterns ? "punsubscribe" : "unsubscribe", topics, unsubscribe)
+            let word = arePatterns ? "punsubscribe" : "unsubscribe"
+            guard !names.isEmpty else {
+                unsubscribeAll(word, arePatterns: arePatterns)
+                return nil
+            }
+            confirm(word, names.map { Topic(name: $0, isPattern: arePatterns) }) { topic in
+                subscriptions.remove(topic)
+                subscribers.withLockedValue { $0.remove(clientID, from: topic) }
+            }
         case .channels(let pattern):
-            return .array(
-                subscribers.withLockedValue(\.channels).filter { pattern?.matches($0) != false }.map
-                { .bulk($0[...]) }
-            )
+            reactor.readLater(for: target(of: pipeline.front)) { [subscribers] in
+                let all = subscribers.withLockedValue { $0 }
+                return { .array(all.channels(matching: pattern).map { .bulk($0[...]) }) }
+            }
         case .countSubscribers(let names):
             return subscribers.withLockedValue { all in
                 .array(
@@ -57,6 +95,7 @@ extension ClientConnection {
             }
         case .countPatterns: return .number(subscribers.withLockedValue(\.patterns.count))
         }
+        return nil
     }
 
     /// With `replicas`, only the databases in group 0 have key events: every node holds that group.
@@ -81,24 +120,55 @@ extension ClientConnection {
         }
     }
 
-    /// Changes each subscription. Each gets a reply of its own, and the last one is returned.
-    private func confirm(_ word: String, _ topics: [Topic], _ change: (Topic) -> Void) -> RESPValue
-    {
-        var last = RESPValue.push([.text(word), .null, .number(subscriptions.count)])
-        for (index, topic) in topics.enumerated() {
-            if index > 0 { writer.value(last) }
-            change(topic)
-            last = .push([.text(word), .bulk(topic.name[...]), .number(subscriptions.count)])
+    /// Changes each subscription, and answers with a reply for each.
+    private func confirm(_ word: String, _ topics: [Topic], _ change: (Topic) -> Void) {
+        let word = RESPValue.text(word)
+        answerFront(
+            all: topics.map { topic in
+                change(topic)
+                return .confirmation(word, topic, count: subscriptions.count)
+            }
+        )
+    }
+
+    private func answerFront(all replies: consuming [RESPValue]) {
+        var replies = replies
+        guard let last = replies.popLast() else { return }
+        write(all: replies)
+        answerFront(last)
+    }
+
+    private func unsubscribeAll(_ word: String, arePatterns: Bool) {
+        let (word, before) = (RESPValue.text(word), subscriptions.count)
+        let topics = subscriptions.takeAll(arePatterns: arePatterns)
+        guard !topics.isEmpty else { return answerFront(.confirmation(word, nil, count: before)) }
+        leave([topics], then: answerFront(all:)) {
+            topics.enumerated().map { .confirmation(word, $1, count: before - $0 - 1) }
         }
-        return last
     }
 
-    private func unsubscribe(_ topic: Topic) {
-        subscriptions.topics.remove(topic)
-        subscribers.withLockedValue { $0.remove(client, from: topic) }
+    func endSubscriptions(then finish: @escaping () -> Void) {
+        let topics = [false, true].map { subscriptions.takeAll(arePatterns: $0) }
+        leave(topics, then: { _ in finish() }) { [] }
     }
 
-    func endSubscriptions() { for topic in subscriptions.topics { unsubscribe(topic) } }
+    /// Removes this client from topics, and makes the replies; on another thread if they are many.
+    private func leave(
+        _ topics: [Set<Topic>],
+        then finish: @escaping ([RESPValue]) -> Void,
+        replies: @escaping @Sendable () -> [RESPValue]
+    ) {
+        let work: @Sendable () -> [RESPValue] = { [subscribers, clientID] in
+            for topic in topics.joined() {
+                subscribers.withLockedValue { $0.remove(clientID, from: topic) }
+            }
+            return replies()
+        }
+        guard topics.contains(where: { $0.count > Limits.topicsPerStep }) else {
+            return finish(work())
+        }
+        Background.run(on: reactor.loop, work, then: finish)
+    }
 
     /// In RESP2 a reply could be taken for a message, so a subscriber may send only a few commands.
     func restrictedForSubscriber(
@@ -124,32 +194,32 @@ extension ClientConnection {
         }
     }
 
-    /// Lets the reply to a PUBLISH be the number of this node's subscribers.
+    /// Lets the reply to a PUBLISH be the number of this node's subscribers. They are counted now,
+    /// because parsing has a time limit, and a batch of replies from a leader has none.
     func countSubscribers(for request: Received) {
+        guard !isFromNode, request.frame.byteCount(1) <= KeyspaceLimits.channelBytes else { return }
         let channel = request.frame.bytes(1)[...]
-        request.continuation = { [subscribers] reply in
-            guard case .integer = reply else { return reply }
-            return .number(
-                subscribers.withLockedValue { $0.matches(channel) }.reduce(0) {
-                    $0 + $1.clients.count
-                }
-            )
+        let count = subscribers.withLockedValue { $0.audiences(of: channel) }.reduce(0) {
+            $0 + $1.clients.count
         }
+        request.continuation = { if case .integer = $0 { .number(count) } else { $0 } }
     }
 
-    func deliver(_ delivery: Delivery) {
-        // The message may have come from another reactor, after an UNSUBSCRIBE.
-        guard let channel, !isClosing, subscriptions.topics.contains(delivery.topic) else { return }
+    func deliver(_ publication: Publication, to audience: Audience) {
+        let topic = audience.topic
+        // The message may have waited since before an UNSUBSCRIBE.
+        guard !isClosing, subscriptions[arePatterns: topic.isPattern].all.contains(topic) else {
+            return
+        }
         // The names of keys are secrets, and the users may have changed.
         guard mayListen else { return close() }
-        let (topic, publication) = (delivery.topic, delivery.publication)
         let start: [RESPValue] =
             topic.isPattern ? [.text("pmessage"), .bulk(topic.name[...])] : [.text("message")]
-        if channel.isWritable { subscriptions.unsentBytes = writer.buffer.readableBytes }
-        let before = writer.buffer.readableBytes
-        writer.value(.push(start + [.bulk(publication.channel), .bulk(publication.message)]))
-        subscriptions.unsentBytes += writer.buffer.readableBytes - before
-        guard subscriptions.unsentBytes > Limits.unsentMessageBytesMax else { return flushLater() }
+        write(
+            .push(start + [.bulk(publication.channel), .bulk(publication.message)]),
+            from: .message(recipients: audience.clients.count)
+        )
+        guard unsentBytes > Limits.unsentMessageBytesMax else { return flushLater() }
         reactor.node.logger.warning(
             "closed a subscriber that does not read its messages",
             metadata: ["client": "\(remoteEndpoint)"]

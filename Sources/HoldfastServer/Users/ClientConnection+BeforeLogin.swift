@@ -21,8 +21,10 @@ extension ClientConnection {
 
     /// Whether the connection can accept another request.
     var hasCapacity: Bool {
-        guard isBeforeLogin else { return pipeline.hasCapacity }
-        return pipeline.isEmpty && !hasUnsentReplies
+        guard isBeforeLogin else {
+            return pipeline.hasCapacity && (pipeline.isEmpty || !isShortOfMemory)
+        }
+        return pipeline.isEmpty && socketBytes.unconfirmed == 0
             && writer.buffer.readableBytes < Limits.beforeLoginBytesMax
     }
 

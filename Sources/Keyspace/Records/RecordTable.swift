@@ -39,8 +39,15 @@ package struct RecordTable: Sendable {
     /// The sum of `DigestFunction.contribution` for each block of `KeyspaceLimits.recordsPerSum`
     /// records.
     package private(set) var digestSums: [UInt64] = []
+    /// For each block, the hashes of its large records. Without them a small request, or the timer
+    /// wheel, could hash gigabytes by deleting keys.
+    private var largeHashes: [[RecordID: UInt64]] = []
     /// The index of the sum that `scrub` checks next.
     private var nextScrubBlock = 0
+    /// The record from which `scrub` checks the large ones next.
+    private var nextLargeScrub = 0
+    /// Counts the work of all commands, in `Steps`. It wraps, and is not replicated.
+    package var steps = 0
     /// The total length of all payloads.
     package private(set) var payloadBytes = 0
 
@@ -84,7 +91,7 @@ package struct RecordTable: Sendable {
             wheel.addSlot()
         }
         if let deadline { wheel.schedule(id, at: deadline) }
-        digestSums[block(of: id)] &+= DigestFunction.contribution(payload, deadline: deadline)
+        digestSums[block(of: id)] &+= hashChanged(id)
         payloadBytes += payload.count
         return id
     }
@@ -93,15 +100,16 @@ package struct RecordTable: Sendable {
     package mutating func replace(_ id: RecordID, with payload: [UInt8], deadline: MachineTime?) {
         precondition(!payload.isEmpty)
         let old = contribution(of: id)
+        forgetHash(of: id)
         payloadBytes += payload.count - payloads[Int(id)].count
         payloads[Int(id)] = payload
         setTimer(id, deadline)
-        let new = DigestFunction.contribution(payload, deadline: deadline)
-        digestSums[block(of: id)] &+= new &- old
+        digestSums[block(of: id)] &+= hashChanged(id) &- old
     }
 
     package mutating func setDeadline(_ id: RecordID, _ deadline: MachineTime?) {
         let old = contribution(of: id)
+        steps &+= Steps.record
         setTimer(id, deadline)
         digestSums[block(of: id)] &+= contribution(of: id) &- old
     }
@@ -116,12 +124,14 @@ package struct RecordTable: Sendable {
         let old = contribution(of: id)
         payloads[Int(id)].setWord(word, at: offset)
         setTimer(id, deadline)
-        digestSums[block(of: id)] &+= contribution(of: id) &- old
+        digestSums[block(of: id)] &+= hashChanged(id) &- old
     }
 
     /// Frees a record's number.
     package mutating func remove(_ id: RecordID) {
         digestSums[block(of: id)] &-= contribution(of: id)
+        forgetHash(of: id)
+        steps &+= Steps.record
         payloadBytes -= payloads[Int(id)].count
         payloads[Int(id)] = []
         wheel.cancel(id)
@@ -144,7 +154,30 @@ package struct RecordTable: Sendable {
 
     @inline(__always)
     private func contribution(of id: RecordID) -> UInt64 {
-        DigestFunction.contribution(payloads[Int(id)], deadline: wheel.deadline(of: id))
+        let hash = isLarge(id) ? largeHashes[block(of: id)][id] : nil
+        return DigestFunction.contribution(
+            hash: hash ?? DigestFunction.hash(payloads[Int(id)]),
+            deadline: wheel.deadline(of: id)
+        )
+    }
+
+    /// Hashes a record whose bytes are new, and returns its contribution.
+    @inline(__always)
+    private mutating func hashChanged(_ id: RecordID) -> UInt64 {
+        let hash = DigestFunction.hash(payloads[Int(id)])
+        if isLarge(id) { largeHashes[block(of: id)][id] = hash }
+        steps &+= Steps.record + payloads[Int(id)].count
+        return DigestFunction.contribution(hash: hash, deadline: wheel.deadline(of: id))
+    }
+
+    @inline(__always)
+    private mutating func forgetHash(of id: RecordID) {
+        if isLarge(id) { largeHashes[block(of: id)][id] = nil }
+    }
+
+    @inline(__always)
+    private func isLarge(_ id: RecordID) -> Bool {
+        payloads[Int(id)].count >= KeyspaceLimits.largeRecordBytes
     }
 
     /// The index of the digest sum that includes a record.
@@ -152,7 +185,10 @@ package struct RecordTable: Sendable {
     private func block(of id: RecordID) -> Int { Int(id) / KeyspaceLimits.recordsPerSum }
 
     private mutating func appendSlot(_ payload: [UInt8]) {
-        if payloads.count.isMultiple(of: KeyspaceLimits.recordsPerSum) { digestSums.append(0) }
+        if payloads.count.isMultiple(of: KeyspaceLimits.recordsPerSum) {
+            digestSums.append(0)
+            largeHashes.append([:])
+        }
         payloads.append(payload)
     }
 }
@@ -170,7 +206,23 @@ extension RecordTable {
         where !payloads[number].isEmpty {
             sum &+= contribution(of: RecordID(number))
         }
-        return sum == digestSums[index]
+        return sum == digestSums[index] && scrubLarge()
+    }
+
+    /// Verifies the next large records, at most to the end of their block, against their hashes.
+    private mutating func scrubLarge() -> Bool {
+        var bytes = 0
+        repeat {
+            let id = RecordID(nextLargeScrub)
+            nextLargeScrub = (nextLargeScrub + 1) % payloads.count
+            guard isLarge(id) else { continue }
+            guard largeHashes[block(of: id)][id] == DigestFunction.hash(payload(id)) else {
+                return false
+            }
+            bytes += payload(id).count
+        } while bytes < KeyspaceLimits.scrubBytes
+            && !nextLargeScrub.isMultiple(of: KeyspaceLimits.recordsPerSum)
+        return true
     }
 
     /// Flips a bit of a record without updating its digest, to simulate memory corruption in tests.
@@ -183,8 +235,13 @@ extension RecordTable {
         appendSlot(record?.payload ?? [])
         wheel.restoreSlot(deadline: record?.deadline)
         guard let record else { return }
-        let contribution = DigestFunction.contribution(record.payload, deadline: record.deadline)
-        digestSums[block(of: RecordID(payloads.count - 1))] &+= contribution
+        let id = RecordID(payloads.count - 1)
+        let hash = DigestFunction.hash(record.payload)
+        if isLarge(id) { largeHashes[block(of: id)][id] = hash }
+        digestSums[block(of: id)] &+= DigestFunction.contribution(
+            hash: hash,
+            deadline: record.deadline
+        )
         payloadBytes += record.payload.count
     }
 

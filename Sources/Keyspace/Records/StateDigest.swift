@@ -24,10 +24,16 @@ package enum DigestFunction {
 
     /// Returns what one record adds to the sum. `deadline` is `nil` for a record without expiry.
     package static func contribution(_ payload: [UInt8], deadline: MachineTime?) -> UInt64 {
-        payload.withUnsafeBytes { contribution($0.bytes, deadline: deadline) }
+        contribution(hash: hash(payload), deadline: deadline)
     }
 
-    private static func contribution(_ span: RawSpan, deadline: MachineTime?) -> UInt64 {
+    static func contribution(hash: UInt64, deadline: MachineTime?) -> UInt64 {
+        mix(hash, deadline?.millisecondsSince1970 ?? UInt64.max)
+    }
+
+    static func hash(_ payload: [UInt8]) -> UInt64 { payload.withUnsafeBytes { hash($0.bytes) } }
+
+    private static func hash(_ span: RawSpan) -> UInt64 {
         var state = UInt64(truncatingIfNeeded: span.byteCount) ^ salt0
         var offset = 0
         while offset + 16 <= span.byteCount {
@@ -38,8 +44,7 @@ package enum DigestFunction {
             state = fold(span.word(at: offset) ^ state, salt2)
             offset += 8
         }
-        state = fold(span.tail(from: offset) ^ state, salt3)
-        return mix(state, deadline?.millisecondsSince1970 ?? UInt64.max)
+        return fold(span.tail(from: offset) ^ state, salt3)
     }
 
     /// Mixes two words into one; each bit of both affects the whole result.

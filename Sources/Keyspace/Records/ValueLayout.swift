@@ -13,6 +13,7 @@
 
 package enum ValueLayout {
     package static let headerBytesMax = 11
+    static let memberHeaderBytes = 7
     static let stampOffset = 3
     /// The version of a `value` record. All others are higher.
     static let firstVersion: UInt64 = 1
@@ -90,7 +91,7 @@ package enum ValueLayout {
     @inline(__always)
     private static func headerBytes(_ kind: UInt8) -> Int {
         kind == RecordKind.value.rawValue
-            ? 3 : kind == RecordKind.member.rawValue ? 7 : headerBytesMax
+            ? 3 : kind == RecordKind.member.rawValue ? memberHeaderBytes : headerBytesMax
     }
 
     @inline(__always)

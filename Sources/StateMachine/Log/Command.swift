@@ -62,15 +62,17 @@ package enum Command: Equatable, Sendable {
     case report([SessionEvent])
     /// Applies the command, unless an earlier attempt has been applied. Requires level 3.
     indirect case forwarded(Command, ForwardID)
+    /// Applies the command, unless it could add more than so many bytes. Requires level 4.
+    indirect case limited(Command, Int)
 }
 
 extension Command {
-    /// Whether the command is refused if memory or disk space is short, like Redis's `denyoom`.
+    /// Whether the command is refused if disk space is short. For memory its price decides.
     package var addsState: Bool {
         switch self {
         case .call(let call): call.command.flags.contains(.grows)
         case .transaction(let transaction), .script(let transaction, _): transaction.grows
-        case .forwarded(let command, _): command.addsState
+        case .forwarded(let command, _), .limited(let command, _): command.addsState
         case .create, .oldCall(.set), .setFields, .rotate: true
         case .changeSubject(let change): !change.fields.isEmpty
         // A phone that cannot refresh is logged out, and a login that has begun must not stop
@@ -81,17 +83,6 @@ extension Command {
             .raiseLevel, .keepTogether,
             .audited, .report:
             false
-        }
-    }
-
-    /// How many ordinary commands this one counts as, in the limits of an entry and of a turn.
-    package var weight: Int {
-        switch self {
-        case .call(let call): call.weight
-        case .transaction(let transaction), .script(let transaction, _): transaction.weight
-        case .changeSubject: 256
-        case .forwarded(let command, _): command.weight
-        default: 1
         }
     }
 
@@ -108,6 +99,7 @@ extension Command {
         case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject, .forwarded,
             .transaction, .script, .keepTogether:
             .third
+        case .limited: .fourth
         case .user, .report: .second
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
@@ -148,6 +140,7 @@ enum CommandTag: UInt8 {
     case call = 38
     case transaction = 39
     case script = 40
+    case limited = 41
     case time = 64
     case attest = 65
     case raiseLevel = 66
@@ -202,6 +195,9 @@ extension Command {
             command.encode(into: &writer)
         case .forwarded(let command, let id):
             writer.write(.forwarded, id.encode)
+            command.encode(into: &writer)
+        case .limited(let command, let bytes):
+            writer.write(.limited) { $0.writeCount(bytes) }
             command.encode(into: &writer)
         }
     }
@@ -260,6 +256,7 @@ extension Command {
         case .raiseLevel: self = .raiseLevel(ClusterLevel(rawValue: try reader.readUInt8()))
         case .audited: self = try reader.readAuditedCommand()
         case .forwarded: self = try reader.readForwardedCommand()
+        case .limited: self = try reader.readLimitedCommand()
         case nil: self = .oldCall(try OldCall(tag: byte, from: &reader))
         }
     }

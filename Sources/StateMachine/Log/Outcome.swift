@@ -107,6 +107,8 @@ package enum Refusal: Equatable, Sendable {
     case overtaken
     /// An earlier attempt of this forwarded write may have been applied; its outcome is lost.
     case forgotten
+    /// The command could add more than its leader has allowed.
+    case noMemory
 }
 
 /// How a session ended.

@@ -35,6 +35,7 @@ extension StateMachine {
         let removed = Set(request.removedNames)
         var changed: [(RecordID, SessionView)] = []
         var work = 0
+        defer { records.steps &+= 8 * work }
         for record in live {
             let session = SessionView(payload: records.payload(record))
             guard session.answer(to: request.request) == nil else { return .integer(live.count) }

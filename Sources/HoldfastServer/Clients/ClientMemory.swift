@@ -1,0 +1,161 @@
+// Bounds the memory that all RESP clients together make a node hold: requests, open transactions,
+// subscriptions, and replies that are not sent yet.
+//
+//     above half of the limit    clients that hold much wait, and large reads slow down
+//     above the limit            the client that holds most is closed
+//
+// It is apart from the limit on data, so that a client that does not read cannot stop the logins.
+
+import ClusterConfig
+import Commands
+import HoldfastWire
+import Logging
+import NIOConcurrencyHelpers
+import NIOCore
+
+/// A connection among those of all reactors.
+struct ClientID: Hashable, Sendable {
+    var reactor: Int
+    var connection: UInt64
+}
+
+/// What each client holds, if that is more than `Limits.uncountedBytes`. It does no I/O.
+struct ClientMemory: Sendable {
+    private var held: [ClientID: Int] = [:]
+    /// The clients that are being closed. Their last reports do not count.
+    private var closing: Set<ClientID> = []
+    private(set) var bytes = 0
+    private(set) var evictedCount = 0
+
+    /// Records what a client holds. Returns the clients to close, so that the rest fit `limit`.
+    mutating func record(_ count: Int, of client: ClientID, limit: Int) -> [ClientID] {
+        guard !closing.contains(client) else { return [] }
+        bytes += count - (held[client] ?? 0)
+        held[client] = count > 0 ? count : nil
+        var evicted: [ClientID] = []
+        while bytes > limit, let (largest, count) = held.max(by: { $0.value < $1.value }) {
+            held[largest] = nil
+            closing.insert(largest)
+            bytes -= count
+            evicted.append(largest)
+        }
+        evictedCount += evicted.count
+        return evicted
+    }
+
+    mutating func closed(_ client: ClientID) {
+        bytes -= held.removeValue(forKey: client) ?? 0
+        closing.remove(client)
+    }
+}
+
+/// Lets a reactor's clients send their large requests one after the other while memory is short. If
+/// all sent a part, none could finish.
+struct LargeRequestGate {
+    private var holder: (connection: UInt64, tick: Int)?
+    private var waiting: Set<UInt64> = []
+
+    /// Returns whether the connection may read on. If not, a later `leave` returns it.
+    mutating func enter(_ connection: UInt64, at tick: Int) -> Bool {
+        if let holder, tick - holder.tick < Limits.largeRequestTicks {
+            if holder.connection != connection { waiting.insert(connection) }
+            return holder.connection == connection
+        }
+        holder = (connection, tick)
+        return true
+    }
+
+    /// Returns the connections that should try again, if this one had its turn.
+    mutating func leave(_ connection: UInt64) -> Set<UInt64> {
+        guard holder?.connection == connection else { return [] }
+        holder = nil
+        return takeWaiting()
+    }
+
+    mutating func takeWaiting() -> Set<UInt64> {
+        defer { waiting = [] }
+        return waiting
+    }
+}
+
+extension ServerLimits {
+    /// Maximum memory that the clients hold together. The largest reply always fits.
+    var clientBytesMax: Int {
+        memoryBytesMax == 0
+            ? Limits.clientBytesDefault : max(Limits.clientBytesMin, memoryBytesMax / 4)
+    }
+}
+
+extension ClientConnection {
+    var clientID: ClientID { ClientID(reactor: reactor.index, connection: id) }
+
+    /// Whether the connection must finish its requests before it takes another.
+    var isShortOfMemory: Bool { countedBytes > 0 && reactor.areClientsShortOfMemory }
+
+    /// Whether the connection may read more of an incomplete request.
+    var mayReadOn: Bool {
+        parser.bufferedBytes < Limits.largeRequestBytes || !isShortOfMemory
+            || reactor.largeRequests.enter(id, at: reactor.ticks)
+    }
+
+    private var heldBytes: Int {
+        // A parsed request has a copy of its arguments.
+        parser.bufferedBytes + 2 * pipeline.requestBytes + pipeline.count * Limits.requestBytes
+            + transaction.memoryBytes + subscriptions.memoryBytes + (join?.memoryBytes ?? 0)
+            + pipeline.replyBytes + writer.buffer.readableBytes + socketBytes.unconfirmed
+            + backlog.heldBytes(sharedBefore: reactor.ticks - Limits.sharedReplyTicks)
+    }
+
+    /// Reports what the connection holds, if that has changed much. May close it, or others.
+    func countMemory() {
+        guard channel != nil, !isClosed else { return }
+        let bytes = heldBytes / Limits.uncountedBytes * Limits.uncountedBytes
+        guard bytes != countedBytes else { return }
+        if bytes < countedBytes, pipeline.isEmpty { reactor.serve(reactor.largeRequests.leave(id)) }
+        countedBytes = bytes
+        let limit = reactor.limits.clientBytesMax
+        let (evicted, total) = reactor.node.clientMemory.withLockedValue {
+            ($0.record(bytes, of: clientID, limit: limit), $0.bytes)
+        }
+        reactor.areClientsShortOfMemory = total > limit / 2
+        for client in evicted {
+            let owner = reactor.reactors[client.reactor]
+            owner.loop.execute { owner.connections[client.connection]?.evict() }
+        }
+    }
+
+    func releaseMemory() {
+        reactor.node.clientMemory.withLockedValue { $0.closed(clientID) }
+        reactor.serve(reactor.largeRequests.leave(id))
+    }
+
+    private func evict() {
+        let limit = reactor.limits.clientBytesMax
+        reactor.node.logger.warning(
+            "closed the client that holds the most memory, because all together hold too much",
+            metadata: ["client": "\(remoteEndpoint)", "bytes": "\(heldBytes)", "limit": "\(limit)"]
+        )
+        let error = ErrorReply.notDone(
+            "OVERLOADED the clients of this node hold more than \(limit) bytes, and this one most"
+        )
+        // With replies outstanding, the client would take the error for one of them.
+        if pipeline.isEmpty, unsentBytes == 0 {
+            refuse(error.text)
+            flush()
+        } else {
+            measure(refusal: error.text)
+        }
+        close()
+    }
+}
+
+extension Reactor {
+    /// Notices what the clients of other reactors hold. Called each tick.
+    func checkClientMemory() {
+        let total = node.clientMemory.withLockedValue(\.bytes)
+        areClientsShortOfMemory = total > limits.clientBytesMax / 2
+        serve(largeRequests.takeWaiting())
+    }
+
+    fileprivate func serve(_ ids: Set<UInt64>) { for id in ids { connections[id]?.serveLater() } }
+}

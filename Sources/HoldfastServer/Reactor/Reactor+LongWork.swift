@@ -1,0 +1,123 @@
+// Keeps long commands out of the event loop. The state is a value whose copy shares its pages, so
+// another thread can work on a copy while the loop goes on.
+//
+// A reactor runs one long read at a time. A read takes its copy only when it starts: all entries
+// applied since it was allowed are committed, so the state can only be newer.
+
+import Bytes
+import ClusterConfig
+import Commands
+import HoldfastWire
+import Keyspace
+import NIOConcurrencyHelpers
+import NIOCore
+import RaftCore
+import Replica
+import StateMachine
+
+/// The long reads that wait for their turn.
+struct LongReads {
+    typealias Work = @Sendable () -> RESPValue
+
+    fileprivate struct Read {
+        let target: ReplyTarget
+        let tick: Int
+        /// Returns the work; `nil` if the read was passed on instead.
+        let start: () -> Work?
+    }
+
+    fileprivate var waiting = CircularBuffer<Read>()
+    fileprivate var isRunning = false
+    fileprivate var lastEndTick = 0
+}
+
+extension Action {
+    /// Whether this is a read of keys that may take too long for an event loop.
+    func isLong(in keyspace: Keyspace) -> Bool {
+        switch self {
+        case .readKeys(let call): keyspace.isLong(reading: call)
+        case .readTransaction(let transaction): keyspace.exceeds(Steps.readInTurn, transaction)
+        default: false
+        }
+    }
+
+    /// Returns the reply to a read of keys.
+    func read(_ keyspace: Keyspace, now: MachineTime) -> RESPValue {
+        switch self {
+        case .readKeys(let call): keyspace.read(call, now: now)
+        // Earlier levels have no versions, so WATCH would miss changes.
+        case .readTransaction(let transaction) where keyspace.isVersioned:
+            keyspace.read(transaction, now: now)
+        default: RESPValue(.oldLevel(needing: .third))
+        }
+    }
+}
+
+extension Reactor {
+    /// Queues a read of keys that its group has allowed.
+    func readLater(_ request: GroupRequest, in group: LocalGroup, now: MachineTime) {
+        let allowedAt = group.replica.applied
+        readLater(for: request.target) { [unowned self] in
+            // The replica may have been dropped meanwhile.
+            guard group.replica.applied >= allowedAt else {
+                submit(request)
+                return nil
+            }
+            let (action, keyspace) = (request.action, group.replica.machine.keyspace)
+            return { action.read(keyspace, now: max(now, keyspace.time)) }
+        }
+    }
+
+    func readLater(for target: ReplyTarget, _ start: @escaping () -> LongReads.Work?) {
+        guard longReads.waiting.count < Limits.longReadsMax else { return refuseLongRead(target) }
+        longReads.waiting.append(LongReads.Read(target: target, tick: ticks, start: start))
+        continueLongReads()
+    }
+
+    /// Starts the next long read, if it may run. Also called each tick.
+    func continueLongReads() {
+        let timing = node.configuration.timing
+        while let read = longReads.waiting.first,
+            ticks - read.tick > timing.parkingTicks + timing.commitTicks
+        {
+            refuseLongRead(longReads.waiting.removeFirst().target)
+        }
+        // Give the clients time to take the replies that are waiting.
+        guard !areClientsShortOfMemory || ticks - longReads.lastEndTick >= Limits.longReadPauseTicks
+        else { return }
+        while !longReads.isRunning, !isStopped, let read = longReads.waiting.popFirst() {
+            let isGone = read.target.reactor == index && connections[read.target.connection] == nil
+            guard !isGone, let work = read.start() else { continue }
+            longReads.isRunning = true
+            Background.run(on: loop, work) { [self] reply in
+                longReads.isRunning = false
+                longReads.lastEndTick = ticks
+                send(reply, to: read.target)
+                continueLongReads()
+            }
+        }
+    }
+
+    private func refuseLongRead(_ target: ReplyTarget) {
+        let error = ErrorReply.notDone(
+            "OVERLOADED too many large reads wait",
+            advice: ". Read large keys in pages, with HSCAN or SSCAN"
+        )
+        send(RESPValue(error), to: target)
+    }
+
+    func run(_ command: LongCommand, of group: LocalGroup) {
+        // In a box, so that no closure keeps the old state alive, and frees it in the loop.
+        let box = NIOLockedValueBox<LongCommand?>(command)
+        Background.run(on: loop, { box.withLockedValue { $0?.run() } }) { [self] _ in
+            box.withLockedValue { command in
+                if var finished = command.take() {
+                    group.replica.finished(&finished)
+                    command = finished
+                }
+                Background.release(&command, leaving: nil)
+            }
+            markDirty(group)
+        }
+    }
+}

@@ -1,0 +1,107 @@
+// Delivers messages to subscribers. A group's reactor gets the messages from the entries that it
+// applies, finds their subscribers, and passes each message once to every reactor that has some. A
+// delivery can pause after any subscriber, so a large audience takes several turns.
+
+import Keyspace
+import Logging
+import NIOConcurrencyHelpers
+import NIOCore
+import RaftCore
+import Replica
+
+/// A message on its way to the subscribers of one reactor.
+struct Delivery: Sendable {
+    let publication: Publication
+    /// The subscriptions that remain; `nil` until they are looked up.
+    fileprivate var audiences: [Audience]?
+
+    init(_ publication: Publication, to audiences: [Audience]? = nil) {
+        self.publication = publication
+        self.audiences = audiences
+    }
+}
+
+/// The messages that a reactor has yet to deliver.
+struct DeliveryQueue {
+    fileprivate var deliveries = CircularBuffer<Delivery>()
+    fileprivate var bytes = 0
+    /// The subscribers of the first delivery's last audience that have not been served.
+    fileprivate var rest: Set<ClientID>.Iterator?
+
+    var isEmpty: Bool { deliveries.isEmpty }
+}
+
+extension Reactor {
+    /// Queues the messages of a group's turn.
+    func collectPublications(of group: LocalGroup) {
+        guard !isPlaced || group.id.rawValue == 0 else { return }
+        if group.effects.hasSkippedEntries { closeSubscribers("a snapshot has replaced entries") }
+        for publication in group.effects.publications { queue(Delivery(publication)) }
+    }
+
+    func queue(_ delivery: Delivery) {
+        messages.deliveries.append(delivery)
+        messages.bytes += delivery.publication.message.count
+        scheduleTurn()
+        guard
+            messages.deliveries.count > Limits.queuedPublicationsMax
+                || messages.bytes > Limits.queuedMessageBytesMax
+        else { return }
+        messages = DeliveryQueue()
+        closeSubscribers("messages arrive faster than this node delivers them")
+    }
+
+    /// Delivers until `end`, and at least to one subscriber. There must be a message.
+    func deliverMessages(until end: Instant) {
+        repeat {
+            let first = messages.deliveries.startIndex
+            let publication = messages.deliveries[first].publication
+            guard let audiences = messages.deliveries[first].audiences else {
+                messages.deliveries[first].audiences = findAudiences(of: publication)
+                continue
+            }
+            guard let audience = audiences.last else {
+                messages.bytes -= messages.deliveries.removeFirst().publication.message.count
+                continue
+            }
+            var rest = messages.rest.take() ?? audience.clients.makeIterator()
+            while let client = rest.next() {
+                guard client.reactor == index else { continue }
+                connections[client.connection]?.deliver(publication, to: audience)
+                guard MonotonicClock.now() < end else { return messages.rest = rest }
+            }
+            messages.deliveries[first].audiences?.removeLast()
+        } while !messages.isEmpty && MonotonicClock.now() < end
+    }
+
+    /// Returns the subscriptions that match, and passes the message to the other reactors in them.
+    private func findAudiences(of publication: Publication) -> [Audience] {
+        let found = node.subscribers.withLockedValue { $0.audiences(of: publication.channel) }
+        // They are served from the end, and a channel comes before its patterns.
+        let audiences = Array(found.reversed())
+        for other in outgoing.indices where other != index {
+            guard found.contains(where: { $0.clients.contains { $0.reactor == other } }) else {
+                continue
+            }
+            outgoing[other].deliveries.append(
+                Delivery(publication, to: audiences)
+            )
+        }
+        return audiences
+    }
+
+    /// Closes the connections of all subscribers, who would otherwise miss messages unawares.
+    func closeSubscribers(_ reason: String) {
+        guard node.subscribers.withLockedValue({ !$0.isEmpty }) else { return }
+        node.logger.warning(
+            "closed all subscribers, which would miss messages",
+            metadata: ["reason": "\(reason)"]
+        )
+        for other in reactors {
+            other.loop.execute {
+                for connection in other.connections.values where connection.subscriptions.count > 0
+                { connection.close() }
+            }
+        }
+    }
+}

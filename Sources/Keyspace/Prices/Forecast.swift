@@ -1,0 +1,162 @@
+// Prices commands before they run. A write cannot be undone, so the price of a later command in a
+// transaction must hold whatever the earlier ones do, and whether or not they fail.
+//
+// Without a keyspace the forecast assumes the worst: each key is as large as it can be, and none of
+// its memory is paid for. That needs no lookup, and settles nearly every request.
+
+/// Upper bounds of the keys that some commands use, after those commands.
+package struct Forecast {
+    struct Key {
+        /// The length of its string.
+        var value = 0
+        var members = 0
+        /// The total length of its members' records.
+        var memberBytes = 0
+        /// The part of `memberBytes` that SPOP may have returned.
+        var popped = 0
+        /// The memory that it may take without adding to the price.
+        var paid = 0
+        /// Its record before the commands; `nil` once its memory has gone to another key.
+        var record: RecordID?
+        var isChanged = false
+
+        fileprivate static let largest = Key(
+            value: KeyspaceLimits.valueBytes,
+            members: KeyspaceLimits.members,
+            memberBytes: 1 << 40,
+            isChanged: true
+        )
+
+        /// Makes this a bound of another key's content too.
+        mutating func include(_ other: Key) {
+            value = max(value, other.value)
+            members = max(members, other.members)
+            memberBytes = max(memberBytes, other.memberBytes)
+            popped = 0
+            isChanged = true
+        }
+    }
+
+    let keyspace: Keyspace?
+    private var changed: [DatabaseKey: Key] = [:]
+    /// Whether another command follows, which needs to know the changes.
+    private let remembers: Bool
+
+    private init(_ keyspace: Keyspace?, remembers: Bool) {
+        self.keyspace = keyspace
+        self.remembers = remembers && keyspace != nil
+    }
+
+    /// Returns the price of a command in a state, or in the worst one.
+    package static func price(of call: Call, in keyspace: Keyspace?) -> Price {
+        var forecast = Forecast(keyspace, remembers: false)
+        return forecast.price(of: call)
+    }
+
+    /// Returns the prices of a transaction's writes and of its reads. `added` is the highest that
+    /// the state is above its start, after any of the commands.
+    package static func price(of transaction: Transaction, in keyspace: Keyspace?)
+        -> (writes: Price, reads: Price)
+    {
+        var forecast = Forecast(keyspace, remembers: true)
+        var writes = Price(steps: transaction.guardSteps)
+        var reads = Price()
+        var peak = 0
+        for call in transaction.calls {
+            let price = forecast.price(of: call)
+            if call.command.isWrite { writes += price } else { reads += price }
+            peak = max(peak, writes.added)
+        }
+        writes.added = peak
+        return (writes, reads)
+    }
+
+    private mutating func price(of call: Call) -> Price {
+        call.command.tariff.price(&self, call)
+            + Price(reply: KeyspaceLimits.elementBytes, steps: call.steps)
+    }
+
+    subscript(key: DatabaseKey) -> Key {
+        get {
+            guard let keyspace else { return .largest }
+            if !changed.isEmpty, let known = changed[key] { return known }
+            guard let record = keyspace.find(key) else { return Key() }
+            var found = Key(paid: Self.memory(of: key), record: record)
+            if keyspace.records.kind(record).isString {
+                found.value = keyspace.value(of: record)?.count ?? 0
+                found.paid += found.value
+            } else {
+                found.members = keyspace.memberCount(of: record)
+                found.memberBytes = keyspace.members[record].bytes
+                found.paid += KeyspaceLimits.collectionOverheadBytes
+                // The members of a large one are freed too late to pay for anything else.
+                if found.members <= KeyspaceLimits.refundedMembers {
+                    found.paid += Self.memory(ofMembers: found.members, bytes: found.memberBytes)
+                }
+            }
+            return found
+        }
+        set { if remembers { changed[key] = newValue } }
+    }
+
+    /// The memory of a key without its content.
+    static func memory(of key: DatabaseKey) -> Int {
+        KeyspaceLimits.recordOverheadBytes + ValueLayout.headerBytesMax + key.name.count
+    }
+
+    static func memory(ofMembers count: Int, bytes: Int) -> Int {
+        count * KeyspaceLimits.recordOverheadBytes + bytes
+    }
+
+    /// The work of changing a key: an expired record and one of another type may go first.
+    static func steps(changing key: DatabaseKey) -> Int { 3 * Steps.record + key.name.count }
+
+    /// Returns the price of storing a string of at most this length.
+    mutating func store(_ length: Int, in name: DatabaseKey) -> Price {
+        var key = self[name]
+        let added = max(0, Self.memory(of: name) + length - key.paid)
+        key.paid += added
+        key.value = max(key.value, length)
+        key.isChanged = true
+        self[name] = key
+        return Price(added: added, steps: Self.steps(changing: name) + length)
+    }
+
+    /// Returns the price of storing members, whose values have at most the given lengths.
+    mutating func put(
+        _ members: some Sequence<(name: ArraySlice<UInt8>, length: Int)>,
+        in name: DatabaseKey
+    ) -> Price {
+        var key = self[name]
+        var price = Price(
+            added: max(
+                0,
+                Self.memory(of: name) + KeyspaceLimits.collectionOverheadBytes - key.paid
+            ),
+            steps: Self.steps(changing: name)
+        )
+        for (member, length) in members {
+            let bytes = ValueLayout.memberHeaderBytes + member.count + length
+            let old = keyspace?.member(member, of: key.record).flatMap {
+                keyspace?.records.payload($0).count
+            }
+            let growth = max(0, bytes - (old ?? 0))
+            price.added += Self.memory(ofMembers: old == nil ? 1 : 0, bytes: growth)
+            price.steps += 2 * Steps.record + bytes
+            key.members += old == nil ? 1 : 0
+            // SPOP may have returned the old one.
+            key.memberBytes += bytes
+        }
+        key.paid += price.added
+        key.isChanged = true
+        self[name] = key
+        return price
+    }
+
+    /// Returns a string, or a field of a hash, if it exists and no earlier command has changed it.
+    func value(of name: DatabaseKey, field: ArraySlice<UInt8>? = nil) -> ArraySlice<UInt8>? {
+        let key = self[name]
+        guard let keyspace, !key.isChanged else { return nil }
+        return keyspace.value(of: field.map { keyspace.member($0, of: key.record) } ?? key.record)
+    }
+}

@@ -1,0 +1,107 @@
+// Decides, just before a leader proposes a write, whether its price is within the budget and fits
+// the memory. A write that is proposed reserves its price until it is applied.
+//
+// The leader of another group sees that memory only once it has applied the write too. So a group
+// reserves only a little at a time, and further writes wait for the next commit.
+
+import Bytes
+import HoldfastWire
+import Keyspace
+import RaftCore
+import StateMachine
+
+/// The node's limit on memory, as one of its groups sees it.
+package struct MemoryLimit: Equatable, Sendable {
+    package var bytes: Int
+    /// What the other groups use or have reserved.
+    package var usedByOthers: Int
+    /// Whether the memory of another voter is full, so that nothing may be added.
+    package var isReachedElsewhere: Bool
+
+    package init(bytes: Int, usedByOthers: Int = 0, isReachedElsewhere: Bool = false) {
+        self.isReachedElsewhere = isReachedElsewhere
+        self.bytes = bytes
+        self.usedByOthers = usedByOthers
+    }
+}
+
+extension Replica {
+    /// The memory of the state, and of the writes that this node has proposed and not yet applied.
+    package var memoryUse: Int { machine.memoryBytes + (memoryLimit == nil ? 0 : reservedBytes) }
+
+    private var reservedBytes: Int {
+        proposals.reservedBytes(in: raft.term) + (currentEntry?.waiters.reservedBytes ?? 0)
+    }
+
+    /// Queues the waiting writes for the next entries, or refuses them. Some may remain.
+    mutating func priceWaitingWrites(_ effects: inout ReplicaEffects) {
+        proposals.isPaused = false
+        guard proposals.hasWaiting else { return }
+        let room = memoryLimit.map { limit in
+            min(
+                limit.bytes - limit.usedByOthers - machine.memoryBytes,
+                limit.isReachedElsewhere ? 0 : .max
+            )
+        }
+        var reserved = room == nil ? 0 : reservedBytes
+        var bytes = 0
+        defer { proposals.removeTaken() }
+        while bytes < Limits.pricedBytesPerPass, proposals.hasWaiting {
+            // The reservations are upper bounds: only the applied state shows what is really left.
+            if let room, room > 0, reserved >= min(room, Limits.reservedBytesMax) {
+                return proposals.isPaused = true
+            }
+            var (command, token) = proposals.takeWaiting()
+            bytes += command.byteCount
+            if let refusal = command.transaction.flatMap(machine.keyspace.refusal) {
+                effects.answer(token, .applied(.reply(RESPValue(refusal))))
+                continue
+            }
+            guard let room else {
+                proposals.queue(command, token, reserving: 0)
+                continue
+            }
+            guard let added = fit(&command, into: room - reserved) else {
+                effects.answer(token, .noMemory)
+                continue
+            }
+            let marks = machine.markBytes(of: command)
+            if marks > 0 {
+                endImportIfFull(before: command, room: room - reserved - marks, &effects)
+            }
+            reserved += added + marks
+            proposals.queue(command, token, reserving: added + marks)
+        }
+    }
+
+    /// Returns the bytes to reserve for a command, and limits it to them if it could take more.
+    /// Returns `nil` if the command does not fit.
+    private func fit(_ command: inout Command, into room: Int) -> Int? {
+        let worst = max(0, StateMachine.worstPrice(of: command).added)
+        let share = max(0, room) / Limits.roomShareDivisor
+        guard worst > share else { return worst }
+        let expected = max(0, machine.price(of: command).added)
+        guard expected == 0 || room > 0 && expected <= room + Limits.overdraftBytes else {
+            return nil
+        }
+        // The share covers what the writes before this one may change.
+        let allowed = min(worst, expected + share, Price.budget.added)
+        if allowed < worst, machine.level >= .fourth { command = command.limited(to: allowed) }
+        return allowed
+    }
+
+    /// A logout is never refused, and during an import it must leave a mark. If the marks have no
+    /// room, the import ends instead: then it can bring no key back.
+    private mutating func endImportIfFull(
+        before command: Command,
+        room: Int,
+        _ effects: inout ReplicaEffects
+    ) {
+        guard let limit = memoryLimit, limit.bytes > 0,
+            room < -limit.bytes / Limits.markShareDivisor,
+            let call = command.calls.first, let end = call.endingImport,
+            proposals.queue(own: .call(end))
+        else { return }
+        effects.endedImports.append(call.database)
+    }
+}

@@ -1,0 +1,161 @@
+// Prices the commands of the log, and applies one within the memory that its leader has allowed.
+//
+// A leader knows only the applied state, and other writes are on their way. If memory is plentiful
+// it reserves a command's worst price. Otherwise it reserves the expected price, and logs that with
+// the command: the state machine refuses the command if it would add more.
+
+import Bytes
+import HoldfastWire
+package import Keyspace
+
+extension StateMachine {
+    /// What a session needs besides its strings: header, optional parts, indexes, and its event.
+    private static let sessionOverheadBytes = 1_024
+    /// Ending a session creates a tombstone and an event.
+    private static let stepsPerSession = 12 * Steps.record
+    /// SETALL is priced by its sessions' fields if it has at most so many sessions.
+    private static let comparedSessionsMax = 64
+
+    /// Returns the price of a command in any state, without a lookup.
+    package static func worstPrice(of command: Command) -> Price { price(of: command, in: nil) }
+
+    /// Returns the price of a command in this state.
+    package func price(of command: Command) -> Price { Self.price(of: command, in: self) }
+
+    /// Whether a command may take more than so many steps.
+    package func exceeds(_ steps: Int, _ command: Command) -> Bool {
+        if let transaction = command.transaction { return keyspace.exceeds(steps, transaction) }
+        return Self.worstPrice(of: command).steps > steps && price(of: command).steps > steps
+    }
+
+    /// The commands that add nothing keep a user logged in, or log one out. What they store is
+    /// bounded for each session, or belongs to an operator.
+    private static func price(of command: Command, in state: StateMachine?) -> Price {
+        let request = Price(steps: Steps.request(arguments: 1, bytes: command.byteCount))
+        let oneSession = request + Price(reply: Limits.sessionBytes, steps: Limits.sessionBytes * 8)
+        switch command {
+        case .call(let call): return Forecast.price(of: call, in: state?.keyspace)
+        case .transaction(let transaction), .script(let transaction, _):
+            return Forecast.price(of: transaction, in: state?.keyspace).writes
+        case .forwarded(let command, _), .limited(let command, _), .audited(let command, _):
+            return price(of: command, in: state)
+        case .oldCall(.set(let set)):
+            let old = state.flatMap {
+                $0.keyspace.value(of: $0.keyspace.find(DatabaseKey(set.key)))
+            }
+            let whole = command.byteCount + KeyspaceLimits.recordOverheadBytes + 3
+            return request + Price(added: old.map { max(0, set.value.count - $0.count) } ?? whole)
+        case .create:
+            return oneSession + Price(added: command.byteCount + sessionOverheadBytes)
+        case .rotate(let rotate):
+            return oneSession + Price(added: command.byteCount + sessionOverheadBytes)
+                + Price(added: rotate.sealedSecret.count)
+        case .setFields(let set):
+            return oneSession + Price(added: growth(by: set.fields, of: state?.session(set.handle)))
+        case .changeSubject(let change): return request + price(of: change, in: state)
+        case .revokeAll(let revoke):
+            let count = state?.list(revoke.subject).count ?? Limits.sessionsPerSubject
+            return request + Price(steps: count * stepsPerSession)
+        case .touch(let handles): return Price(steps: handles.count * 2 * Steps.record)
+        case .renew, .revoke, .unsetFields, .takeField, .refresh, .handOver, .adopt, .lock, .unlock,
+            .challenge, .prove:
+            return oneSession
+        case .oldCall, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .keepTogether, .time,
+            .attest, .raiseLevel, .report:
+            return request
+        }
+    }
+
+    private static func price(of change: ChangeSubject, in state: StateMachine?) -> Price {
+        let sessions = state?.list(change.subject)
+        let count = sessions?.count ?? Limits.sessionsPerSubject
+        var added = count * growth(by: change.fields, of: nil)
+        if let sessions, count <= comparedSessionsMax {
+            added = sessions.reduce(0) { $0 + growth(by: change.fields, of: $1) }
+        }
+        // A field has at least two bytes, and is compared with each new one.
+        let bytes = sessions?.reduce(added) { $0 + $1.payload.count } ?? Limits.subjectChangeBytes
+        let work = min(bytes * (change.fields.count + 16), Limits.subjectChangeBytes)
+        return Price(
+            added: min(added, Limits.subjectChangeBytes),
+            steps: count * stepsPerSession + 16 * work
+        )
+    }
+
+    private static func growth(by new: [SessionField], of session: SessionView?) -> Int {
+        let old = session?.fields ?? []
+        return max(0, old.setting(new).byteCount - old.byteCount)
+    }
+
+    /// Applies a command unless it could add more than so many bytes.
+    mutating func apply(_ command: Command, addingAtMost bytes: Int) -> Outcome {
+        let price = price(of: command)
+        guard price.added <= bytes else { return .refused(.noMemory) }
+        // A deleted hash may have paid for a new one, so its members must go as fast as those come.
+        defer { removeDue(steps: min(price.steps / (2 * Steps.record), Limits.commandsPerEntry)) }
+        return apply(command)
+    }
+
+    /// The memory of the marks that a command may leave during an import.
+    package func markBytes(of command: Command) -> Int { keyspace.markBytes(of: command.calls) }
+}
+
+extension Command {
+    /// The command without the wrappers that identify or limit it.
+    package var unwrapped: Command {
+        switch self {
+        case .forwarded(let command, _), .limited(let command, _): command.unwrapped
+        default: self
+        }
+    }
+
+    /// The commands of an EXEC, or the effects of a script.
+    package var transaction: Transaction? {
+        switch unwrapped {
+        case .transaction(let transaction), .script(let transaction, _): transaction
+        default: nil
+        }
+    }
+
+    /// The Redis commands that this one runs.
+    package var calls: [Call] {
+        if case .call(let call) = unwrapped { [call] } else { transaction?.calls ?? [] }
+    }
+
+    /// The size of the strings that a client can make large.
+    package var byteCount: Int {
+        switch unwrapped {
+        case .call(let call): call.byteCount
+        case .transaction(let transaction): transaction.byteCount
+        case .script(let effects, let reply): effects.byteCount + reply.count
+        case .oldCall(.set(let set)): set.key.count + set.value.count
+        case .oldCall(.delete(let keys)): keys.reduce(0) { $0 + $1.count }
+        case .create(let create):
+            create.fields.byteCount + 2 * create.subject.count + create.ip.count
+                + create.agent.count + create.device.count + create.methods.count
+        case .rotate(let rotate):
+            (rotate.client.map { $0.ip.count + $0.agent.count } ?? 0) + (rotate.methods?.count ?? 0)
+        case .setFields(let set): set.fields.byteCount
+        case .changeSubject(let change): change.fields.byteCount
+        default: 0
+        }
+    }
+
+    /// Returns the command with a limit on what it adds. A repeat is recognized before the limit.
+    package func limited(to bytes: Int) -> Command {
+        guard case .forwarded(let command, let id) = self else { return .limited(self, bytes) }
+        return .forwarded(.limited(command, bytes), id)
+    }
+}
+
+extension [SessionField] {
+    /// The size of the fields in a record, where a name and a value each have a length.
+    fileprivate var byteCount: Int { reduce(0) { $0 + $1.name.count + $1.value.count + 5 } }
+}
+
+extension ByteReader {
+    mutating func readLimitedCommand() throws(DecodeError) -> Command {
+        let bytes = try readCount(limit: Price.budget.added)
+        return .limited(try readWrappedCommand(except: .limited), bytes)
+    }
+}

@@ -1,0 +1,108 @@
+import ClusterConfig
+import HoldfastWire
+import Keyspace
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOEmbedded
+import RaftCore
+import Testing
+
+@testable import HoldfastServer
+
+@Suite("The memory of clients")
+struct ClientMemoryTests {
+    private static let value = ArraySlice(repeating: UInt8(ascii: "v"), count: 1 << 20)
+
+    private func client(_ number: UInt64) -> ClientID { ClientID(reactor: 0, connection: number) }
+
+    @Test("above the limit the largest client is closed, once")
+    func eviction() {
+        var memory = ClientMemory()
+        check(memory.record(60, of: client(1), limit: 100), [])
+        check(memory.record(30, of: client(2), limit: 100), [])
+        check(memory.record(20, of: client(3), limit: 100), [client(1)])
+        check(memory.record(70, of: client(1), limit: 100), [])
+        memory.closed(client(1))
+        memory.closed(client(2))
+        #expect(memory.bytes == 20)
+        #expect(memory.evictedCount == 1)
+    }
+
+    @Test("large requests take turns, and a client that stalls loses its turn")
+    func gate() {
+        var gate = LargeRequestGate()
+        check([1, 2, 1].map { gate.enter($0, at: 0) }, [true, false, true])
+        check(gate.leave(2), [])
+        check(gate.leave(1), [2])
+        check(gate.enter(2, at: 0), true)
+        check(gate.enter(3, at: Limits.largeRequestTicks), true)
+    }
+
+    @Test("large and small replies keep their order, and go out in slices")
+    func slices() throws {
+        let bench = try Bench()
+        bench.receive("GET a\r\nGET b\r\nGET c\r\nGET d\r\n")
+        let replies: [RESPValue] = [
+            .integer(1), .bulk(Self.value), .integer(2), .array([.bulk(Self.value), .null]),
+        ]
+        for number in [3, 1, 2, 0] {
+            bench.connection.complete(bench.target(UInt64(number)), with: replies[number])
+        }
+        var (expected, written) = (ReplyWriter(buffer: ByteBuffer(), version: .two), "")
+        for reply in replies { expected.value(reply) }
+        while case let slice = try bench.written(), !slice.isEmpty {
+            #expect(slice.utf8.count <= 64 * 1024)
+            written += slice
+        }
+        let isEqual = written == String(buffer: expected.buffer)
+        #expect(isEqual)
+        #expect(bench.node.clientMemory.withLockedValue(\.bytes) == 0)
+    }
+
+    @Test("stored values count as a client's once it has left them unread for a while")
+    func unread() throws {
+        let bench = try Bench()
+        bench.reactor.limits.memoryBytesMax = 1
+        bench.receive("GET a\r\n")
+        bench.connection.complete(
+            bench.target(0),
+            with: .array(Array(repeating: .bulk(Self.value), count: 200))
+        )
+        bench.connection.tick()
+        #expect(bench.node.clientMemory.withLockedValue(\.evictedCount) == 0)
+        bench.reactor.ticks += Limits.sharedReplyTicks + 1
+        bench.connection.tick()
+        #expect(bench.node.clientMemory.withLockedValue(\.evictedCount) == 1)
+    }
+
+    @Test("subscribers share a message, and its delivery can pause after each of them")
+    func message() throws {
+        let bench = try Bench()
+        let subscribers = (2...101 as ClosedRange<UInt64>).map { id in
+            let channel = EmbeddedChannel(loop: bench.loop)
+            let connection = ClientConnection(
+                id: id,
+                port: .cluster,
+                reactor: bench.reactor,
+                channel: channel
+            )
+            bench.reactor.connections[id] = connection
+            var request = ByteBuffer(string: "SUBSCRIBE news\r\n")
+            connection.received(&request)
+            return connection
+        }
+        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.queue(
+            Delivery(Publication(channel: ArraySlice("news".utf8), message: Self.value))
+        )
+        var calls = 0
+        while !bench.reactor.messages.isEmpty {
+            bench.reactor.deliverMessages(until: .zero)
+            calls += 1
+        }
+        #expect(calls >= 100)
+        #expect(subscribers.allSatisfy { $0.unsentBytes > Self.value.count })
+        let held = subscribers.map { $0.backlog.heldBytes(sharedBefore: .max) }.reduce(0, +)
+        #expect(held < Self.value.count + 100 * 256)
+    }
+}

@@ -1,0 +1,29 @@
+import HoldfastWire
+import NIOCore
+import Testing
+
+@Suite("Replies in slices")
+struct SlicedReplyTests {
+    @Test(
+        "the slices together are the reply, wherever they end",
+        arguments: [RESPVersion.two, .three],
+        [1, 2, 7, 40, 41, 1_000]
+    )
+    func slices(version: RESPVersion, size: Int) {
+        let long = RESPValue.bulk(ArraySlice(0..<80).dropFirst(3))
+        let replies: [RESPValue] = [
+            .push([long, .array([]), .null]), .bulk([]), .error("ERR no"),
+            .map([.init("name", .set([long, .integer(-1)])), RESPPair(key: long, value: .map([]))]),
+        ]
+        var whole = ReplyWriter(buffer: ByteBuffer(), version: version)
+        for reply in replies { whole.value(reply) }
+        var (sliced, joined) = (SlicedReply(replies, version: version), ByteBuffer())
+        while !sliced.isDone {
+            var slice = ByteBuffer()
+            sliced.write(into: &slice, bytesMax: size)
+            #expect(slice.readableBytes <= size + 12)
+            joined.writeBuffer(&slice)
+        }
+        #expect(joined == whole.buffer)
+    }
+}

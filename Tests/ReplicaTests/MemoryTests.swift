@@ -1,0 +1,157 @@
+// Tests what a leader refuses before it logs a write, and how expensive entries share the turns.
+
+import Bytes
+import HoldfastWire
+import Keyspace
+import RaftCore
+import Replica
+import StateMachine
+import Testing
+
+@Suite("Prices of writes")
+struct MemoryTests {
+    private static let value = String(repeating: "v", count: 100_000)
+    private var group: Group
+    private let leader: NodeID
+
+    init() {
+        var tuning = Tuning(parkingTicks: 30, pendingTicks: 60)
+        tuning.stepsPerTurnMax = 1_000_000
+        tuning.stepsPerCommandMax = 4_000_000
+        group = Group(tuning: tuning)
+        leader = group.elect()
+        let ids = group.ids
+        group.turn(leader) { replica, _ in for id in ids { replica.setLevel(.latest, of: id) } }
+        #expect(group.write(.raiseLevel(.latest), at: leader) == .ok)
+    }
+
+    private var used: Int { group[leader].machine.memoryBytes }
+
+    private mutating func limit(to bytes: Int) {
+        group.turn(leader) { replica, _ in replica.memoryLimit = MemoryLimit(bytes: bytes) }
+    }
+
+    /// Submits writes in one turn, and returns their answers.
+    private mutating func burst(_ commands: [Command]) -> [AnswerWord?] {
+        let tokens = group.submit(commands.map { .write($0) }, at: leader)
+        group.settle()
+        return group.answers.words(tokens)
+    }
+
+    private func transaction(_ commands: [Command]) throws -> Command {
+        var transaction = Transaction()
+        for call in commands.flatMap(\.calls) { try transaction.add(call) }
+        return .transaction(transaction)
+    }
+
+    @Test(
+        "a burst stops at the limit, even if its source is not applied yet",
+        arguments: [false, true]
+    )
+    mutating func copies(isSourceApplied: Bool) {
+        limit(to: 4_000_000)
+        if isSourceApplied { group.write(store("source", Self.value), at: leader) }
+        let answers = burst(
+            [store("source", Self.value)] + (0..<200).map { redis("COPY", "source", "\($0)") }
+        )
+        #expect(answers.allSatisfy { $0 == .applied || $0 == .noMemory })
+        #expect(used <= 4_000_000 + 110_000)
+        #expect(used >= (isSourceApplied ? 4_000_000 : 100_000))
+        expectEqualMachines(&group)
+    }
+
+    @Test("a burst below the limit waits for its turn, and is not refused")
+    mutating func belowLimit() {
+        limit(to: 32_000_000)
+        let tokens = group.submit(
+            (0..<300).map { .write(redis("SETRANGE", "\($0)", "99999", "x")) },
+            at: leader
+        )
+        #expect(group[leader].memoryUse < 10_000_000)
+        group.settle()
+        #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
+        #expect(group[leader].memoryUse == used)
+    }
+
+    @Test("at the limit, writes that grow nothing succeed")
+    mutating func atLimit() throws {
+        func set(_ value: String) -> Command {
+            let field = SessionField(name: bytes("cart"), value: bytes(value))
+            return .setFields(SetFields(handle: handle(1), digest: secret(1), fields: [field]))
+        }
+        _ = burst([login(1), set("123"), store("a", "123"), redis("HSET", "h", "f", "123")])
+        limit(to: 1)
+        let save = try transaction([redis("DEL", "h"), redis("HSET", "h", "f", "456")])
+        let same = [set("456"), store("a", "456"), store("a", "789"), redis("INCR", "a"), save]
+        #expect(burst(same).allSatisfy { $0 == .applied })
+        let more = [
+            set("4567"), store("a", "4567"), store("b"), redis("HSET", "h", "g", ""), login(2),
+        ]
+        #expect(burst(more).allSatisfy { $0 == .noMemory })
+        // Only the state machine sees that the key is gone when the SET runs.
+        #expect(burst([redis("RENAME", "a", "b"), store("a", "123")]) == [.applied, .noMemory])
+        expectEqualMachines(&group)
+    }
+
+    @Test("an import ends when its marks have no room, and no deletion is refused")
+    mutating func marks() {
+        limit(to: 80_000)
+        _ = burst([redis("IMPORT.BEGIN")])
+        #expect(burst((0..<2_000).map { redis("DEL", "key-\($0)") }).allSatisfy { $0 == .applied })
+        #expect(used <= 90_000)
+        let put = redis("IMPORT.PUT", "key-1999", "string", "-1", "0", "1", "v")
+        limit(to: 1_000_000)
+        #expect(group.write(put, at: leader) == .reply(RESPValue(.importEnded)))
+    }
+
+    @Test("a transaction beyond the budget is not logged")
+    mutating func budget() throws {
+        let last = group[leader].raft.log.last
+        let creates = try transaction(
+            (0..<2_000).map { redis("SETRANGE", "\($0)", "1048575", "x") }
+        )
+        guard case .reply(let reply)? = group.write(creates, at: leader) else {
+            throw ErrorReply.syntax
+        }
+        #expect(reply.asError?.code == "EXECABORT")
+        #expect(group[leader].raft.log.last == last)
+    }
+
+    @Test("an expensive entry takes several turns")
+    mutating func split() {
+        group.write(store("a", Self.value), at: leader)
+        let tokens = group.submit(
+            (0..<100).map { _ in .write(redis("APPEND", "a", "x")) },
+            at: leader
+        )
+        group.settle()
+        #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
+        #expect(group[leader].machine.get(key("a"))?.count == 100_100)
+        #expect(1_000_000..<1_200_000 ~= group.stepsPerTurnMax)
+        expectEqualMachines(&group)
+    }
+
+    @Test("a long command runs outside the turns, and the writes after it wait")
+    mutating func long() throws {
+        group.write(store("a", Self.value), at: leader)
+        let appends = try transaction((0..<100).map { _ in redis("APPEND", "a", "x") })
+        #expect(burst([appends, redis("APPEND", "a", "y")]) == [.applied, .applied])
+        #expect(group[leader].machine.get(key("a"))?.suffix(2) == bytes("xy"))
+        #expect(group.stepsPerTurnMax < 1_000_000)
+        expectEqualMachines(&group)
+    }
+
+    @Test("a limit survives the log, and cannot be nested")
+    func codec() throws {
+        func decoded(_ command: Command) -> Command? {
+            var writer = ByteWriter(capacity: 64)
+            command.encode(into: &writer)
+            var reader = ByteReader(writer.bytes)
+            return try? Command(from: &reader)
+        }
+        let id = ForwardID(sender: 1, number: 2, oldest: 1, lane: 0)
+        let limited = Command.forwarded(store("a"), id).limited(to: 7)
+        #expect(decoded(limited) == limited)
+        #expect(decoded(.limited(.limited(store("a"), 1), 1)) == nil)
+    }
+}
