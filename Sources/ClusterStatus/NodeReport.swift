@@ -68,7 +68,7 @@ package struct NodeReport: Sendable {
     package var turns = Histogram()
     /// Round-trip times to peers, by id, in microseconds.
     package var roundTrips: [UInt64: UInt64] = [:]
-    /// Counts of error replies, by their first word.
+    /// Counts of error replies, by their `ErrorLabel`.
     package var errors: [String: UInt64] = [:]
     /// Counts of session events, by kind. Every node counts those of the whole cluster.
     package var events: [String: UInt64] = [:]
@@ -229,7 +229,10 @@ extension NodeReport {
         for (peer, time) in Self.counts(info["peers_usec"]) {
             if let id = UInt64(peer) { roundTrips[id] = time }
         }
-        errors = Self.counts(info["errors"])
+        // An older release also reports the first words of scripts' errors.
+        for (word, count) in Self.counts(info["errors"]) {
+            errors[ErrorLabel.of(word), default: 0] &+= count
+        }
         events = Self.counts(info["events"])
         groups = info.groups.map { Group($0) }
     }

@@ -12,7 +12,7 @@ package import StateMachine
 package struct Evaluation: Sendable {
     package private(set) var effects = Transaction()
     package private(set) var reply: RESPValue
-    /// Whether the run has met a limit.
+    /// Whether the run has met a limit or was refused, so that `reply` is the server's own error.
     package private(set) var isStopped = false
     /// The reply in RESP3, if the log needs it.
     private var loggedReply: ArraySlice<UInt8> = []
@@ -45,7 +45,7 @@ package struct Evaluation: Sendable {
 
     /// Creates the result of a program that may not run.
     package init(refusal: ErrorReply) {
-        reply = RESPValue(refusal)
+        (reply, isStopped) = (RESPValue(refusal), true)
         loggedReply = Self.encoded(reply)
     }
 

@@ -13,7 +13,7 @@ struct HttpTests {
     }
 
     /// Sends one request on a new connection; `text` contains the headers too.
-    private static func send(
+    static func send(
         _ request: String,
         to name: String,
         _ cluster: TestCluster

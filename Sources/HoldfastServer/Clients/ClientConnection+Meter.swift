@@ -14,6 +14,7 @@ import StateMachine
 extension ClientConnection {
     /// Counts an answered request. `error` is the code of its reply, if that is an error.
     func measure(_ request: Received, error: String?) {
+        let error = error.map { request.errorLabel ?? $0 }
         if request.access == .anyone, request.operation.announcesNode { claimsToBeNode = true }
         // A wrong password always counts, whatever the client calls itself.
         if isFromNode || request.operation.isClusterLogin, error != "WRONGPASS" { return }
@@ -45,6 +46,18 @@ extension ClientConnection {
         )
     }
 
+    /// Decides how the request in front is counted, if its client gets an error with another first
+    /// word than the cause has. `reply` is the group's reply to `program`.
+    func noteCause(in reply: RESPValue, to program: Program) {
+        guard let request = pipeline.running(pipeline.front) else { return }
+        if let error = reply.asError {
+            // EXEC reports it as EXECABORT, which raises no alert.
+            if error.code == "OOM" { request.errorLabel = error.code }
+        } else if program.unwrapping(reply).asError != nil {
+            request.errorLabel = ErrorLabel.script
+        }
+    }
+
     /// Counts the error reply to a request that could not be parsed or admitted.
     func measure(refusal text: String) {
         guard !isFromNode else { return }
@@ -69,7 +82,9 @@ extension ClientConnection {
     func recordMalformedID(_ frame: RequestFrame) {
         let keywordIndex = (3..<max(3, frame.count - 1)).first { frame.equals($0, "IP") }
         let address = keywordIndex.map { frame.bytes($0 + 1)[...] } ?? []
-        reactor.node.guesses.record(address, at: MonotonicClock.now())
+        // No limit has applied to the text yet, and no address is so long.
+        let start = address.prefix(RequestBounds.labelBytesMax)
+        reactor.node.guesses.record(start, at: MonotonicClock.now())
     }
 
     /// Answers SLOWLOG. Shows the command, its slot and its size instead of the arguments: keys and

@@ -44,6 +44,8 @@ extension ClientConnection {
         /// Takes the reply to `operation`. Returns the client's reply, or `nil` after it has
         /// started the next step (`run`).
         var continuation: ((RESPValue) -> RESPValue?)?
+        /// How an error reply is counted, if not by its first word.
+        var errorLabel: String?
         private var ticket: ForwardTicket?
         private var partTickets: [Int: ForwardTicket] = [:]
 

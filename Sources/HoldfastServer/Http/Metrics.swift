@@ -146,7 +146,7 @@ struct Metrics {
         output.family(
             "holdfast_errors_total",
             .counter,
-            "Replies that were errors, by their first word."
+            "Replies that were errors, by their first word; SCRIPT for those of scripts."
         ) { family in
             for (code, count) in report.errors.sorted(by: { $0.key < $1.key }) {
                 family.sample(["code": code], count)

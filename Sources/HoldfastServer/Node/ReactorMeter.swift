@@ -32,7 +32,7 @@ final class ReactorMeter: Sendable {
         var writeLatency = Histogram()
         /// The time that each turn of the reactor spent advancing its groups.
         var turns = Histogram()
-        /// The number of error replies, by their first word.
+        /// The number of error replies, by their `ErrorLabel`.
         var errors: [String: UInt64] = [:]
         /// The TCP round-trip time to each peer, in microseconds.
         var roundTrips: [NodeID: UInt64] = [:]
@@ -53,7 +53,7 @@ final class ReactorMeter: Sendable {
     }
 
     /// Records the reply to a request. `command` is an index into `CommandTable.names`. `error` is
-    /// the first word of the reply if the reply is an error.
+    /// the first word of the reply, or `ErrorLabel.script`, if the reply is an error.
     func recordReply(
         _ command: Int,
         _ kind: RequestKind,
@@ -84,13 +84,8 @@ final class ReactorMeter: Sendable {
     /// the reply to an unknown command, to invalid arguments or to a malformed request.
     func recordError(_ word: String) { counts.withLockedValue { Self.countError(word, in: &$0) } }
 
-    /// Counts an error by its first word, for up to `Limits.errorWordsMax` distinct words. Clients
-    /// cannot choose that word, so the limit is rarely reached.
     private static func countError(_ word: String, in counts: inout Counts) {
-        guard counts.errors[word] != nil || counts.errors.count < Limits.errorWordsMax else {
-            return
-        }
-        counts.errors[word, default: 0] += 1
+        counts.errors[ErrorLabel.of(word), default: 0] += 1
     }
 }
 

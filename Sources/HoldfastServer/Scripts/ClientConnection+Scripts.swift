@@ -64,7 +64,10 @@ extension ClientConnection {
         }
         let missing = program.scripts.indices.filter { program.scripts[$0].script.source == nil }
         guard !missing.isEmpty else {
-            return run(program.operation) { finish(program.unwrapping($0)) }
+            return run(program.operation) { [unowned self] reply in
+                noteCause(in: reply, to: program)
+                return finish(program.unwrapping(reply))
+            }
         }
         run(Script.lookup(missing.map { program.scripts[$0].script.sum })) { [unowned self] reply in
             guard case .array(let sources) = reply, sources.count == missing.count else {

@@ -36,6 +36,13 @@ final class ScriptRun: @unchecked Sendable {
     }
 }
 
+extension Evaluation {
+    /// Wraps a reply unless it is the server's own error, which must be counted by its first word.
+    fileprivate func wrapping(_ value: RESPValue) -> RESPValue {
+        isStopped && value == reply ? value : .array([value])
+    }
+}
+
 extension Reactor {
     func queueScript(
         _ request: GroupRequest,
@@ -131,7 +138,7 @@ extension Reactor {
         case .applied(.refused(.keysChanged)): return repeatLogged(run, group)
         case .applied(.value(let logged?)):
             finish(run, group)
-            send(.array([evaluation.reply(logged: logged)]), to: run.request.target)
+            send(evaluation.wrapping(evaluation.reply(logged: logged)), to: run.request.target)
         case .applied(let outcome):
             finish(run, group)
             send(outcome.reply, to: run.request.target)
@@ -152,7 +159,7 @@ extension Reactor {
                 return true
             }
             finish(run, group)
-            send(.array([evaluation.reply]), to: run.request.target)
+            send(evaluation.wrapping(evaluation.reply), to: run.request.target)
         default:
             finish(run, group)
             return false

@@ -1,0 +1,64 @@
+// Tests the names under which error replies are counted.
+
+import ClusterConfig
+import Foundation
+import HoldfastWire
+import Testing
+
+@testable import ClusterStatus
+@testable import HoldfastServer
+
+@Suite("Labels of errors")
+struct ErrorLabelTests {
+    /// Sends requests, answers the last one as its group would, and returns the output.
+    private func run(_ requests: String, answer: RESPValue, _ bench: Bench) throws -> String {
+        bench.receive(requests)
+        bench.connection.complete(bench.target(bench.connection.pipeline.front), with: answer)
+        return try bench.written()
+    }
+
+    @Test(
+        "a script's error reaches its client, and counts as SCRIPT",
+        arguments: [
+            "sess:secret is locked", "OOM x", "NOAUTH x", "NOPERM x", "WRONGPASS x", "ERR x",
+            "MOVED 1 h:1", "UNAVAILABLE no leader", "UNAVAILABLE x; the outcome is unknown", "",
+        ]
+    )
+    func script(text: String) throws {
+        let bench = try Bench(peers: [5, 6])
+        let output = try run("EVAL return 0\r\n", answer: .array([.error(text)]), bench)
+        #expect(output == "-\(text)\r\n")
+        #expect(bench.node.report().errors == ["SCRIPT": 1])
+        #expect(bench.node.commandReports.map { [$0.failures, $0.rejections] } == [[1, 0]])
+    }
+
+    @Test(
+        "the server's own OOM counts, also if EXEC reports it as EXECABORT",
+        arguments: [
+            "EVAL return 0", "MULTI\r\nSET a 1\r\nEXEC", "MULTI\r\nEVAL return 0\r\nEXEC",
+        ]
+    )
+    func memory(requests: String) throws {
+        let bench = try Bench(peers: [5, 6])
+        #expect(try run(requests + "\r\n", answer: .error("OOM full"), bench).contains("OOM full"))
+        #expect(bench.node.report().errors == ["OOM": 1])
+    }
+
+    @Test("the words of an older node's scripts are not passed on")
+    func olderNode() throws {
+        let info = InfoReply("errors:ERR=1,OOM=2,sess:secret=3,job=4,SCRIPT=5\r\n")
+        let report = NodeReport(of: try Bench.configuration().nodes[0], info)
+        #expect(report.errors == ["ERR": 1, "OOM": 2, "OTHER": 7, "SCRIPT": 5])
+    }
+
+    /// `scripts/check` verifies that the reference has every error of the source.
+    @Test("each first word in the reference is a label")
+    func reference() throws {
+        let page = URL(fileURLWithPath: #filePath)
+            .appendingPathComponent("../../../docs/reference/errors.md").standardized
+        let words = try String(contentsOf: page, encoding: .utf8).split(separator: "\n")
+            .filter { $0.hasPrefix("| `") }
+            .map { String($0.dropFirst(3).prefix(while: \.isUppercase)) }
+        #expect(Set(words).subtracting(["", "SESSION", "SET", "APPEND"]) == ErrorLabel.codes)
+    }
+}
