@@ -21,6 +21,7 @@ package struct RequestBounds: Sendable {
     package static let agentBytesMax = 1_024
     /// Maximum length of a connection's name, which CLIENT LIST returns for each connection.
     package static let clientNameBytesMax = 256
+    package static let userNameBytesMax = Limits.userNameBytes
     package static let defaultGraceSeconds = Int64(Limits.defaultGrace.count / 1_000)
     /// Maximum grace period in seconds, as enforced by the state machine.
     package static let graceSecondsMax = Int64(Limits.rotationGrace.count / 1_000)

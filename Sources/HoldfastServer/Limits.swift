@@ -80,6 +80,8 @@ enum Limits {
     /// Replaces `passwordChecksMax` if the user does not exist or is disabled, so that such logins
     /// leave capacity for real users.
     static let unknownUserChecksMax = 4
+    /// Maximum refused logins that a node remembers: one outdated password for each user.
+    static let refusedLoginsKept = 1_024
     /// Maximum connections per reactor that nodes and operators may open beyond the client limit.
     /// Sized for 31 other nodes with three per reactor, plus one per operator command.
     static let reservedConnections = 128
@@ -248,8 +250,6 @@ enum Limits {
 
     // MARK: Statistics
 
-    /// Maximum distinct error codes (the first word of an error reply) that are counted.
-    static let errorWordsMax = 64
     /// The SLOWLOG threshold in microseconds; the default of Redis.
     static let slowLogThreshold: UInt64 = 10_000
     /// Maximum SLOWLOG entries; the default of Redis.
@@ -268,13 +268,24 @@ enum Limits {
     static let apiTimeout = Duration.seconds(10)
     /// Maximum size of an HTTP request body, except in the API.
     static let httpBodyBytesMax = 16 * 1024
-    /// Maximum size of a request without its body: as much as Chromium sends.
+    /// Maximum size of a request without its body: as much as Chromium sends. Trailer fields may
+    /// have as much again.
     static let httpHeadBytesMax = 256 * 1024
+    /// Maximum size of the line before a chunk: far more than a signature in an extension needs.
+    static let httpChunkLineBytesMax = 4 * 1024
+    /// Maximum size of a request that is examined on an event loop: a millisecond or two at worst.
+    static let httpRequestBytesOnLoop = 32 * 1024
+    /// Maximum size of a reply that becomes JSON on an event loop. Escapes make its bytes more
+    /// expensive than those of a request.
+    static let httpReplyBytesOnLoop = 8 * 1024
+    /// The threads for larger requests and replies. With two, one long reply delays no other.
+    static let httpLargeWorkThreads = 2
     /// Maximum header fields of a request: ten times what Envoy and Apache allow.
     static let httpFieldsMax = 1_000
     /// The bytes of an unfinished request that each connection may hold; no login is needed.
     static let httpSmallRequestBytes = 8 * 1024
-    /// Maximum further bytes of the unfinished requests of all connections together.
+    /// Maximum further bytes of the unfinished requests of all connections together, including the
+    /// large requests that are not answered yet.
     static let httpLargeRequestsBytesMax = 32 * 1024 * 1024
     /// The timeout for connecting to a node, and again for its reply, so that the HTTP port answers
     /// within a second.

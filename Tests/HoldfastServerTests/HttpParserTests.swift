@@ -1,6 +1,7 @@
 // Tests how the bytes of an HTTP connection become requests.
 
 import NIOCore
+import SessionAPI
 import TestKit
 import Testing
 
@@ -91,7 +92,7 @@ struct HttpParserTests {
         "refuses what a proxy might read differently",
         arguments: [
             "Content-Length: 1\r\nContent-Length: 1", "Content-Length: +1", "Content-Length: -0",
-            "Content-Length:", "Content-Length: 99999999999999999999", "Content-Length : 1",
+            "Content-Length:", "Content-Length: 1a", "Content-Length : 1",
             "Content-Length: 1\r\nTransfer-Encoding: chunked", "Transfer-Encoding: gzip, chunked",
             "Transfer-Encoding: chunked\r\n\r\n1\r\nab", "Transfer-Encoding: chunked\r\n\r\n-1",
             "A: 1\r\n folded: 2", "A: 1\rB: 2", "A: \0", ": 1", "A",
@@ -117,6 +118,55 @@ struct HttpParserTests {
         )
         let blank = HttpParser.parse([[UInt8](repeating: 10, count: 270_000)])
         #expect(blank.error == .headersTooLarge)
+    }
+
+    private static let chunked = "POST /v1/a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
+
+    @Test(
+        "takes the largest body however it is chunked, and holds nothing but the body",
+        arguments: [
+            (1, "1"), (64, "00000040 ;signature=" + String(repeating: "f", count: 64)),
+            (4_096, "1000;" + String(repeating: "x", count: 4_000)),
+        ]
+    )
+    func smallChunks(size: Int, line: String) throws {
+        let chunk = "\(line)\r\n\(String(repeating: "a", count: size))\r\n"
+        let piece = ByteBuffer(string: String(repeating: chunk, count: 4_096 / size))
+        var parser = HttpParser()
+        parser.feed(ByteBuffer(string: Self.chunked))
+        #expect(try parser.next() == nil)
+        let head = parser.bufferedBytes
+        for count in 1...APILimits.bodyBytes / 4_096 {
+            parser.feed(piece)
+            try #require(try parser.next() == nil)
+            try #require(parser.bufferedBytes == head + count * 4_096)
+        }
+        parser.feed(ByteBuffer(string: "0\r\n\r\n"))
+        #expect(try parser.next()?.body.count == APILimits.bodyBytes)
+    }
+
+    @Test("each refusal names the limit that was met")
+    func reasons() {
+        let long = String(repeating: "a", count: 270_000)
+        let (get, chunked) = ("GET / HTTP/1.1\r\n", Self.chunked)
+        let cases: [(text: String, status: HttpStatus, reason: String)] = [
+            ("GET /" + long, .headersTooLarge, "the request line exceeds 256 KiB"),
+            (get + "A: " + long, .headersTooLarge, "the headers exceed 256 KiB"),
+            (get + String(repeating: "a:\n", count: 1_001), .headersTooLarge, "1000 fields"),
+            (get + "Content-Length: 99999999999999999999\n\n", .payloadTooLarge, "16 KiB"),
+            (chunked + "80001\r\n", .payloadTooLarge, "a body has at most 512 KiB"),
+            (chunked + "1\na\nfffffffffffffffff\n", .payloadTooLarge, "a body has at most 512 KiB"),
+            (chunked + "1;" + long, .payloadTooLarge, "extensions has at most 4 KiB"),
+            (chunked + "1\r\n" + long, .badRequest, "a chunk exceeds its size"),
+            (chunked + "0\r\nA: " + long, .headersTooLarge, "trailer fields exceed 256 KiB"),
+        ]
+        for (text, status, reason) in cases {
+            var parser = HttpParser()
+            parser.feed(ByteBuffer(string: text))
+            let failure = #expect(throws: HttpParser.Failure.self) { try parser.next() }
+            #expect(failure?.status == status, "\(reason)")
+            #expect(failure?.reason.hasSuffix(reason) == true, "\(reason)")
+        }
     }
 
     @Test("damaged input gives the same result, however it is split")

@@ -110,24 +110,34 @@ struct ApiRoutes {
         body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
     ) -> EventLoopFuture<HttpReply> {
         HttpLogin(node.context).check(request, access, from: source, on: loop).flatMap { decision in
-            do throws(Problem) {
-                if case .refused(let refusal) = decision { throw Problem(refusal) }
-                return node.client.call(
-                    try arguments(),
-                    within: Limits.apiTimeout,
-                    hasCallerLeft: request.hasClientLeft,
-                    on: loop
-                ).map { result in
-                    do throws(Problem) {
-                        switch result {
-                        case .success(let reply): return HttpReply(json: try body(reply))
-                        case .failure(let error):
-                            return HttpReply(json: try body(RESPValue(.unknown("\(error)"))))
-                        }
-                    } catch {
-                        return HttpReply(error, at: request.path)
-                    }
+            if case .refused(let refusal) = decision { return refuse(Problem(refusal)) }
+            return LargeWork.run(if: request.isLarge, for: loop) {
+                do throws(Problem) {
+                    return node.client.call(
+                        try arguments(),
+                        within: Limits.apiTimeout,
+                        hasCallerLeft: request.hasClientLeft,
+                        on: loop
+                    ).flatMap { reply(for: $0, body) }
+                } catch {
+                    return refuse(error)
                 }
+            }
+        }
+    }
+
+    private func reply(
+        for result: LocalCall.Outcome,
+        _ body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
+    ) -> EventLoopFuture<HttpReply> {
+        let value =
+            switch result {
+            case .success(let reply): reply
+            case .failure(let error): RESPValue(.unknown("\(error)"))
+            }
+        return LargeWork.run(if: value.isLarge, for: loop) {
+            do throws(Problem) {
+                return loop.makeSucceededFuture(HttpReply(json: try body(value)))
             } catch {
                 return refuse(error)
             }
@@ -177,20 +187,19 @@ extension HttpReply {
 
 extension HttpRequest {
     /// Whether the body has this media type, in UTF-8 and without compression.
-    fileprivate func hasBody(ofType type: StaticString) -> Bool {
+    func hasBody(ofType type: StaticString) -> Bool {
         let types = headers["Content-Type"]
         guard types.count == 1,
             headers["Content-Encoding"].allSatisfy({ $0.equals(ignoringCase: "identity") })
         else { return false }
         let parts = types[0].split(separator: UInt8(ascii: ";")).map(\.trimmed)
-        return parts.first?.equals(ignoringCase: type) == true
-            && parts.dropFirst().allSatisfy { parameter in
-                guard let (name, value) = parameter.cut(at: "="),
-                    name.equals(ignoringCase: "charset")
-                else { return true }
-                // Old Java clients name Latin-1 for every body. ASCII is the same in both.
-                return value.equals(ignoringCase: "utf-8")
-                    || value.equals(ignoringCase: "\"utf-8\"") || body.allSatisfy { 1..<0x80 ~= $0 }
-            }
+        guard parts.first?.equals(ignoringCase: type) == true else { return false }
+        let namesOtherCharset = parts.dropFirst().contains { parameter in
+            guard let (name, value) = parameter.cut(at: "="), name.equals(ignoringCase: "charset")
+            else { return false }
+            return !value.equals(ignoringCase: "utf-8") && !value.equals(ignoringCase: "\"utf-8\"")
+        }
+        // Old Java clients name Latin-1 for every body. ASCII is the same in both.
+        return !namesOtherCharset || body.allSatisfy { 1..<0x80 ~= $0 }
     }
 }

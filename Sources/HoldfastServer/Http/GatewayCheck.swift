@@ -61,7 +61,7 @@ struct GatewayCheck {
             let reason = "this is a refresh token; present the id"
             return loop.makeSucceededFuture(Self.refusal(.unauthorized, reason, "invalid_token"))
         }
-        let wait = request.wait ?? settings.wait
+        let (wait, level) = (request.wait ?? settings.wait, request.requiredLevel)
         var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
         // A policy may bind sessions to the browser's address and user agent.
         if let address = request.browserAddress(behind: settings) {
@@ -77,7 +77,7 @@ struct GatewayCheck {
             on: loop
         )
         .flatMap { result in
-            let (reply, isRotationDue) = judge(result, isBearer: isBearer)
+            let (reply, isRotationDue) = judge(result, requiring: level, isBearer: isBearer)
             let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
             // Rotate only if at least half of the time for the check is left. Otherwise a later
             // request does it.
@@ -89,8 +89,11 @@ struct GatewayCheck {
     }
 
     /// Returns the reply for the result of a validation, and whether a new id is due.
-    private func judge(_ result: Result<RESPValue, ProbeError>, isBearer: Bool) -> (HttpReply, Bool)
-    {
+    private func judge(
+        _ result: Result<RESPValue, ProbeError>,
+        requiring level: UInt64,
+        isBearer: Bool
+    ) -> (HttpReply, Bool) {
         let session: ReplyFields
         switch result {
         case .failure(let error): return (Self.unavailable("\(error)"), false)
@@ -102,7 +105,7 @@ struct GatewayCheck {
             let reason = isBearer && session["refresh"] != nil ? "expired; refresh it" : status
             return (Self.refusal(.unauthorized, reason, isBearer ? "invalid_token" : nil), false)
         }
-        guard session.number("aal") ?? 0 >= request.requiredLevel else {
+        guard session.number("aal") ?? 0 >= level else {
             return (
                 Self.refusal(
                     .forbidden,

@@ -97,8 +97,14 @@ final class HttpConnections: Sendable {
             defer { state.largeBytes = large }
             return large - state.largeBytes
         }
-        guard growth != 0 else { return true }
-        return state.withLockedValue { state in
+        return growth == 0 || changeLargeBytes(by: growth)
+    }
+
+    /// Counts more or fewer bytes of large requests. Returns `false` if they grow beyond their
+    /// budget; they are counted nevertheless.
+    @discardableResult
+    func changeLargeBytes(by growth: Int) -> Bool {
+        state.withLockedValue { state in
             state.largeBytes += growth
             return growth < 0 || state.largeBytes <= Limits.httpLargeRequestsBytesMax
         }

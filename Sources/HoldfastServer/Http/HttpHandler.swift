@@ -13,6 +13,12 @@ final class HttpHandler: ChannelInboundHandler {
     /// An event that asks the handler to close the connection once it owes no reply.
     struct Finish: Sendable {}
 
+    private static let tooManyLargeRequests = HttpReply(
+        .serviceUnavailable,
+        "too many large requests are arriving: together they have at most "
+            + "\(Limits.httpLargeRequestsBytesMax >> 20) MiB; try later\n"
+    )
+
     private let server: HttpServer
     private let connection: HttpConnection
     private let channel: any Channel
@@ -97,11 +103,11 @@ final class HttpHandler: ChannelInboundHandler {
         do throws(HttpParser.Failure) {
             if let request = try parser.next() { return answer(request) }
         } catch {
-            return refuse(HttpReply(error.status, error.reason + "\n"))
+            return refuse(HttpReply(error.status, error.reason + "\n"), at: parser.path)
         }
         guard !hasInputEnded else { return channel.close(promise: nil) }
         guard server.connections.hold(parser.bufferedBytes, for: connection) else {
-            return refuse(HttpReply(.serviceUnavailable, "too many large requests are arriving\n"))
+            return refuse(Self.tooManyLargeRequests, at: parser.path)
         }
         if parser.takeExpectation() {
             channel.writeAndFlush(
@@ -115,6 +121,16 @@ final class HttpHandler: ChannelInboundHandler {
     }
 
     private func answer(_ parsed: HttpRequest) {
+        // A large request waits for a thread even if its connection closes, so it is counted apart
+        // from the connection.
+        let largeBytes = parsed.isLarge ? parsed.byteCount : 0
+        if largeBytes > 0 {
+            _ = server.connections.hold(parser.bufferedBytes, for: connection)
+            guard server.connections.changeLargeBytes(by: largeBytes) else {
+                server.connections.changeLargeBytes(by: -largeBytes)
+                return refuse(Self.tooManyLargeRequests, at: parsed.path)
+            }
+        }
         var request = parsed
         request.address = address
         request.isLocal = isLocal
@@ -124,6 +140,7 @@ final class HttpHandler: ChannelInboundHandler {
         let (keepsAlive, hasBody) = (request.keepsAlive, request.method != "HEAD")
         HttpRoutes(server).reply(to: request, on: channel.eventLoop)
             .assumeIsolatedUnsafeUnchecked().whenSuccess { reply in
+                if largeBytes > 0 { self.server.connections.changeLargeBytes(by: -largeBytes) }
                 if !keepsAlive || self.server.isStopping { self.isFinishing = true }
                 self.send(reply.encoded(keepsAlive: !self.isFinishing, hasBody: hasBody))
             }
@@ -131,9 +148,8 @@ final class HttpHandler: ChannelInboundHandler {
 
     /// Sends the reply to a request that cannot be read, and closes the sending side. Closing both
     /// sides while the client still sends would reset the connection and could destroy the reply.
-    private func refuse(_ refusal: HttpReply) {
-        let reply =
-            ApiRoutes.serves(parser.path) ? HttpReply(Problem(refusal), at: parser.path) : refusal
+    private func refuse(_ refusal: HttpReply, at path: String) {
+        let reply = ApiRoutes.serves(path) ? HttpReply(Problem(refusal), at: path) : refusal
         server.connections.countUnreadable()
         hasFailed = true
         parser = HttpParser()

@@ -24,6 +24,14 @@ struct HttpLogin {
         case refused(HttpReply)
     }
 
+    /// The result of checking a request's credentials.
+    enum Outcome: Equatable {
+        case accepted(User)
+        case refused
+        /// Too many other checks wait.
+        case tooMany
+    }
+
     /// One way to split credentials into a name and a password.
     typealias Reading = (name: [UInt8], password: [UInt8])
 
@@ -65,17 +73,41 @@ struct HttpLogin {
         guard node.users.isLoginRequired else {
             return loop.makeSucceededFuture(checkWithoutUsers(request, access))
         }
-        var readings = Self.credentials(request.headers) { node.users.user(named: $0) != nil }
-        switch source {
-        case .basic: break
-        case .given(let reading): readings = [reading]
-        case .formEncodedBasic:
-            guard let raw = readings.first else { break }
-            let decoded = (Form.decode(raw.name[...]), Form.decode(raw.password[...]))
-            if decoded != raw { readings.insert(decoded, at: 0) }
-        }
+        let readings = Self.readings(of: request, from: source, node.users)
         guard !readings.isEmpty else { return loop.makeSucceededFuture(Self.challenge) }
-        return check(readings[...], request.address, access, on: loop)
+        let address = request.address
+        return Self.logIn(readings, node.users, on: loop).map { outcome in
+            switch outcome {
+            case .accepted(let user): return checkRole(of: user, address, access)
+            case .refused:
+                node.recordDenial(.loginRefused, from: address)
+                return Self.challenge
+            case .tooMany:
+                return .refused(HttpReply(.serviceUnavailable, "too many logins wait; try later\n"))
+            }
+        }
+    }
+
+    static func readings(of request: HttpRequest, from source: Source, _ users: UserDirectory)
+        -> [Reading]
+    {
+        if case .given(let reading) = source { return [reading] }
+        let readings = credentials(request.headers) { users.user(named: $0) != nil }
+        guard case .formEncodedBasic = source, let raw = readings.first else { return readings }
+        let decoded = (Form.decode(raw.name[...]), Form.decode(raw.password[...]))
+        return decoded == raw ? readings : [decoded] + readings
+    }
+
+    /// Finds the user of any of the readings. The future never fails.
+    static func logIn(_ readings: [Reading], _ users: UserDirectory, on loop: any EventLoop)
+        -> EventLoopFuture<Outcome>
+    {
+        // A wrong reading is refused slowly, and must not delay the right one at each request.
+        for (name, password) in readings {
+            guard let user = users.recognize(name, password) else { continue }
+            return loop.makeSucceededFuture(.accepted(user))
+        }
+        return checkInTurn(readings[...], users, on: loop)
     }
 
     /// Returns the error if the request needs a current list of users and the node has none.
@@ -112,27 +144,23 @@ struct HttpLogin {
     }
 
     /// Tries one reading of the credentials after the other.
-    private func check(
+    private static func checkInTurn(
         _ readings: ArraySlice<Reading>,
-        _ address: String,
-        _ access: Access,
+        _ users: UserDirectory,
         on loop: any EventLoop
-    ) -> EventLoopFuture<Decision> {
+    ) -> EventLoopFuture<Outcome> {
         guard let (name, password) = readings.first else {
-            node.recordDenial(.loginRefused, from: address)
-            return loop.makeSucceededFuture(Self.challenge)
+            return loop.makeSucceededFuture(.refused)
         }
         let user: EventLoopFuture<User?>
-        switch node.users.check(name, password, on: loop) {
+        switch users.check(name, password, on: loop) {
         case .checked(let found): user = loop.makeSucceededFuture(found)
         case .later(let answer): user = answer
-        case .tooMany:
-            let reply = HttpReply(.serviceUnavailable, "too many logins wait; try later\n")
-            return loop.makeSucceededFuture(.refused(reply))
+        case .tooMany: return loop.makeSucceededFuture(.tooMany)
         }
         return user.flatMap { user in
-            guard let user else { return check(readings.dropFirst(), address, access, on: loop) }
-            return loop.makeSucceededFuture(checkRole(of: user, address, access))
+            guard let user else { return checkInTurn(readings.dropFirst(), users, on: loop) }
+            return loop.makeSucceededFuture(.accepted(user))
         }
     }
 
@@ -167,13 +195,15 @@ struct HttpLogin {
     /// but both may contain colons too: each one counts before which `isUser` finds a name.
     static func credentials(_ headers: HttpHeaders, isUser: ([UInt8]) -> Bool) -> [Reading] {
         guard let (scheme, encoded) = headers["Authorization"].first?.cut(at: " "),
-            scheme.equals(ignoringCase: "Basic"), encoded.count <= Limits.httpSmallRequestBytes
+            scheme.equals(ignoringCase: "Basic"),
+            let bytes = Base64URL.decodeStandard(encoded.trimmed),
+            let first = bytes.firstIndex(of: UInt8(ascii: ":"))
         else { return [] }
-        guard let bytes = Base64URL.decodeStandard(encoded.trimmed) else { return [] }
-        let colons = bytes.indices.filter { bytes[$0] == UInt8(ascii: ":") }
-        let known = colons.filter { isUser(Array(bytes[..<$0])) }
+        let known = bytes.indices.prefix(RequestBounds.userNameBytesMax + 1).filter {
+            bytes[$0] == UInt8(ascii: ":") && isUser(Array(bytes[..<$0]))
+        }
         // An unknown name is checked too, so that the time does not reveal which names exist.
-        return (known.isEmpty ? Array(colons.prefix(1)) : known).map {
+        return (known.isEmpty ? [first] : known).map {
             (Array(bytes[..<$0]), Array(bytes[($0 + 1)...]))
         }
     }

@@ -12,6 +12,8 @@ struct HttpRequest: Sendable {
     var path: String
     var query: ArraySlice<UInt8> = []
     var headers = HttpHeaders()
+    /// The size of the request line and the headers as they were sent.
+    var headBytes = 0
     var body: [UInt8] = []
     /// Whether the client allows further requests on the connection.
     var keepsAlive = true
@@ -21,6 +23,12 @@ struct HttpRequest: Sendable {
     var isLocal = false
     /// Becomes `true` when the client closes its side of the connection.
     var hasClientLeft: NIOLockedValueBox<Bool>?
+
+    /// The memory that the request holds. A field costs about 128 bytes beyond its text.
+    var byteCount: Int { headBytes + body.count + 128 * headers.fields.count }
+
+    /// Whether the request must not be examined on an event loop (`LargeWork`).
+    var isLarge: Bool { byteCount > Limits.httpRequestBytesOnLoop }
 
     /// Returns the values of a parameter of the query, in any letter case and not decoded.
     func parameters(_ name: StaticString) -> [ArraySlice<UInt8>] {
@@ -119,10 +127,25 @@ struct HttpReply: Sendable {
 extension ArraySlice<UInt8> {
     /// The bytes without spaces and tabs at both ends.
     var trimmed: Self {
-        var rest = self
-        while rest.first == 0x20 || rest.first == 0x09 { rest.removeFirst() }
-        while rest.last == 0x20 || rest.last == 0x09 { rest.removeLast() }
-        return rest
+        var (start, end) = (startIndex, endIndex)
+        while start < end, self[start] == 0x20 || self[start] == 0x09 { start += 1 }
+        while start < end, self[end - 1] == 0x20 || self[end - 1] == 0x09 { end -= 1 }
+        return self[start..<end]
+    }
+
+    /// Whether `word` is in this comma-separated list, in any letter case. The parser asks on the
+    /// event loop, so the list is not split.
+    func hasElement(_ word: StaticString) -> Bool {
+        var start = startIndex
+        for end in startIndex...endIndex where end == endIndex || self[end] == UInt8(ascii: ",") {
+            if end - start >= word.utf8CodeUnitCount,
+                self[start..<end].trimmed.equals(ignoringCase: word)
+            {
+                return true
+            }
+            start = end + 1
+        }
+        return false
     }
 
     /// Returns the bytes before and after the first `separator`; `nil` if there is none.
@@ -137,19 +160,39 @@ extension ArraySlice<UInt8> {
             && word.withUTF8Buffer { elementsEqual($0) { lowercased($0) == lowercased($1) } }
     }
 
-    /// Parses digits; `nil` for anything else, also for a sign or an overflow.
+    /// Parses digits; `nil` for anything else, also for a sign. Returns `Int.max` on an overflow,
+    /// so that the caller refuses the number for its size.
     func number(radix: Int = 10) -> Int? {
-        guard let first, first >= UInt8(ascii: "0") else { return nil }
-        return Int(String(decoding: self, as: UTF8.self), radix: radix)
+        guard !isEmpty else { return nil }
+        var number = 0
+        for byte in self {
+            let digit =
+                switch byte {
+                case 0x30...0x39: Int(byte - 0x30)
+                case 0x41...0x46, 0x61...0x66: Int(byte & 7) + 9
+                default: radix
+                }
+            guard digit < radix else { return nil }
+            number = number > (.max - digit) / radix ? .max : number * radix + digit
+        }
+        return number
     }
 
     /// Returns the text with `%XX` for each byte for which `isEncoded` is true. It must be true for
     /// all bytes other than ASCII.
     func percentEncoded(where isEncoded: (UInt8) -> Bool) -> String {
         guard contains(where: isEncoded) else { return String(decoding: self, as: UTF8.self) }
-        return map { byte in
-            guard isEncoded(byte) else { return String(Unicode.Scalar(byte)) }
-            return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-        }.joined()
+        let digits = Array("0123456789ABCDEF".utf8)
+        var text: [UInt8] = []
+        for byte in self {
+            guard isEncoded(byte) else {
+                text.append(byte)
+                continue
+            }
+            text.append(UInt8(ascii: "%"))
+            text.append(digits[Int(byte >> 4)])
+            text.append(digits[Int(byte & 15)])
+        }
+        return String(decoding: text, as: UTF8.self)
     }
 }

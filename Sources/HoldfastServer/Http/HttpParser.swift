@@ -7,6 +7,7 @@
 // lengths, folded lines, a space before a colon, a CR alone. Values may contain any other bytes,
 // because proxies pass on what browsers send. After an error the connection must close.
 
+import Glibc
 import NIOCore
 import SessionAPI
 
@@ -38,8 +39,9 @@ struct HttpParser {
     /// The host in an absolute URL, which replaces the field `Host`.
     private var authority: ArraySlice<UInt8>?
     private var isVersion11 = true
-    /// The parsed bytes of all lines of the unfinished request.
-    private var lineBytes = 0
+    private var bodyBytesMax = 0
+    /// The parsed bytes of the trailer fields, which are dropped.
+    private var trailerBytes = 0
 
     /// Whether the client waits for `100 Continue` before it sends the body.
     private var expectsContinue = false
@@ -53,10 +55,9 @@ struct HttpParser {
         return expectsContinue
     }
 
-    /// The memory held for an unfinished request and those behind it. A field costs about 128 bytes
-    /// beyond its text.
+    /// The memory held for an unfinished request and those behind it.
     var bufferedBytes: Int {
-        input.count - start + lineBytes + request.body.count + 128 * request.headers.fields.count
+        input.count - start + request.byteCount
     }
 
     mutating func feed(_ bytes: ByteBuffer) {
@@ -73,29 +74,30 @@ struct HttpParser {
         while true {
             switch stage {
             case .requestLine:
-                guard let line = try line() else { return nil }
+                guard let line = try headLine(or: Self.longRequestLine) else { return nil }
                 // Some clients send an empty line after a body.
                 guard !line.isEmpty else { continue }
                 try readRequestLine(line)
                 stage = .fields
             case .fields:
-                guard let line = try line() else { return nil }
+                guard let line = try headLine(or: Self.longHead) else { return nil }
                 if line.isEmpty { stage = try stageAfterFields() } else { try readField(line) }
             case .body(let length):
                 return readBody(length) ? finish() : nil
             case .chunkSize:
-                guard let line = try line() else { return nil }
-                let length = try bodyLength((line.cut(at: ";")?.before ?? line).trimmed, radix: 16)
+                guard let length = try chunkSize() else { return nil }
                 stage = length == 0 ? .trailers : .chunk(length: length)
             case .chunk(let length):
                 guard readBody(length) else { return nil }
                 stage = .chunkEnd
             case .chunkEnd:
-                guard let line = try line() else { return nil }
-                guard line.isEmpty else { throw Failure(reason: "a chunk exceeds its size") }
+                guard let line = try line(atMost: 2, or: Self.longChunk) else { return nil }
+                guard line.isEmpty else { throw Self.longChunk }
                 stage = .chunkSize
             case .trailers:
-                guard let line = try line() else { return nil }
+                let rest = Limits.httpHeadBytesMax - trailerBytes
+                guard let line = try line(atMost: rest, or: Self.longTrailers) else { return nil }
+                trailerBytes += start - line.lowerBound
                 if line.isEmpty { return finish() }
             }
         }
@@ -103,7 +105,7 @@ struct HttpParser {
 
     private mutating func finish() -> HttpRequest {
         let complete = request
-        (stage, request, lineBytes, expectsContinue) = (
+        (stage, request, trailerBytes, expectsContinue) = (
             .requestLine, HttpRequest(path: ""), 0, false
         )
         // An idle connection holds no buffer.
@@ -111,21 +113,49 @@ struct HttpParser {
         return complete
     }
 
-    /// Takes a line without its end, which is CR LF or LF; `nil` if it is not complete yet.
-    private mutating func line() throws(Failure) -> ArraySlice<UInt8>? {
-        let end = input[searched...].firstIndex(of: UInt8(ascii: "\n"))
-        searched = end.map { $0 + 1 } ?? input.count
-        guard lineBytes + searched - start <= Limits.httpHeadBytesMax else { throw Self.longHead }
-        guard let end else { return nil }
-        var line = input[start..<end]
-        lineBytes += searched - start
+    /// Takes a line, and returns its range in `input` without its end, which is CR LF or LF; `nil`
+    /// if it is not complete yet. `limit` includes the end.
+    private mutating func line(atMost limit: Int, or failure: Failure) throws(Failure)
+        -> Range<Int>?
+    {
+        let found = index(of: UInt8(ascii: "\n"), in: searched..<input.count)
+        searched = found.map { $0 + 1 } ?? input.count
+        guard searched - start <= limit else { throw failure }
+        guard var end = found else { return nil }
+        if end > start, input[end - 1] == UInt8(ascii: "\r") { end -= 1 }
+        let line = start..<end
         start = searched
-        if line.last == UInt8(ascii: "\r") { line.removeLast() }
-        guard !line.contains(where: { $0 == UInt8(ascii: "\r") || $0 == 0 }) else {
+        guard index(of: UInt8(ascii: "\r"), in: line) == nil, index(of: 0, in: line) == nil else {
             throw Failure(reason: "a line contains a CR or a zero byte")
         }
+        return line
+    }
+
+    private func index(of byte: UInt8, in range: Range<Int>) -> Int? {
+        input.withUnsafeBytes { bytes in
+            guard !range.isEmpty, let base = bytes.baseAddress,
+                let found = memchr(base + range.lowerBound, CInt(byte), range.count)
+            else { return nil }
+            return UnsafeRawPointer(found) - base
+        }
+    }
+
+    /// Takes the request line or a header field.
+    private mutating func headLine(or failure: Failure) throws(Failure) -> ArraySlice<UInt8>? {
+        let rest = Limits.httpHeadBytesMax - request.headBytes
+        guard let line = try line(atMost: rest, or: failure) else { return nil }
+        request.headBytes += start - line.lowerBound
         // A copy, because a slice would keep all of `input` alive.
-        return Array(line)[...]
+        return Array(input[line])[...]
+    }
+
+    /// Takes the line before a chunk, and returns the chunk's length. These lines have no common
+    /// limit: they are dropped, and each but the last announces a byte of the body.
+    private mutating func chunkSize() throws(Failure) -> Int? {
+        guard let line = try line(atMost: Limits.httpChunkLineBytesMax, or: Self.longChunkLine)
+        else { return nil }
+        let end = index(of: UInt8(ascii: ";"), in: line) ?? line.upperBound
+        return try bodyLength(input[line.lowerBound..<end].trimmed, radix: 16)
     }
 
     private mutating func readRequestLine(_ line: ArraySlice<UInt8>) throws(Failure) {
@@ -153,7 +183,7 @@ struct HttpParser {
         guard let (name, value) = line.cut(at: ":"), Self.isToken(name) else {
             throw Failure(reason: "a header is not of the form 'Name: value'")
         }
-        guard request.headers.fields.count < Limits.httpFieldsMax else { throw Self.longHead }
+        guard request.headers.fields.count < Limits.httpFieldsMax else { throw Self.manyFields }
         request.headers.fields.append((name, value.trimmed))
     }
 
@@ -161,10 +191,10 @@ struct HttpParser {
         if let authority {
             request.headers.fields.insert((Array("Host".utf8)[...], authority), at: 0)
         }
-        let options = request.headers.elements(of: "Connection")
+        let options = request.headers["Connection"]
         request.keepsAlive =
-            !options.contains { $0.equals(ignoringCase: "close") }
-            && (isVersion11 || options.contains { $0.equals(ignoringCase: "keep-alive") })
+            !options.contains { $0.hasElement("close") }
+            && (isVersion11 || options.contains { $0.hasElement("keep-alive") })
         expectsContinue =
             isVersion11
             && request.headers["Expect"].contains { $0.equals(ignoringCase: "100-continue") }
@@ -173,6 +203,8 @@ struct HttpParser {
         guard lengths.count + codings.count <= 1 else {
             throw Failure(reason: "the request states its length twice")
         }
+        bodyBytesMax =
+            ApiRoutes.serves(request.path) ? APILimits.bodyBytes : Limits.httpBodyBytesMax
         if let length = lengths.first { return .body(length: try bodyLength(length, radix: 10)) }
         guard let coding = codings.first else { return .body(length: 0) }
         guard isVersion11, coding.equals(ignoringCase: "chunked") else {
@@ -186,11 +218,10 @@ struct HttpParser {
         guard let length = digits.number(radix: radix) else {
             throw Failure(reason: "the length of the body is not a number")
         }
-        let limit = ApiRoutes.serves(request.path) ? APILimits.bodyBytes : Limits.httpBodyBytesMax
-        guard length <= limit - request.body.count else {
+        guard length <= bodyBytesMax - request.body.count else {
             throw Failure(
                 status: .payloadTooLarge,
-                reason: "too large: a body has at most \(limit / 1_024) KiB"
+                reason: "too large: a body has at most \(bodyBytesMax / 1_024) KiB"
             )
         }
         return length
@@ -210,9 +241,20 @@ struct HttpParser {
         !bytes.isEmpty && bytes.allSatisfy { 0x21...0x7e ~= $0 }
     }
 
-    private static let longHead = Failure(
-        status: .headersTooLarge,
-        reason: "the headers exceed \(Limits.httpHeadBytesMax / 1_024) KiB or "
-            + "\(Limits.httpFieldsMax) fields"
+    private static let longRequestLine = largeHead("the request line exceeds \(headLimit)")
+    private static let longHead = largeHead("the request line and the headers exceed \(headLimit)")
+    private static let manyFields = largeHead("the headers exceed \(Limits.httpFieldsMax) fields")
+    private static let longTrailers = largeHead("the trailer fields exceed \(headLimit)")
+    private static let longChunk = Failure(reason: "a chunk exceeds its size")
+    private static let longChunkLine = Failure(
+        status: .payloadTooLarge,
+        reason: "too large: the line with a chunk's size and extensions has at most "
+            + "\(Limits.httpChunkLineBytesMax / 1_024) KiB"
     )
+
+    private static let headLimit = "\(Limits.httpHeadBytesMax / 1_024) KiB"
+
+    private static func largeHead(_ reason: String) -> Failure {
+        Failure(status: .headersTooLarge, reason: reason)
+    }
 }

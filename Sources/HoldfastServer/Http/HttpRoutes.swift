@@ -16,8 +16,14 @@ struct HttpRoutes {
 
     /// Returns the reply; the future never fails.
     func reply(to request: HttpRequest, on loop: any EventLoop) -> EventLoopFuture<HttpReply> {
-        // A check or a call of the API precedes every page, so both stay on the event loop instead
-        // of starting a task.
+        LargeWork.run(if: request.isLarge, for: loop) { route(request, on: loop) }
+    }
+
+    private func route(
+        _ request: HttpRequest,
+        on loop: any EventLoop
+    ) -> EventLoopFuture<HttpReply> {
+        // A check or a call of the API precedes every page, so neither starts a task.
         if ApiRoutes.serves(request.path) {
             return ApiRoutes(server, request, on: loop).reply().map { reply in
                 server.countApiReply(reply.status)
@@ -64,7 +70,9 @@ struct HttpRoutes {
         let check = GatewayCheck(observed, gateway, request, on: loop)
         if check.isFromTrustedProxy { return check.reply() }
         return HttpLogin(observed.context).check(request, .checker, on: loop).flatMap { decision in
-            guard case .refused(let refusal) = decision else { return check.reply() }
+            guard case .refused(let refusal) = decision else {
+                return LargeWork.run(if: request.isLarge, for: loop) { check.reply() }
+            }
             // Reply 503: with 401 or 403 the proxy would send its users to the login page, although
             // the proxy is at fault.
             let reason = String(buffer: refusal.body).dropLast()

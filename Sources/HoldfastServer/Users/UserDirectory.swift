@@ -12,9 +12,16 @@ import StateMachine
 final class UserDirectory: Sendable {
     private struct State {
         var users: [User] = []
-        /// The password that matched each slow verifier, so that the next connection does not have
-        /// to wait a tenth of a second again.
-        var verified: [PasswordVerifier: PasswordFingerprinter.Fingerprint] = [:]
+        /// The positions in `users`, by name.
+        var positions: [ArraySlice<UInt8>: Int] = [:]
+        /// Any of the users' slow verifiers.
+        var decoy: PasswordVerifier?
+        /// The passwords that matched each slow verifier, so that the next connection does not have
+        /// to wait a tenth of a second again. There can be a few: scrypt ignores zero bytes at the
+        /// end of a short password.
+        var verified: [PasswordVerifier: Set<PasswordFingerprinter.Fingerprint>] = [:]
+        /// Recent slow checks that refused a login. A client with an outdated password repeats it.
+        var refused: Set<SlowCheck> = []
         var areKnown = false
         var rule = LoginRule.unknown
         /// The groups from which this node was removed.
@@ -24,15 +31,28 @@ final class UserDirectory: Sendable {
     }
 
     private struct SlowCheck: Hashable {
+        /// Without it all unknown names would share their checks, and timing would reveal them.
+        var name: PasswordFingerprinter.Fingerprint
         var password: PasswordFingerprinter.Fingerprint
         var verifiers: [PasswordVerifier]
+        /// Whether the verifier is a decoy, so that the login is refused even if it matches.
+        var isDecoy: Bool
     }
+
+    /// Returns the verifier that matches a password.
+    typealias SlowMatch = @Sendable ([PasswordVerifier], [UInt8]) -> PasswordVerifier?
 
     private let state = NIOLockedValueBox(State())
     private let fingerprinter = PasswordFingerprinter()
     private let groupCount: Int
+    private let slowMatch: SlowMatch
 
-    init(groupCount: Int) { self.groupCount = groupCount }
+    init(
+        groupCount: Int,
+        slowMatch: @escaping SlowMatch = { PasswordVerifier.first(of: $0, matching: $1) }
+    ) {
+        (self.groupCount, self.slowMatch) = (groupCount, slowMatch)
+    }
 
     /// Whether clients must log in, because the cluster has users.
     var isLoginRequired: Bool { state.withLockedValue { !$0.users.isEmpty } }
@@ -62,7 +82,7 @@ final class UserDirectory: Sendable {
     var all: [User] { state.withLockedValue { $0.users } }
 
     func user(named name: [UInt8]) -> User? {
-        state.withLockedValue { $0.users.first { $0.name == name[...] } }
+        state.withLockedValue { state in state.positions[name[...]].map { state.users[$0] } }
     }
 
     /// Replaces the users. Returns `false` if they are unchanged.
@@ -70,7 +90,12 @@ final class UserDirectory: Sendable {
         state.withLockedValue { state in
             guard users != state.users else { return false }
             state.users = users
-            state.verified = [:]
+            state.positions = Dictionary(zip(users.map(\.name), 0...)) { first, _ in first }
+            let slow = users.flatMap(\.verifiers).map { PasswordVerifier($0) }.filter(\.isSlow)
+            state.decoy = slow.first
+            // A change of one user must not make all others wait for a check again.
+            let kept = Set(slow)
+            state.verified = state.verified.filter { kept.contains($0.key) }
             return true
         }
     }
@@ -99,6 +124,19 @@ final class UserDirectory: Sendable {
         case tooMany
     }
 
+    /// Returns the user if the password is known to be right without a slow check.
+    func recognize(_ name: [UInt8], _ password: [UInt8]) -> User? {
+        guard let user = enabledUser(named: name) else { return nil }
+        return user.verifiers.first { stored in
+            let verifier = PasswordVerifier(stored)
+            return verifier.isSlow ? isVerified(password, verifier) : verifier.matches(password)
+        }.map(user.login)
+    }
+
+    private func enabledUser(named name: [UInt8]) -> User? {
+        user(named: name).flatMap { $0.isEnabled ? $0 : nil }
+    }
+
     /// Checks a client's name and password without blocking the event loop.
     ///
     /// If any user has a slow verifier, a wrong name or password is refused only after about the
@@ -109,26 +147,27 @@ final class UserDirectory: Sendable {
     ///     slow verifier          none, if this password has matched before  at once
     ///     slow verifier          otherwise on another thread                later
     ///     unknown or disabled    another user's slow verifier, as a decoy   refused
+    ///     any                    none, if this login was refused recently   refused
     ///
     /// Two slow verifiers of a user have one salt, and so take one check.
     func check(_ name: [UInt8], _ password: [UInt8], on loop: any EventLoop) -> PasswordCheck {
-        let user = user(named: name).flatMap { $0.isEnabled ? $0 : nil }
-        var slow: [PasswordVerifier] = []
-        for stored in user?.verifiers ?? [] {
-            let verifier = PasswordVerifier(stored)
-            if verifier.isSlow ? isVerified(password, verifier) : verifier.matches(password) {
-                return .checked(user?.login(by: stored))
-            }
-            if verifier.isSlow { slow.append(verifier) }
-        }
+        if let login = recognize(name, password) { return .checked(login) }
+        let user = enabledUser(named: name)
+        var slow = (user?.verifiers ?? []).map { PasswordVerifier($0) }.filter(\.isSlow)
         if slow.isEmpty {
-            guard let decoy = slowVerifier else { return .checked(nil) }
+            guard let decoy = state.withLockedValue({ $0.decoy }) else { return .checked(nil) }
             guard user == nil else { return refuseLater(on: loop) }
             // With a decoy `user` is `nil`, so the login is refused even if the password matches.
             slow = [decoy]
         }
-        let limit = user == nil ? Limits.unknownUserChecksMax : Limits.passwordChecksMax
-        guard let match = startSlowCheck(password, slow, on: loop, limit) else {
+        let check = SlowCheck(
+            name: fingerprinter.fingerprint(of: name),
+            password: fingerprinter.fingerprint(of: password),
+            verifiers: slow,
+            isDecoy: user == nil
+        )
+        if state.withLockedValue({ $0.refused.contains(check) }) { return refuseLater(on: loop) }
+        guard let match = startSlowCheck(check, password, on: loop) else {
             // Too many checks wait. If only the lower limit for unknown users is reached, imitate a
             // check: `tooMany` would reveal that the name does not exist.
             let checks = state.withLockedValue { $0.checks.count }
@@ -150,30 +189,21 @@ final class UserDirectory: Sendable {
         .later(loop.scheduleTask(in: .milliseconds(100)) { nil }.futureResult)
     }
 
-    /// Any of the users' slow verifiers.
-    private var slowVerifier: PasswordVerifier? {
-        all.lazy.flatMap(\.verifiers).map { PasswordVerifier($0) }.first(where: \.isSlow)
-    }
-
     /// Whether a password is known to match a slow verifier.
     private func isVerified(_ password: [UInt8], _ verifier: PasswordVerifier) -> Bool {
         let fingerprint = fingerprinter.fingerprint(of: password)
-        return state.withLockedValue { $0.verified[verifier] == fingerprint }
+        return state.withLockedValue { $0.verified[verifier]?.contains(fingerprint) == true }
     }
 
     /// Checks a password against slow verifiers on another thread, once for all connections that
     /// send it at the same time, and finds the one that matches. Returns `nil` if too many other
     /// checks wait: each takes a processor for a tenth of a second.
     private func startSlowCheck(
+        _ check: SlowCheck,
         _ password: [UInt8],
-        _ verifiers: [PasswordVerifier],
-        on loop: any EventLoop,
-        _ limit: Int
+        on loop: any EventLoop
     ) -> EventLoopFuture<PasswordVerifier?>? {
-        let check = SlowCheck(
-            password: fingerprinter.fingerprint(of: password),
-            verifiers: verifiers
-        )
+        let limit = check.isDecoy ? Limits.unknownUserChecksMax : Limits.passwordChecksMax
         let joined: (answer: EventLoopFuture<PasswordVerifier?>, isFirst: Bool)? =
             state.withLockedValue {
                 state in
@@ -187,7 +217,7 @@ final class UserDirectory: Sendable {
             // Work is cancelled only when the process ends.
             NIOThreadPool.singleton.submit { work in
                 guard work == .active else { return self.finish(check, nil) }
-                self.finish(check, PasswordVerifier.first(of: verifiers, matching: password))
+                self.finish(check, self.slowMatch(check.verifiers, password))
             }
         }
         return joined?.answer
@@ -195,7 +225,16 @@ final class UserDirectory: Sendable {
 
     private func finish(_ check: SlowCheck, _ match: PasswordVerifier?) {
         let waiting = state.withLockedValue { state in
-            if let match { state.verified[match] = check.password }
+            if let match, !check.isDecoy {
+                state.verified[match, default: []].insert(check.password)
+            } else {
+                if state.refused.count >= Limits.refusedLoginsKept,
+                    let any = state.refused.randomElement()
+                {
+                    state.refused.remove(any)
+                }
+                state.refused.insert(check)
+            }
             return state.checks.removeValue(forKey: check) ?? []
         }
         for promise in waiting { promise.succeed(match) }

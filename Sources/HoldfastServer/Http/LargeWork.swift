@@ -1,0 +1,50 @@
+// Moves the work on large HTTP requests and replies to threads of its own. That work is linear, but
+// at the limits it takes tens of milliseconds for a request and seconds for a list of sessions. On
+// an event loop it would delay the session checks of all its connections.
+
+import HoldfastWire
+import NIOCore
+import NIOPosix
+
+enum LargeWork {
+    /// Not the shared pool, in which password checks may wait for more than a second. The threads
+    /// start with the first large request, and end with the process.
+    private static let threads: NIOThreadPool = {
+        let pool = NIOThreadPool(numberOfThreads: Limits.httpLargeWorkThreads)
+        pool.start()
+        return pool
+    }()
+
+    /// Runs `work` on another thread if it `isLarge`, otherwise at once.
+    static func run<Value: Sendable>(
+        if isLarge: Bool,
+        for loop: any EventLoop,
+        _ work: @escaping @Sendable () -> EventLoopFuture<Value>
+    ) -> EventLoopFuture<Value> {
+        guard isLarge else { return work() }
+        let result = loop.makePromise(of: Value.self)
+        threads.submit { _ in work().cascade(to: result) }
+        return result.futureResult
+    }
+}
+
+extension RESPValue {
+    /// Whether the reply must not become JSON on an event loop. Looks only at its beginning.
+    var isLarge: Bool {
+        var budget = Limits.httpReplyBytesOnLoop
+        return !fits(into: &budget)
+    }
+
+    private func fits(into budget: inout Int) -> Bool {
+        // For the name and the punctuation of each value.
+        budget -= 64
+        switch self {
+        case .bulk(let bytes): budget -= bytes.count
+        case .array(let values): return values.allSatisfy { $0.fits(into: &budget) } && budget >= 0
+        case .map(let pairs):
+            return pairs.allSatisfy { $0.value.fits(into: &budget) } && budget >= 0
+        default: break
+        }
+        return budget >= 0
+    }
+}
