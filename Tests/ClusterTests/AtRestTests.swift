@@ -113,6 +113,10 @@ struct AtRestTests {
             try cluster.start("n2")
             try await cluster.waitUntilReady()
             #expect(words.tokens.count == 120)
+            // The search must include snapshots, which the nodes store in the background.
+            for name in cluster.names {
+                try await cluster.wait { try cluster.snapshots(at: name).count > 6 }
+            }
             let (found, files) = try leaks(of: words.all, below: cluster.directory)
             #expect(found == [])
             #expect(files >= 50)
@@ -123,9 +127,6 @@ struct AtRestTests {
                 let text = try info(name, cluster)
                 #expect(try has("sealing_key:\(key)", name, cluster))
                 #expect(!words.all.contains { text.contains($0) })
-                let snapshots = try FileManager.default
-                    .contentsOfDirectory(atPath: cluster.data(name) + "/snapshots")
-                #expect(snapshots.count > 6)
             }
         }
     }

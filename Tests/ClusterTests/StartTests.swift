@@ -73,10 +73,14 @@ struct StartTests {
             _ = try cluster.terminate("n1")
             var arguments = cluster.arguments("n1")
             arguments[arguments.count - 3] = cluster.directory + "/n2"
+            // A running node rewrites its identity when the cluster's level rises. A paused one
+            // still holds its directory.
+            try cluster.freeze("n2")
             let before = try Self.identity(cluster, "n2")
             try second.start(arguments, log: log)
             #expect(second.wait() == 73)
             #expect(try Self.identity(cluster, "n2") == before)
+            try cluster.signal("n2", SIGCONT)
             try cluster.start("n1")
             try await cluster.waitUntilReady()
         }

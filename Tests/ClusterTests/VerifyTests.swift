@@ -36,7 +36,8 @@ struct VerifyTests {
         let key = try KeyFile.read(cluster.keysPath).active
         #expect(unreadable.text.contains("is sealed with the key \(key)"))
         var damaged = 0
-        let snapshots = try FileManager.default.contentsOfDirectory(atPath: path + "/snapshots")
+        // Not any file there: the crash may have left an unfinished one.
+        let snapshots = try cluster.snapshots(at: "n1")
         let names = ["identity", "durable", "log.db-wal", "peers", "snapshots/" + snapshots[0]]
         for name in names {
             let file = URL(fileURLWithPath: path + "/" + name)
