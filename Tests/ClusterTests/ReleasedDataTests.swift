@@ -1,6 +1,7 @@
 // Opens data that a released commit has stored: in place, and from its backup. The data in
 // Tests/ClusterTests/Released was written by the commit after which the file is named.
 
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import Foundation
@@ -11,7 +12,25 @@ import Transport
 
 @Suite("Data of released commits")
 struct ReleasedDataTests {
-    private static let commits = ["dde46be", "e5f5478"]
+    /// A released commit, and the cluster that has written its data.
+    struct Commit: CustomTestStringConvertible {
+        var name: String
+        var level: ClusterLevel
+        var nodeCount = 3
+        var settings: [String] = []
+
+        var testDescription: String { name }
+    }
+
+    private static let commits = [
+        Commit(name: "dde46be", level: .first), Commit(name: "e5f5478", level: .second),
+        Commit(
+            name: "e0f48ce",
+            level: .third,
+            nodeCount: 4,
+            settings: ["replicas: 3", "database-0: together"]
+        ),
+    ]
 
     /// The content of the data, as recorded by the commit that has written it.
     private struct Expected: Decodable {
@@ -31,6 +50,40 @@ struct ReleasedDataTests {
             var enabled: Bool
         }
 
+        /// A session with a refresh token.
+        struct Phone: Decodable {
+            var subject: String
+            var token: String
+            /// An earlier token of the session.
+            var stolen: String
+        }
+
+        /// `[database, command, reply]`.
+        struct Exchange: Decodable {
+            var database: [String]
+            var command: [String]
+            var reply: [String]
+
+            init(from decoder: any Decoder) throws {
+                var parts = try decoder.unkeyedContainer()
+                database = try parts.decode(Texts.self).all
+                command = try parts.decode(Texts.self).all
+                reply = try parts.decode(Texts.self).all
+            }
+        }
+
+        /// A text, a number, or a list of those.
+        struct Texts: Decodable {
+            var all: [String]
+
+            init(from decoder: any Decoder) throws {
+                let value = try decoder.singleValueContainer()
+                all =
+                    try (try? [value.decode(String.self)]) ?? (try? ["\(value.decode(Int64.self))"])
+                    ?? value.decode([Texts].self).flatMap(\.all)
+            }
+        }
+
         var values: [String: String]
         var sessions: [Session]
         /// Keys that were deleted.
@@ -38,6 +91,9 @@ struct ReleasedDataTests {
         var policies: [String]
         /// `nil` for the first release.
         var users: [String: User]?
+        /// These are `nil` below level 3.
+        var replies: [Exchange]?
+        var phones: [Phone]?
     }
 
     /// The unpacked files of a commit.
@@ -72,12 +128,16 @@ struct ReleasedDataTests {
     /// Runs `body` with a cluster that has the release's keys and number of groups, and was not
     /// started.
     private static func with(
-        _ commit: String,
+        _ commit: Commit,
         _ body: (TestCluster, Release) async throws -> Void
     ) async throws {
-        let cluster = try TestCluster(groupCount: 4)
+        let cluster = try TestCluster(
+            nodeCount: commit.nodeCount,
+            groupCount: 4,
+            settings: commit.settings
+        )
         defer { cluster.remove() }
-        let release = try Release(commit, in: cluster.directory)
+        let release = try Release(commit.name, in: cluster.directory)
         try FileManager.default.removeItem(atPath: cluster.keysPath)
         try FileManager.default.copyItem(
             atPath: release.directory + "/keys",
@@ -86,8 +146,8 @@ struct ReleasedDataTests {
         try await body(cluster, release)
     }
 
-    @Test("opens in place, at new addresses", .nodes(3), arguments: commits)
-    func inPlace(commit: String) async throws {
+    @Test("opens in place, at new addresses", .nodes(4), arguments: commits)
+    func inPlace(commit: Commit) async throws {
         try await Self.with(commit) { cluster, release in
             let yaml = try String(
                 contentsOfFile: release.directory + "/config.yaml",
@@ -107,34 +167,43 @@ struct ReleasedDataTests {
             }
             try await cluster.waitUntilReady()
             try await expect(release, in: cluster)
-            try await finalize(cluster, release)
+            try await finalize(cluster, release, from: commit.level)
             try await expect(release, in: cluster)
+            try refreshPhones(release, in: cluster)
         }
     }
 
     /// Raises the cluster level, which stays that of the release until then; this needs all nodes.
-    private func finalize(_ cluster: TestCluster, _ release: Release) async throws {
-        let options = ["--config", cluster.configurationPath]
+    private func finalize(
+        _ cluster: TestCluster,
+        _ release: Release,
+        from level: ClusterLevel
+    ) async throws {
+        let (options, latest) = (["--config", cluster.configurationPath], ClusterLevel.latest)
         let status = try cluster.holdfast(["upgrade", "status", "--json"] + options)
-        let level = release.expected.users == nil ? 1 : 2
-        #expect(status.text.contains("\"level\":\(level),\"latest\":3"), "\(status.text)")
-        let second = try cluster.holdfast(
-            ["users", "password", "shop", "--retain-current"] + options
-        )
-        #expect(second.code == 1 && second.text.contains("upgrade finalize"), "\(second.text)")
+        #expect(status.text.contains("\"level\":\(level),\"latest\":\(latest)"), "\(status.text)")
+        if level < .third {
+            let second = try cluster.holdfast(
+                ["users", "password", "shop", "--retain-current"] + options
+            )
+            #expect(second.code == 1 && second.text.contains("upgrade finalize"), "\(second.text)")
+        }
         #expect(try cluster.terminate("n3") == 0)
-        let early = try cluster.holdfast(["upgrade", "finalize"] + options)
-        #expect(early.code == 1 && early.text.contains("n3"), "\(early.text)")
+        if level < latest {
+            let early = try cluster.holdfast(["upgrade", "finalize"] + options)
+            #expect(early.code == 1 && early.text.contains("n3"), "\(early.text)")
+        }
         try cluster.start("n3", environment: release.environment)
         try await cluster.waitUntilReady()
-        for text in ["the cluster is at level 3", "the cluster is at level 3"] {
+        for _ in 0..<2 {
             let done = try cluster.holdfast(["upgrade", "finalize"] + options)
+            let text = "the cluster is at level \(latest)"
             #expect(done.code == 0 && done.text.contains(text), "\(done.text)")
         }
     }
 
-    @Test("is restored from a backup", .nodes(3), arguments: commits)
-    func backup(commit: String) async throws {
+    @Test("is restored from a backup", .nodes(4), arguments: commits)
+    func backup(commit: Commit) async throws {
         try await Self.with(commit) { cluster, release in
             for name in cluster.names {
                 let file = release.directory + "/cluster.backup"
@@ -144,6 +213,7 @@ struct ReleasedDataTests {
             }
             try await cluster.waitUntilReady()
             try await expect(release, in: cluster)
+            try refreshPhones(release, in: cluster)
         }
     }
 
@@ -172,6 +242,7 @@ struct ReleasedDataTests {
             for key in expected.gone { #expect(try await client.get(key) == nil, "\(key)") }
             for session in expected.sessions { try await expect(session, client) }
         }
+        try expectReplies(release, in: cluster)
         // No user of the data may read the policies; the cluster's keys may.
         let configuration = cluster.configuration
         let policies = try await NodeProbe.send(
@@ -184,6 +255,52 @@ struct ReleasedDataTests {
             throw ProcessFailure(description: "\(policies)")
         }
         #expect(items.map { ReplyFields($0).text("name") } == expected.policies)
+    }
+
+    /// Checks the databases, hashes, sets, deadlines and scripts.
+    private func expectReplies(_ release: Release, in cluster: TestCluster) throws {
+        guard let exchanges = release.expected.replies else { return }
+        let client = try connectShop(release, cluster)
+        for exchange in exchanges {
+            #expect(try ask(client, ["SELECT"] + exchange.database) == ["OK"])
+            let reply = try ask(client, exchange.command)
+            // Hashes and sets have no order.
+            #expect(reply.sorted() == exchange.reply.sorted(), "\(exchange.command)")
+        }
+    }
+
+    /// Checks that each phone's token works, and that its stolen one is recognized. This ends the
+    /// sessions.
+    private func refreshPhones(_ release: Release, in cluster: TestCluster) throws {
+        guard let phones = release.expected.phones else { return }
+        let client = try connectShop(release, cluster)
+        for phone in phones {
+            let reply = try ask(client, ["SESSION", "REFRESH", phone.token])
+            #expect(reply.contains(["subject", phone.subject]), "\(phone.subject): \(reply)")
+            #expect(try ask(client, ["SESSION", "REFRESH", phone.stolen]) == ["status", "reused"])
+        }
+    }
+
+    private func connectShop(_ release: Release, _ cluster: TestCluster) throws -> RawClient {
+        let client = try RawClient(port: cluster.port(of: "n2"), seconds: 60)
+        let password = try #require(release.expected.users?["shop"]).password
+        #expect(try ask(client, ["AUTH", "shop", password]) == ["OK"])
+        return client
+    }
+
+    /// Returns the texts and numbers of a command's reply.
+    private func ask(_ client: RawClient, _ command: [String]) throws -> [String] {
+        func read() throws -> [String] {
+            let line = try #require(client.line())
+            let rest = String(line.dropFirst())
+            switch (line.first, Int(rest)) {
+            case ("*", let count?): return try (0..<max(count, 0)).flatMap { _ in try read() }
+            case ("$", let count?) where count >= 0: return [try #require(client.line())]
+            default: return [rest]
+            }
+        }
+        client.send(command: command)
+        return try read()
     }
 
     private func expect(_ session: Expected.Session, _ client: HoldfastClient) async throws {
