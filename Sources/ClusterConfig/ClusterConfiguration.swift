@@ -34,6 +34,8 @@ package struct ClusterConfiguration: Hashable, Sendable {
     /// Whether a new cluster keeps all keys of database 0 in one group.
     package var startsTogether = false
     package var scripts = ScriptRule.on
+    /// The commands that the nodes remove from their logs at startup, the oldest first.
+    package var skippedCommands: [SkippedCommand] = []
 
     /// The nodes that are members of a new cluster from its start.
     package var founders: [NodeConfiguration] { nodes.filter { !$0.joins } }

@@ -55,6 +55,7 @@ extension ClusterConfiguration {
         }
         startsTogether = placement == "together"
         scripts = try Self.scripts(&root)
+        skippedCommands = try Self.skippedCommands(&root, groupCount: groupCount)
         do {
             _ = try planner(for: nodes)
         } catch {
@@ -83,6 +84,26 @@ extension ClusterConfiguration {
             throw root.error("listed-scripts", "can only be used with 'scripts: listed'")
         default: throw root.error("scripts", "must be 'on', 'listed' or 'off', not '\(rule)'")
         }
+    }
+
+    private static func skippedCommands(
+        _ root: inout YAMLMapping,
+        groupCount: Int
+    ) throws(ConfigurationError) -> [SkippedCommand] {
+        let texts = try root.texts("skip-commands", example: "[SKIP, SKIP]", canBeEmpty: true)
+        var skips: [SkippedCommand] = []
+        for text in texts ?? [] {
+            guard let skip = SkippedCommand(text), skip.group.rawValue < groupCount,
+                !skips.contains(where: { $0.check == skip.check })
+            else {
+                throw root.error(
+                    "skip-commands",
+                    "must be values of 'skip' from a node's log, each once, not '\(text)'"
+                )
+            }
+            skips.append(skip)
+        }
+        return skips
     }
 
     /// Reads the cluster id: 32 hexadecimal digits with optional hyphens, such as a UUID.

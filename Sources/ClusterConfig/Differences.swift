@@ -29,6 +29,7 @@ extension ClusterConfiguration {
         let listed: Set<String>? = if case .listed(let sums) = scripts { sums } else { nil }
         set("scripts", listed == nil ? scripts : nil)
         set("listed-scripts", listed)
+        set("skip-commands", skippedCommands)
         set("reads", reads == .quorum)
         if case .lease(let drift) = reads { set("max-clock-drift", drift) }
         set("at-rest.encryption", atRest.seals)

@@ -1,5 +1,5 @@
 // The file `restored`: the backup from which a node's data was restored. It is text, so that
-// operators can read it, and written once, with the directory:
+// operators can read it, and written with the directory:
 //
 //     holdfast restored 1
 //     state 1a2b3c4d5e6f70                       fingerprint of the whole restored state
@@ -10,6 +10,7 @@
 //     crc32c 5f0a91c2                            checksum of the lines above
 //
 // A node that was added to a restored cluster has the same `state`, and no lines about the backup.
+// A skipped command changes `state`, or creates the file without such lines (`CommandSkips`).
 // Nodes with different states refuse each other (PeerWire, DataOrigin.swift).
 
 import Bytes
@@ -45,6 +46,8 @@ package struct RestoreRecord: Hashable, Sendable {
         state = DataOrigin.state(of: fingerprint)
         self.backup = backup
     }
+
+    package init(state: UInt64, backup: Backup?) { (self.state, self.backup) = (state, backup) }
 
     /// Creates the record of a node that was added to nodes of that origin; `nil` if they were not
     /// restored.

@@ -10,6 +10,9 @@
 //     1             the node waits to be added and has no data yet
 //     2 or more     the fingerprint (hash) of the restored state
 //
+// Nodes that have skipped a command of the log (`skip-commands`) differ from the others in the same
+// way. They count as restored, to a state from a reserved range, which older releases send too.
+//
 // The number shares a field of the handshake with the codec version (Hello.swift). An older release
 // reads the whole field as an unknown future version, and falls back to its own latest version.
 
@@ -32,6 +35,17 @@ package enum DataOrigin: Hashable, Sendable {
     package static func state(of fingerprint: UInt64) -> UInt64 {
         max(2, fingerprint >> (64 - fingerprintBits))
     }
+
+    /// The 22 bits above the `check` in the state of a node that has skipped a command.
+    private static let skipPrefix: UInt64 = 0x3f_ffff
+
+    /// Returns the state of the nodes whose last skipped command has this `check`.
+    package static func state(afterSkip check: UInt32) -> UInt64 {
+        skipPrefix << 32 | UInt64(check)
+    }
+
+    /// Whether the node has skipped a command.
+    package var hasSkipped: Bool { number >> 32 == Self.skipPrefix }
 
     /// Decodes the origin number from a hello.
     init(number: UInt64) {
@@ -56,8 +70,9 @@ package enum DataOrigin: Hashable, Sendable {
         switch (self, peer) {
         case (.restored(let own), .restored(let other)): own == other
         // A known peer was checked when it first connected. It may now run an older release that
-        // does not send its origin.
-        case (.restored, .bootstrapped), (.bootstrapped, .restored): isKnown
+        // does not send its origin. A skip, however, changes the origin of known peers.
+        case (.restored, .bootstrapped), (.bootstrapped, .restored):
+            isKnown && !hasSkipped && !peer.hasSkipped
         case (.joining, _), (_, .joining), (.bootstrapped, .bootstrapped): true
         }
     }

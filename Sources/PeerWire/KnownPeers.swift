@@ -149,6 +149,13 @@ extension Admission.Refusal {
             node \(id.rawValue) no longer says which disk it has (before: \(was.hexadecimal)), \
             because it runs an older release now. Start it with the release that it ran before
             """
+        case .otherOrigin(let id, let peer, let own) where peer.hasSkipped || own.hasSkipped:
+            """
+            node \(id.rawValue) and this node have not skipped the same commands. Give both the \
+            same 'skip-commands', with all items, and restart the one that lacked some. A node \
+            that has skipped a command which the others keep, or that has lost its disk, must be \
+            replaced ('holdfast members replace')
+            """
         case .otherOrigin(let id, .restored, .restored):
             """
             node \(id.rawValue) and this node were restored from different backups, or with other \

@@ -30,6 +30,9 @@ struct EntryInProgress: Sendable {
 }
 
 extension Replica {
+    /// Whether the state is exactly that after `applied`, with no part of the next entry.
+    package var isBetweenEntries: Bool { currentEntry == nil }
+
     private var hasStepsLeft: Bool { machine.steps &- stepsBeforeTurn < tuning.stepsPerTurnMax }
 
     /// Applies committed entries until none is left or this turn's budget is spent.
@@ -38,10 +41,12 @@ extension Replica {
             // A resumed entry is the turn's last, or a snapshot might never find the gap it needs.
             applyBudget = currentEntry == nil ? applyBudget - 1 : 0
             let entry = raft.log[applied.next]
+            if currentEntry == nil { onApply?(.entry(entry.position)) }
             if var current = currentEntry.take() ?? begin(entry, &effects) {
                 guard applyCommands(of: &current, &effects) else { return currentEntry = current }
                 resumeValidations(of: current.waiters, &effects)
             }
+            onApply?(.finished)
             applied = applied.next
             proposals.isPaused = false
             snapshots.recordApplied(bytes: entry.payloadBytes)
@@ -96,6 +101,7 @@ extension Replica {
     /// Gives up the rest of an entry whose state is being replaced.
     mutating func abandonCurrentEntry(_ effects: inout ReplicaEffects) {
         guard let entry = currentEntry.take() else { return }
+        onApply?(.finished)
         var waiters = entry.waiters
         waiters.writes = Array(waiters.writes.dropFirst(entry.next))
         for token in waiters.tokens { effects.answer(token, .unknown) }
@@ -133,6 +139,7 @@ extension Replica {
         defer { effects.publications += machine.publications.take() ?? [] }
         while entry.next < entry.commands.count {
             let command = entry.commands[entry.next]
+            onApply?(.command(offset: entry.next))
             guard entry.longOutcome != nil || hasStepsLeft && !handOver(command, &entry, &effects)
             else { return false }
             let outcome = entry.longOutcome.take() ?? machine.apply(command)

@@ -28,6 +28,7 @@ extension Replica {
             old.ticks, old.clock, old.peerLevels, old.leaderHint
         )
         old.abandonCurrentEntry(&effects)
+        onApply = old.onApply
         for token in old.proposals.expire(before: .max) { effects.answer(token, .unknown) }
         // A replica that does not lead has no other requests.
         for waiting in old.followerReads.barriers.takeAll() + old.parkedRequests.takeAll() {

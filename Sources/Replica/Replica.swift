@@ -69,6 +69,8 @@ package struct Replica: Sendable {
     package var startsTogether = false
     /// Entries from this time on produce messages for subscribers; `nil` if the node has none.
     package var publishesSince: MachineTime?
+    /// Receives each step of applying before it runs. It has no influence on the replica.
+    package var onApply: (@Sendable (ApplyStep) -> Void)?
 
     /// Whether a leader refuses new entries because its proposals wait too long. Updated each tick.
     var isCommitBacklogged = false
@@ -256,7 +258,7 @@ package struct Replica: Sendable {
         if proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported || canAskLeader {
             runPass(at: now, &effects)
         }
-        if currentEntry == nil { startSnapshotIfDue(&effects) }
+        if isBetweenEntries { startSnapshotIfDue(&effects) }
         effects.redirect = parkedRequests.count == 0 ? remoteLeader : nil
         effects.isUnfinished =
             applied < committed && currentEntry?.isWaiting != true || proposals.hasQueued

@@ -52,7 +52,8 @@ extension ClusterStatus {
         for node in restoredDifferently {
             lines.append(
                 "\(node.name) and most other nodes were restored from different backups, "
-                    + "so they refuse it: its log says what to do"
+                    + "or have skipped different commands, so they refuse it: its log says what "
+                    + "to do"
             )
         }
         if let advice = accessAdvice { lines.append(advice) }

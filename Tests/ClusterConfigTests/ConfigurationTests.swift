@@ -183,6 +183,18 @@ struct ConfigurationTests {
         #expect(Set(read).subtracting(compared) == ["nodes", "name", "join"])
     }
 
+    @Test("'skip-commands' takes only items as a node logs them, each once")
+    func skippedCommands() {
+        let item = "7-12-3-0-0000beef"
+        #expect(errorText("groups: 8", "groups: 8\nskip-commands: [\(item)]") == nil)
+        for wrong in [
+            "12", "8-12-3-0-0000beef", "7-12-3--1-0000beef", "7-12-3-0-beef", "\(item), \(item)",
+        ] {
+            let text = errorText("groups: 8", "groups: 8\nskip-commands: [\(wrong)]")
+            #expect(text?.contains("from a node's log") == true, "\(wrong)")
+        }
+    }
+
     @Test("'replicas' needs an odd number, explicit groups and enough nodes")
     func replicas() {
         #expect(
@@ -232,7 +244,8 @@ struct ConfigurationTests {
                 "c.yaml:2: 'shards' is not known; allowed here: at-rest, cluster-id, "
                     + "database-0, disk, gateway, groups, limits, listed-scripts, log-level, "
                     + "max-clock-drift, nodes, reactors, "
-                    + "reads, replicas, scripts, sentinel-name, snapshot, timing, transport"
+                    + "reads, replicas, scripts, sentinel-name, skip-commands, snapshot, timing, "
+                    + "transport"
             ),
             (
                 "cluster-id", "cluster_id",

@@ -21,7 +21,7 @@ struct StruckCall {
     var isFatal: Bool {
         let isLeftBehind = call == "unlink" && path == "/log.db-wal"
         let isLookedAtAgain = call == "fdatasync" && path.isEmpty
-        let isNeeded = !path.hasPrefix("/snapshots/") && path != "/ballast"
+        let isNeeded = !path.hasPrefix("/snapshots/") && !["/ballast", "/applying"].contains(path)
         let isRecordedLater = isDiskFull && path == "/identity.new"
         return isNeeded && !isLeftBehind && !isLookedAtAgain && !isRecordedLater
     }

@@ -112,6 +112,25 @@ struct KnownPeersTests {
         #expect(peers.admit(hello(2, origin: other)) == .refused(refusal))
     }
 
+    @Test("known peers refuse each other unless they have skipped the same commands")
+    func skips() {
+        let skipped = [0, UInt32.max].map {
+            DataOrigin.restored(state: DataOrigin.state(afterSkip: $0))
+        }
+        let origins = skipped + [.bootstrapped]
+        for own in origins {
+            for peer in origins {
+                var peers = KnownPeers(own: hello(1))
+                #expect(peers.admit(hello(2)) == .new)
+                peers.origin = own
+                let refusal = Admission.Refusal.otherOrigin(NodeID(2), peer: peer, own: own)
+                let expected: Admission = own == peer ? .known : .refused(refusal)
+                #expect(peers.admit(hello(2, origin: peer)) == expected)
+                #expect(own == peer || refusal.reason.contains("'skip-commands'"))
+            }
+        }
+    }
+
     @Test("an old release is accepted as long as no incarnation is stored for it")
     func oldRelease() throws {
         var peers = KnownPeers(own: own)

@@ -5,7 +5,7 @@
 //     1. Check the configuration, read the keys, and check the rights to the directory.
 //     2. Bind the ports, and start serving HTTP.
 //     3. Wait for free disk space, and check that the directory belongs to this node.
-//     4. Recover the groups from the directory (`NodeRecovery`).
+//     4. Recover the groups from the directory (`NodeRecovery`), and report fatal entries.
 //     5. Start the reactors (one per event loop), and accept clients and peers.
 //
 // Shutdown:
@@ -85,7 +85,8 @@ package struct HoldfastNode: Service {
                 keys: keys,
                 manager: manager
             )
-            let recovered = try recovery.open(directory, logger)
+            var recovered = try recovery.open(directory, logger)
+            DeathReport(skips: recovery.skips(in: directory), logger: logger).run(on: &recovered)
             return try await startServing(
                 configuration,
                 localNode,

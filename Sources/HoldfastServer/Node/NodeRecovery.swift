@@ -76,8 +76,23 @@ struct NodeRecovery {
                     metadata: ["id": "\(unused.node.rawValue)"]
                 )
             }
-            let contents = try readOrRepair(directory, logger)
-            return try makeNode(contents, directory, logger)
+            var contents = try readOrRepair(directory, logger)
+            let skipped: ArraySlice<SkippedCommand>
+            do {
+                skipped = try skips(in: directory)
+                    .run(
+                        on: &contents.groups,
+                        in: contents.store,
+                        isJoining: first == .join,
+                        logger
+                    )
+            } catch {
+                contents.store.abandon()
+                throw error
+            }
+            var node = try makeNode(contents, directory, logger)
+            node.groupsWithNewSkips = skipped.map(\.group)
+            return node
         } catch let error as StartError {
             throw error
         } catch let error as LogStoreError {
@@ -85,6 +100,10 @@ struct NodeRecovery {
         } catch {
             throw .reason(.bug("the start from \(directory) failed: \(error)"))
         }
+    }
+
+    func skips(in directory: String) -> CommandSkips {
+        CommandSkips(configuration: configuration, node: localNode.id, directory: directory)
     }
 
     /// Returns the directory if this node joins instead of one that has created but never used it.
@@ -322,6 +341,7 @@ struct NodeRecovery {
     }
 
     private func report(_ restored: RestoreRecord, _ logger: Logger) {
+        guard restored.backup != nil || !restored.origin.hasSkipped else { return }
         let fields = restored.fields.map { ($0.name, Logger.MetadataValue.string($0.value)) }
         logger.notice(
             """

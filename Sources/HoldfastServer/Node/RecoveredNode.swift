@@ -20,6 +20,8 @@ struct RecoveredNode {
     var foundersChecksum: UInt32 = 0
     /// One for each group, in order.
     var replicas: [Replica]
+    /// The groups in which this startup has skipped a command.
+    var groupsWithNewSkips: [GroupID] = []
 
     /// Creates a reactor for each of `loops`, and their shared context. Starts
     /// the disk and snapshot threads, but not the reactors.

@@ -7,6 +7,7 @@ import Glibc
 import LogStore
 package import Logging
 package import NodeBasics
+import RaftCore
 import Sealing
 import Transport
 
@@ -104,6 +105,10 @@ package struct StartCheck {
         } catch {
             throw .reason(FatalReason(error))
         }
+        // Only the log, which is not read here, shows whether a joiner without snapshots is unused.
+        let isUnused = access.snapshotIndexes.values.allSatisfy { $0 == .zero }
+        _ = try recovery.skips(in: directory)
+            .pending(isUnusedJoiner: recovery.first == .join && isUnused)
         let data =
             if hasData, !access.isUnconfirmed {
                 "has its data"

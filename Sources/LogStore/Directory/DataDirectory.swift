@@ -10,6 +10,7 @@
 //     log.db.new  a copy of log.db that will replace it, while encryption is being turned on
 //     damaged-N   a damaged journal that was set aside
 //     ballast     disk space that the server reserves and can release (`DiskSpace`)
+//     applying    the entry that each group is applying (`ApplyRecord`)
 //     founders    the initial members of the node's groups (`InitialMembersFile`)
 //     founding    exists while a new cluster is bootstrapped (`BootstrapMark`)
 //     peers       the peers that the node has met (`PeersFile`)

@@ -6,7 +6,7 @@
 
 import Glibc
 package import NodeBasics
-import RaftCore
+package import RaftCore
 package import Sealing
 
 package struct DirectoryAccess {
@@ -15,7 +15,8 @@ package struct DirectoryAccess {
 
     /// The files that a node changes in place, or writes before it renames them.
     static let writtenNames =
-        ["log.db", "log.db-wal", "log.db-shm", "durable", "votes"] + readNames.map { $0 + ".new" }
+        ["log.db", "log.db-wal", "log.db-shm", "durable", "votes", "applying"]
+        + readNames.map { $0 + ".new" }
     /// The files that a node only reads or replaces.
     static let readNames = ["founders", "founding", "peers", "restored", "identity"]
 
@@ -141,6 +142,13 @@ package struct DirectoryAccess {
             }
         }
         return true
+    }
+
+    /// The last entry in each group's newest snapshot, by the names of the files.
+    package var snapshotIndexes: [GroupID: LogIndex] {
+        // Opening the store reports a directory that cannot be listed.
+        let names = (try? snapshots(of: ClusterID(high: 0, low: 0), .none).names()) ?? []
+        return Dictionary(names.map { ($0.group, $0.position.index) }, uniquingKeysWith: max)
     }
 
     /// Whether a process has the directory open. Asking takes the lock for a moment, so ask only if

@@ -1,0 +1,73 @@
+// Replaces one command of a group's log by a command that does nothing. All entries keep their
+// index, term and time, and all other commands their order. Does no I/O.
+//
+// Two kinds of later commands are replaced too:
+//
+//   - Further attempts of a forwarded command. They are the same write, and would run now.
+//   - Attestations of a state that contained the command. They would stop every replica.
+//
+// Nodes have logs of different lengths, and must get equal entries. So the result for an entry
+// must never depend on anything but that entry and the skipped command.
+
+import Bytes
+import ClusterConfig
+import Keyspace
+import RaftCore
+import StateMachine
+
+struct LogRewrite {
+    /// The log from the entry of the command on.
+    private(set) var entries: [Entry]
+    /// The kind of the command, without any of its arguments.
+    let kind: String
+
+    /// Returns `nil` if the log does not have the command's entry.
+    init?(_ log: [Entry], without skip: SkippedCommand) throws(DecodeError) {
+        guard let start = log.firstIndex(where: { $0.position == skip.entry }) else { return nil }
+        entries = Array(log[start...])
+        guard let first = try Self.decode(log[start])?.commands, skip.offset < first.count else {
+            throw .invalid("the entry has no such command")
+        }
+        let skipped = first[skip.offset]
+        kind = Self.kind(of: skipped)
+        for number in entries.indices {
+            guard let (time, old) = try Self.decode(entries[number]) else { continue }
+            var new = old
+            if number == 0 { new[skip.offset] = .time }
+            for offset in (number == 0 ? skip.offset : 0)..<new.count
+            where Self.depends(new[offset], on: skipped, at: skip.entry.index) {
+                new[offset] = .time
+            }
+            guard new != old else { continue }
+            entries[number].content = .command(EntryPayload.encode(time: time, new)[...])
+        }
+    }
+
+    private static func decode(
+        _ entry: Entry
+    ) throws(DecodeError) -> (time: MachineTime, commands: [Command])? {
+        guard case .command(let bytes) = entry.content else { return nil }
+        var payload = try EntryPayload(decoding: bytes)
+        var commands: [Command] = []
+        while let command = try payload.next() { commands.append(command) }
+        return (payload.time, commands)
+    }
+
+    private static func depends(_ later: Command, on skipped: Command, at index: LogIndex) -> Bool {
+        switch (later, skipped) {
+        case (.attest(let attestation), _): attestation.index >= index.rawValue
+        case (.forwarded(_, let id), .forwarded(_, let skippedID)):
+            (id.sender, id.number) == (skippedID.sender, skippedID.number)
+        default: false
+        }
+    }
+
+    private static func kind(of command: Command) -> String {
+        switch command {
+        case .forwarded(let command, _), .audited(let command, by: _): kind(of: command)
+        case .call(let call): call.command.name
+        // The name of the case. Only a case without values has no child.
+        default: Mirror(reflecting: command).children.first?.label ?? "\(command)"
+        }
+    }
+}
