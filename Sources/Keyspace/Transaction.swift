@@ -171,8 +171,9 @@ extension Keyspace {
             return RESPValue(.aborted("would copy too many large values or collections"))
         }
         var meter = Meter()
-        _ = meter.charge(Price(reply: writes.reply))
-        defer { records.steps &+= meter.spent.steps }
+        _ = meter.charge(Price(reply: writes.reply, steps: writes.steps))
+        let before = meter.spent.steps
+        defer { records.steps &+= meter.spent.steps - before }
         return .array(
             transaction.calls.map { $0.command.isWrite ? apply($0) : read($0, now: time, &meter) }
         )
@@ -189,7 +190,7 @@ extension Keyspace {
     /// Runs a read of a transaction, unless the meter is used up. A reply shares the bytes of its
     /// values, so it costs little before it is charged.
     private func read(_ call: Call, now: MachineTime, _ meter: inout Meter) -> RESPValue {
-        if meter.charge(Price()), meter.charge(Price(steps: steps(reading: call))) {
+        if !meter.isUsedUp, meter.charge(Price(steps: steps(reading: call))) {
             let reply = read(call, now: now)
             if meter.charge(Price(reply: reply.size)) { return reply }
         }

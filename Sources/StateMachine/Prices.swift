@@ -46,7 +46,10 @@ extension StateMachine {
             let whole = command.byteCount + KeyspaceLimits.recordOverheadBytes + 3
             return request + Price(added: old.map { max(0, set.value.count - $0.count) } ?? whole)
         case .create:
-            return oneSession + Price(added: command.byteCount + sessionOverheadBytes)
+            // A lower limit on the subject's sessions may end all the others.
+            let evictions = 2 * Steps.record * Limits.sessionsPerSubject
+            return oneSession
+                + Price(added: command.byteCount + sessionOverheadBytes, steps: evictions)
         case .rotate(let rotate):
             return oneSession + Price(added: command.byteCount + sessionOverheadBytes)
                 + Price(added: rotate.sealedSecret.count)

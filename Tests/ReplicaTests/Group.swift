@@ -185,6 +185,7 @@ struct Group {
         members[index].replica.endTurn(wallTime: time, monotonicTime: clock, into: &effects)
         stepsPerTurnMax = max(stepsPerTurnMax, members[index].replica.machine.steps - steps)
         members[index].isUnfinished = effects.isUnfinished
+        if let command = effects.longCommand { members[index].work.append(.run(command)) }
         if effects.stop == nil { check(index, before: before.raft) }
         carryOut(effects, at: index)
     }
@@ -198,7 +199,6 @@ struct Group {
             if members[index].replica.isLeader { countAttestations(batch.entries) }
         }
         takeSnapshotEffects(effects, at: index)
-        if let command = effects.longCommand { members[index].work.append(.run(command)) }
         changes += effects.changes.map(\.answer)
         if let index = effects.dispute { disputes.append(index) }
         if let latest = effects.membership {
@@ -248,7 +248,8 @@ struct Group {
             fail("node \(index + 1): \(broken)")
         }
         if replica.applied > replica.raft.commit { fail("node \(index + 1) applies too early") }
-        if replica.applied < replica.raft.commit, !members[index].isUnfinished {
+        let isWaiting = members[index].work.contains { if case .run = $0 { true } else { false } }
+        if replica.applied < replica.raft.commit, !members[index].isUnfinished, !isWaiting {
             fail("node \(index + 1) applies too late")
         }
         checkDigest(index)
@@ -257,7 +258,7 @@ struct Group {
     /// State machines that applied the same entries are equal.
     mutating func checkDigest(_ index: Int) {
         let replica = members[index].replica
-        if planted.contains(replica.raft.id) { return }
+        if planted.contains(replica.raft.id) || !replica.isBetweenEntries { return }
         let digest = replica.machine.digest
         if let known = digests.updateValue(digest, forKey: replica.applied), known != digest {
             fail("node \(index + 1): another state after entry \(replica.applied.rawValue)")

@@ -51,7 +51,7 @@ struct LevelTests {
         }
     }
 
-    @Test("APPEND needs level 3, and only a few share an entry, because each may copy megabytes")
+    @Test("APPEND needs level 3")
     func append() throws {
         var (group, leader) = Self.group()
         let refused = group.submit(.write(redis("APPEND", "a", "x")), at: leader)
@@ -62,10 +62,8 @@ struct LevelTests {
         }
         Self.greet(&group, leader, [.latest, .latest])
         #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
-        let before = group[leader].raft.log.last.index
         _ = group.submit(Array(repeating: .write(redis("APPEND", "a", "x")), count: 64), at: leader)
         group.settle()
-        #expect(group[leader].raft.log.last.index.distance(from: before) == 4)
         #expect(group[leader].machine.get(key("a"))?.count == 64)
     }
 

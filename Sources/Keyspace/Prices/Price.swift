@@ -78,15 +78,16 @@ package enum Steps {
 /// Counts what the commands of one request cost.
 package struct Meter: Sendable {
     package private(set) var spent = Price()
+    private(set) var isUsedUp = false
     private let limit: Price
 
     package init(limit: Price = .budget) { self.limit = limit }
 
-    /// Adds a price. Returns `false` from the first one that exceeds the limit on.
+    /// Adds a price if it fits. Returns `false` from the first one that does not on.
     package mutating func charge(_ price: Price) -> Bool {
-        guard spent.fits(limit) else { return false }
-        spent += price
-        return spent.fits(limit)
+        if !(spent + price).fits(limit) { isUsedUp = true }
+        if !isUsedUp { spent += price }
+        return !isUsedUp
     }
 }
 

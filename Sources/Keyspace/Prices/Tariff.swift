@@ -29,7 +29,7 @@ extension Tariff {
     /// Returns the string of each key.
     static let values = Tariff { forecast, call in
         let bytes = call.keyPositions.reduce(0) { $0 + forecast[call.key($1)].value }
-        return Price(reply: min(bytes, KeyspaceLimits.replyBytes) + element * (call.count - 2))
+        return Price(reply: min(bytes, KeyspaceLimits.replyBytes) + element * (call.count - 1))
     }
 
     /// Returns the value of each field. One field may be named many times.

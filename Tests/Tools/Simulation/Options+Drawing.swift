@@ -116,6 +116,8 @@ extension Options {
         }
         if stream.chance(permille: 300) {
             tuning.appliedPerTurnMax = Int(stream.logUniform(1...64))
+            // About a command for each, so that entries are split between turns.
+            tuning.stepsPerTurnMax = 4_096 * tuning.appliedPerTurnMax
             tuning.applyLagMax = Int(stream.logUniform(16...256))
         }
         return tuning

@@ -113,7 +113,7 @@ extension Simulator {
         if replica.applied > replica.raft.commit {
             return fail("\(node.number) has applied what is not committed")
         }
-        guard replica.applied > process.applied else { return }
+        guard replica.applied > process.applied, replica.isBetweenEntries else { return }
         process.applied = replica.applied
         if node.isCorrupt {
             // A leader's snapshot may have replaced the corrupted state machine, while a report of
