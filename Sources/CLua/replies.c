@@ -26,7 +26,8 @@ const char *push_reply(lua_State *L, const char *reply) {
     }
     long long number = strtoll(reply + 1, NULL, 10);
     if (*reply == ':') {
-        lua_pushinteger(L, number);
+        if (run_of(L)->is_native) lua_pushinteger(L, number);
+        else lua_pushnumber(L, (lua_Number)number);
     } else if (number < 0) {
         lua_pushboolean(L, false);
     } else if (*reply == '$') {
@@ -42,53 +43,72 @@ const char *push_reply(lua_State *L, const char *reply) {
     return next;
 }
 
-bool write_output(run *self, const char *bytes, size_t count) {
+void write_output(run *self, const char *bytes, size_t count) {
     script_result *result = &self->result;
-    if (count == 0) return true;
-    if (count > self->request->memory_max - result->count) return false;
+    if (count == 0) return;
+    if (count > self->request->memory_max - result->count) run_stop(self, script_large_result);
     if (result->count + count > self->output_capacity) {
         size_t capacity = 2 * (result->count + count) + 64;
+        run_shield(self);
         char *output = realloc(result->output, capacity);
-        if (!output) return false;
+        if (!output) run_stop(self, script_large_result);
         result->output = output;
         self->output_capacity = capacity;
+        run_unshield(self);
     }
     memcpy(result->output + result->count, bytes, count);
     result->count += count;
-    return true;
-}
-
-static void write_bytes(lua_State *L, const char *bytes, size_t count) {
-    if (!write_output(run_of(L), bytes, count)) run_stop(run_of(L), script_large_result);
-    run_check(L);
 }
 
 static void write_number(lua_State *L, char type, long long number) {
     char line[32];
-    write_bytes(L, line, (size_t)snprintf(line, sizeof line, "%c%lld\r\n", type, number));
+    write_output(run_of(L), line, (size_t)snprintf(line, sizeof line, "%c%lld\r\n", type, number));
 }
+
+static bool is_line_break(char byte) { return byte == '\r' || byte == '\n'; }
 
 // Writes the text in a field of the table on top as a line, if there is one.
 static bool write_field(lua_State *L, const char *name, char type) {
     bool is_text = lua_getfield(L, -1, name) == LUA_TSTRING;
     if (is_text) {
-        char line[line_max + 3] = {type};
-        size_t count = 1;
-        for (const char *text = lua_tostring(L, -1); *text && count <= line_max; text++) {
-            line[count++] = *text == '\r' || *text == '\n' ? ' ' : *text;
-        }
-        memcpy(line + count, "\r\n", 2);
-        write_bytes(L, line, count + 2);
+        const char *text = lua_tostring(L, -1);
+        size_t count = strnlen(text, line_max + 1);
+        // A shortened error is still an error, but a shortened status would be another result.
+        if (count > line_max && type == '+') run_stop(run_of(L), script_large_result);
+        if (count > line_max) count = line_max;
+        while (type == '-' && count > 0 && is_line_break(text[count - 1])) count--;
+        char line[line_max + 3];
+        line[0] = type;
+        for (size_t index = 0; index < count; index++) line[index + 1] = is_line_break(text[index]) ? ' ' : text[index];
+        memcpy(line + count + 1, "\r\n", 2);
+        write_output(run_of(L), line, count + 3);
     }
     lua_pop(L, 1);
     return is_text;
 }
 
+// Redis turns a table with one of these fields into a type of RESP3, not into an array.
+static void refuse_resp3(lua_State *L) {
+    static const struct {
+        const char *name;
+        int type;
+    } fields[] = {
+        {"double", LUA_TNUMBER}, {"big_number", LUA_TSTRING}, {"verbatim_string", LUA_TTABLE},
+        {"map", LUA_TTABLE}, {"set", LUA_TTABLE}, {0, 0},
+    };
+    for (int index = 0; fields[index].name; index++) {
+        if (lua_getfield(L, -1, fields[index].name) == fields[index].type) {
+            luaL_error(L, "ERR scripts have only RESP2: a result cannot have the field '%s'", fields[index].name);
+        }
+        lua_pop(L, 1);
+    }
+}
+
 static void write_table(lua_State *L, int depth) {
     if (depth >= depth_max) run_stop(run_of(L), script_large_result);
-    run_check(L);
-    luaL_checkstack(L, 3, NULL);
+    luaL_checkstack(L, 5, NULL);
     if (write_field(L, "err", '-') || write_field(L, "ok", '+')) return;
+    refuse_resp3(L);
     lua_Integer count = 0;
     for (; lua_rawgeti(L, -1, count + 1) != LUA_TNIL; count++) lua_pop(L, 1);
     lua_pop(L, 1);
@@ -105,8 +125,8 @@ void write_reply(lua_State *L, int depth) {
         size_t count;
         const char *text = lua_tolstring(L, -1, &count);
         write_number(L, '$', (long long)count);
-        write_bytes(L, text, count);
-        write_bytes(L, "\r\n", 2);
+        write_output(run_of(L), text, count);
+        write_output(run_of(L), "\r\n", 2);
     } else if (lua_isinteger(L, -1)) {
         write_number(L, ':', lua_tointeger(L, -1));
     } else if (lua_type(L, -1) == LUA_TNUMBER) {

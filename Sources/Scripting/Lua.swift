@@ -47,10 +47,15 @@ package final class Lua {
     }
 
     private func run(_ script: Script, onlyCompiles: Bool) throws(ErrorReply) -> RESPValue {
-        var source = script.source ?? []
-        // The line of flags, which Redis 7 allows, becomes a comment.
-        if source.starts(with: "#!".utf8) { source.replaceSubrange(0..<2, with: "--".utf8) }
-        let result = Self.withBytes([source[...]] + script.values) { all in
+        var source = (script.source ?? [])[...]
+        if let flags = try script.flags() {
+            guard onlyCompiles || !script.isReadOnly || flags.contains(.noWrites) else {
+                return .error("ERR Can not execute a script with write flag using *_ro command.")
+            }
+            // The line break stays, so that errors name the right line.
+            source = source.drop { $0 != UInt8(ascii: "\n") }
+        }
+        let result = Self.withBytes([source] + script.values) { all in
             var request = script_request(
                 source: all[0],
                 values: all + 1,
@@ -67,12 +72,13 @@ package final class Lua {
         }
         defer { free(result.output) }
         let output = UnsafeRawBufferPointer(start: result.output, count: result.count)
-        let message =
-            result.status == .returned ? "" : String(decoding: output.prefix(1_024), as: UTF8.self)
+        let hasMessage = result.status == .raised || result.status == .invalid
+        let message = hasMessage ? String(decoding: output, as: UTF8.self) : ""
         switch result.status {
         case .returned:
             guard !onlyCompiles else { return .ok }
             guard let reply = RESPValue(parsing: output) else { throw large }
+            guard !reply.hasDamagedStatus else { return .error("ERR a status must be UTF-8") }
             return reply
         case .raised:
             return .error("\(message) script: \(script.sum), on @user_script:\(result.line).")
@@ -81,6 +87,11 @@ package final class Lua {
             throw .notDone("ERR the script ran for more than \(limits.milliseconds) ms")
         case .out_of_memory:
             throw .notDone("ERR the script needed more than \(limits.bytes) bytes of memory")
+        case .no_timer:
+            throw .notDone(
+                "ERR the node cannot create the timer that limits a script",
+                advice: ". Raise its limit on pending signals (ulimit -i)"
+            )
         case .large_result, .stopped: throw stop ?? large
         }
     }
@@ -151,6 +162,15 @@ extension script_bytes {
 }
 
 extension RESPValue {
+    /// Whether the parser has replaced bytes of a status, which Redis would pass on unchanged.
+    fileprivate var hasDamagedStatus: Bool {
+        switch self {
+        case .status(let text): text.unicodeScalars.contains("\u{FFFD}")
+        case .array(let elements): elements.contains { $0.hasDamagedStatus }
+        default: false
+        }
+    }
+
     /// Parses one whole reply; `nil` if it is beyond the parser's limits.
     package init?(parsing bytes: some Sequence<UInt8>) {
         var (parser, buffer) = (ReplyParser(), ByteBuffer(bytes: bytes))

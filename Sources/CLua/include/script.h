@@ -27,6 +27,8 @@ typedef enum __attribute__((enum_extensibility(closed))) {
     script_large_result,
     /// A callback has returned no bytes.
     script_stopped,
+    /// The kernel has refused a timer, so the script has not run.
+    script_no_timer,
 } script_status;
 
 /// The bytes that a callback returns stay valid until the next one.
@@ -36,7 +38,7 @@ typedef struct {
     const script_bytes *values;
     size_t value_count;
     size_t key_count;
-    /// Stops after compiling.
+    /// Stops after compiling. Only such a request finds every error of syntax.
     bool only_compiles;
     /// Processor time, including that of the callbacks.
     uint64_t nanoseconds_max;

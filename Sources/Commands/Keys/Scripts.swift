@@ -12,11 +12,22 @@ package struct Script: Sendable {
     /// SHA-1 of the source, in lower case.
     package var sum: String
     /// `nil` until the source of an EVALSHA is found.
-    package var source: [UInt8]?
+    package var source: [UInt8]? { didSet { honorFlags() } }
     /// KEYS, followed by ARGV.
     package var values: [ArraySlice<UInt8>] = []
     package var keyCount = 0
-    package var isReadOnly = false
+    /// Whether the command, such as EVAL_RO, or the flag `no-writes` forbids writes.
+    package var isReadOnly: Bool
+
+    package init(sum: String, source: [UInt8]? = nil, isReadOnly: Bool = false) {
+        (self.sum, self.source, self.isReadOnly) = (sum, source, isReadOnly)
+        honorFlags()
+    }
+
+    /// A script with invalid flags does not compile, so it cannot write either.
+    private mutating func honorFlags() {
+        if (try? flags())?.contains(.noWrites) == true { isReadOnly = true }
+    }
 
     /// Maximum length of a source, which is compiled for each run. Middlewares' have under 4 KiB.
     static let bytesMax = 64 * 1024
@@ -44,6 +55,52 @@ package struct Script: Sendable {
         call.database = Database.scripts
         return .pinned(to: 0, Action(call))
     }
+}
+
+extension Script {
+    /// The flags of Redis 7. Only `no-writes` has an effect.
+    package enum Flag: String {
+        case noWrites = "no-writes"
+        case allowOutOfMemory = "allow-oom"
+        case allowStale = "allow-stale"
+        case noCluster = "no-cluster"
+        case allowCrossSlotKeys = "allow-cross-slot-keys"
+    }
+
+    /// Returns the flags in a first line such as `#!lua flags=a,b`; `nil` without such a line.
+    package func flags() throws(ErrorReply) -> Set<Flag>? {
+        guard let source, source.starts(with: "#!".utf8) else { return nil }
+        guard let end = source.prefix(Self.flagBytesMax).firstIndex(of: UInt8(ascii: "\n")) else {
+            throw ErrorReply("ERR Invalid script shebang")
+        }
+        // Redis allows quotes, and no valid word contains a space.
+        let words = source[..<end].filter { !"\"'".utf8.contains($0) }
+            .split { " \t\r".utf8.contains($0) }
+        func text(_ word: ArraySlice<UInt8>) -> String { String(decoding: word, as: UTF8.self) }
+        guard words[0].elementsEqual("#!lua".utf8) else {
+            throw ErrorReply("ERR Unexpected engine in script shebang: \(text(words[0]))")
+        }
+        var flags: Set<Flag> = []
+        for word in words.dropFirst() {
+            guard word.starts(with: "flags=".utf8) else {
+                throw ErrorReply("ERR Unknown lua shebang option: \(text(word))")
+            }
+            let names = word.dropFirst("flags=".utf8.count)
+            if names.isEmpty { continue }
+            for name in names.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+            {
+                guard let flag = Flag(rawValue: text(name)) else {
+                    throw ErrorReply("ERR Unexpected flag in script shebang: \(text(name))")
+                }
+                flags.insert(flag)
+            }
+        }
+        return flags
+    }
+
+    /// Maximum length of the line of flags, which is parsed outside the script's time. All flags
+    /// together take under 100 bytes.
+    private static let flagBytesMax = 1_024
 }
 
 package enum ScriptCommand: Sendable {
@@ -126,7 +183,7 @@ extension RequestReader {
         (script.values, script.keyCount) = (
             (3..<frame.count).map { frame.bytes($0)[...] }, Int(keyCount)
         )
-        script.isReadOnly = frame.equals(0, "EVAL_RO") || frame.equals(0, "EVALSHA_RO")
+        if frame.equals(0, "EVAL_RO") || frame.equals(0, "EVALSHA_RO") { script.isReadOnly = true }
         return .local(.script(.run(script)))
     }
 
