@@ -80,6 +80,9 @@ leaked = 1
 return nil
 return true
 return false""".splitlines()]
+SCRIPTS += [b"#!lua%s\nreturn redis.pcall('set', KEYS[1], ARGV[1])" % flags for flags in (
+    b"", b" flags=no-writes", b" flags=allow-oom,allow-stale flags=no-cluster,allow-cross-slot-keys\r",
+)]
 BROKEN = b"return ("
 
 VALUES = [b"", b"a", b"hello world", b"\x00\xff\r\n", "größe".encode(), b"x" * 300, b"0", b"7", b"-3", b"1.5", b" 1", b"007"]

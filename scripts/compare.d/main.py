@@ -3,16 +3,18 @@ non-empty text to continue after a difference."""
 import collections
 import contextlib
 import pathlib
+import random
 import shutil
 import signal
 import sys
 import tempfile
 import time
 
+import lua
 from commands import Generator
 from differences import leaves
 from rounds import Difference, Round
-from servers import NODES, Failed, running
+from servers import NODES, REDIS, Failed, running
 from wire import Connection
 
 GROUPS = {b"string", b"generic", b"hash", b"set", b"transactions", b"scripting", b"pubsub"}
@@ -41,6 +43,31 @@ def compare(seed: str, tag: bytes, count: int, required: set[bytes], keep_going:
     return sent.total(), kinds.total()
 
 
+def compare_scripts(seed: str, count: int, keep_going: bool) -> int:
+    """Runs random scripts on both servers. Returns the number of differences."""
+    started, source = time.monotonic(), random.Random(seed)
+    results = different = 0
+    with contextlib.closing(Connection(REDIS)) as redis, contextlib.closing(Connection(NODES[0])) as node:
+        for _ in range(count):
+            probes = lua.probes(source)
+            command = lua.command(probes)
+            expected, actual = redis.ask(*command), node.ask(*command)
+            if not expected.is_list or not actual.is_list:
+                raise Failed(str(Difference(command, expected, actual)))
+            for probe, left, right in zip(probes, expected.value, actual.value, strict=True):
+                results += right.is_list
+                if not lua.is_alike(left, right):
+                    different += 1
+                    print(f"DIFFERENT: {probe}\n  redis-server: {left!r}\n  Holdfast:     {right!r}\n")
+            if different and not keep_going:
+                return different
+    print(f"scripts: {count * lua.PROBES} probes, {results} without an error, {different} differences, "
+          f"{time.monotonic() - started:.0f} s")
+    if count >= 10 and results < count * lua.PROBES // 2:
+        raise Failed("most probes end in an error, so they compare too little; see compare.d/lua.py")
+    return different
+
+
 def key_commands() -> set[bytes]:
     with contextlib.closing(Connection(NODES[0])) as node:
         docs = node.ask(b"COMMAND", b"DOCS").value
@@ -56,8 +83,10 @@ def main(binaries: pathlib.Path, seed: str, count: int, keep_going: bool) -> int
     work, failures = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-compare-")), 0
     try:
         for placement, tag, share in ("together", b"", count - count // 4), ("spread", b"{tag}", count // 4):
-            started = time.monotonic()
             with running(binaries, work / placement, placement):
+                if not tag:
+                    failures += compare_scripts(f"{seed}/scripts", count // 10, keep_going)
+                started = time.monotonic()
                 sent, different = compare(f"{seed}/{placement}", tag, share, set() if tag else key_commands(), keep_going)
             print(f"{placement}: {sent} commands, {different} differences, {time.monotonic() - started:.0f} s")
             failures += different
