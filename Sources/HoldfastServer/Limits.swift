@@ -60,6 +60,8 @@ enum Limits {
     static let sharedReplyTicks = 20
     /// A larger reply is encoded in slices.
     static let encodedBytesMax = 16 * 1024
+    /// The size of a reply with more elements is estimated: each takes a miss of the cache.
+    static let measuredElementsMax = 40_000
     /// With a last short element, a slice fits 64 KiB.
     static let sliceBytes = 60 * 1024
     /// A reply with more memory of its own is freed on another thread.

@@ -11,7 +11,13 @@ package struct ReplyFootprint: Sendable {
     package private(set) var elements = 0
     package private(set) var pairs = 0
 
-    package init(of value: RESPValue) { add(value) }
+    private var visitsLeft: Int
+
+    /// Beyond `visitsMax` elements, assumes that the rest are like those before them.
+    package init(of value: RESPValue, visitsMax: Int = .max) {
+        visitsLeft = visitsMax
+        add(value)
+    }
 
     /// About the length of its encoding.
     package var wireBytes: Int { bytes + 8 * (elements + 2 * pairs) }
@@ -24,16 +30,33 @@ package struct ReplyFootprint: Sendable {
         switch value {
         case .bulk(let string): bytes += string.count
         case .array(let values), .set(let values), .push(let values):
-            elements += values.count
-            for index in values.indices { add(values[index]) }
-        case .map(let all):
-            pairs += all.count
-            for index in all.indices {
-                bytes += all[index].keySize
-                add(all[index].value)
+            add(count: values.count) { all, index in
+                all.elements += 1
+                all.add(values[index])
+            }
+        case .map(let map):
+            add(count: map.count) { all, index in
+                all.pairs += 1
+                all.bytes += map[index].keySize
+                all.add(map[index].value)
             }
         default: break
         }
+    }
+
+    @inline(__always)
+    private mutating func add(count: Int, _ element: (inout ReplyFootprint, Int) -> Void) {
+        let before = self
+        var visited = 0
+        while visited < count, visited == 0 || visitsLeft > 0 {
+            visitsLeft -= 1
+            element(&self, visited)
+            visited += 1
+        }
+        guard visited < count else { return }
+        bytes += (bytes - before.bytes) * (count - visited) / visited
+        elements += (elements - before.elements) * (count - visited) / visited
+        pairs += (pairs - before.pairs) * (count - visited) / visited
     }
 }
 

@@ -148,6 +148,7 @@ extension Keyspace {
             members.remove(record)
             return records.remove(record)
         }
+        discardedMembers &+= memberCount(of: record)
         let payload = [RecordKind.remains.rawValue] + repeatElement(0, count: Self.remainsBytes - 1)
         records.replace(record, with: payload, deadline: time)
     }

@@ -46,6 +46,8 @@ package struct Keyspace: Sendable {
     var flushSweep: FlushSweep?
     /// Counts the changes of any kind. Not replicated.
     var changeCount: UInt64 = 0
+    /// Counts the members of deleted keys, which later entries free. Not replicated.
+    package internal(set) var discardedMembers = 0
     /// The messages for this node's subscribers; `nil` if it has none. Not replicated.
     package var publications: [Publication]?
 

@@ -26,6 +26,7 @@ package struct Sandbox {
     )
     /// The same for one command, which may begin just before the time is over.
     private static let stepsPerCall = 48 * 1024 * 1024
+    private static let stepsPerGuard = 4 * Steps.record
     private static let copiedBytesMax = 8 * 1024 * 1024
 
     /// The script sees the keyspace at one time, `now` or the keyspace's own.
@@ -46,6 +47,8 @@ package struct Sandbox {
     /// Returns a command's reply. Throws if the command or the effects would be too large.
     package mutating func run(_ call: Call) throws(ErrorReply) -> RESPValue {
         let keys = call.keys
+        let guards = keys.reduce(0) { $0 + Self.stepsPerGuard + 12 * $1.name.count }
+        guard call.steps + guards <= Self.stepsPerCall else { throw .expensiveScript }
         try watch(keys)
         guard call.command.isWrite || isWholeCopy || keys.contains(where: copied.contains) else {
             try charge(Forecast.price(of: call, in: base))
@@ -64,11 +67,7 @@ package struct Sandbox {
     /// The replies go to the script, which has its own limit on memory.
     private mutating func charge(_ price: Price) throws(ErrorReply) {
         let price = Price(added: price.added, steps: price.steps)
-        guard price.steps > Self.stepsPerCall || !meter.charge(price) else { return }
-        throw .notDone(
-            "ERR the script's commands would read or write too many values or members",
-            advice: ". Send large commands on their own"
-        )
+        guard price.steps <= Self.stepsPerCall, meter.charge(price) else { throw .expensiveScript }
     }
 
     private mutating func watch(_ keys: [DatabaseKey]) throws(ErrorReply) {
@@ -102,4 +101,11 @@ package struct Sandbox {
             scratch.put(base.name(of: member), base.value(of: member) ?? [], in: copy)
         }
     }
+}
+
+extension ErrorReply {
+    fileprivate static let expensiveScript = notDone(
+        "ERR the script's commands would read or write too many keys, values or members",
+        advice: ". Send large commands on their own"
+    )
 }

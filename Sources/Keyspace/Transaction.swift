@@ -44,6 +44,10 @@ package struct Transaction: Equatable, Sendable {
 
     package var isWrite: Bool { calls.contains { $0.command.isWrite } }
     package var grows: Bool { calls.contains { $0.command.flags.contains(.grows) } }
+    /// Whether looking up all its arguments would take too long for an event loop.
+    package var isBulky: Bool {
+        calls.reduce(0) { $0 + $1.count } > KeyspaceLimits.pricedArguments
+    }
     var guardSteps: Int {
         guards.reduce(0) { $0 + Steps.record + Steps.requestByte * $1.key.name.count }
     }
@@ -144,13 +148,21 @@ extension Keyspace {
             let (writes, reads) = Forecast.price(of: transaction, in: keyspace)
             return writes.steps + reads.steps > steps
         }
-        return transaction.calls.count * 4 * Steps.command > steps
-            || exceeds(in: nil) && exceeds(in: self)
+        let least = transaction.calls.reduce(0) { $0 + $1.steps + Steps.command }
+        return least > steps || exceeds(in: nil) && exceeds(in: self)
     }
 
     /// Returns the error for a transaction whose writes exceed the budget; `nil` if they fit.
     package func refusal(of transaction: Transaction) -> ErrorReply? {
         priceOfWrites(in: transaction).excess.map(ErrorReply.aborted)
+    }
+
+    /// The same for a leader, in its event loop. It leaves a bulky transaction to the state machine;
+    /// below level 4, which has no budget, it assumes the worst instead.
+    package func earlyRefusal(of transaction: Transaction) -> ErrorReply? {
+        guard transaction.isBulky else { return refusal(of: transaction) }
+        guard !isPriced else { return nil }
+        return Forecast.price(of: transaction, in: nil).writes.excess.map(ErrorReply.aborted)
     }
 
     /// Looks at the keys only if the worst price would leave too little for the reads, or nothing.

@@ -32,6 +32,12 @@ package enum Limits {
     /// The last write may exceed the limit by a large value. Otherwise the memory would never be
     /// full, and no alert would say why logins fail.
     static let overdraftBytes = 1024 * 1024 + 64 * 1024
+    /// Writes slow down if unfinished snapshots hold this part of the limit, and at least so many
+    /// bytes. Both are twice the size of the log at which a snapshot begins.
+    static let backlogShareDivisor = 4
+    static let backlogBytesMin = 32 * 1024 * 1024
+    /// Then a group takes this much in a tick: 5 MB a second, or ten thousand logins.
+    static let throttledBytesPerTick = 256 * 1024
     /// The marks of imports may exceed the limit by this part of it.
     static let markShareDivisor = 8
 

@@ -45,6 +45,7 @@ extension Replica {
             if var current = currentEntry.take() ?? begin(entry, &effects) {
                 guard applyCommands(of: &current, &effects) else { return currentEntry = current }
                 resumeValidations(of: current.waiters, &effects)
+                snapshots.recordAdded(bytes: current.waiters.reservedBytes)
             }
             onApply?(.finished)
             applied = applied.next

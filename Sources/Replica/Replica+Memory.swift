@@ -3,6 +3,9 @@
 //
 // The leader of another group sees that memory only once it has applied the write too. So a group
 // reserves only a little at a time, and further writes wait for the next commit.
+//
+// The log stays in memory until a snapshot replaces it, and a snapshot keeps the old values alive
+// while it is written. If those two grow too much, the leader slows the writes down.
 
 import Bytes
 import HoldfastWire
@@ -15,6 +18,8 @@ package struct MemoryLimit: Equatable, Sendable {
     package var bytes: Int
     /// What the other groups use or have reserved.
     package var usedByOthers: Int
+    /// The sum of `Replica.snapshotBacklog` over all groups.
+    package var snapshotBacklog = 0
     /// Whether the memory of another voter is full, so that nothing may be added.
     package var isReachedElsewhere: Bool
 
@@ -28,6 +33,16 @@ package struct MemoryLimit: Equatable, Sendable {
 extension Replica {
     /// The memory of the state, and of the writes that this node has proposed and not yet applied.
     package var memoryUse: Int { machine.memoryBytes + (memoryLimit == nil ? 0 : reservedBytes) }
+
+    /// The memory that is freed when the snapshot that is being written is stored.
+    package var snapshotBacklog: Int { snapshots.backlogBytes }
+
+    /// Whether writes must slow down, because they arrive faster than snapshots free their memory.
+    private var isThrottled: Bool {
+        guard let limit = memoryLimit else { return false }
+        return limit.snapshotBacklog
+            > max(Limits.backlogBytesMin, limit.bytes / Limits.backlogShareDivisor)
+    }
 
     private var reservedBytes: Int {
         proposals.reservedBytes(in: raft.term) + (currentEntry?.waiters.reservedBytes ?? 0)
@@ -45,15 +60,20 @@ extension Replica {
         }
         var reserved = room == nil ? 0 : reservedBytes
         var bytes = 0
+        let isThrottled = isThrottled
+        if !isThrottled { throttledBytes = 0 }
         defer { proposals.removeTaken() }
         while bytes < Limits.pricedBytesPerPass, proposals.hasWaiting {
             // The reservations are upper bounds: only the applied state shows what is really left.
             if let room, room > 0, reserved >= min(room, Limits.reservedBytesMax) {
                 return proposals.isPaused = true
             }
+            guard throttledBytes < Limits.throttledBytesPerTick else {
+                return proposals.isPaused = true
+            }
             var (command, token) = proposals.takeWaiting()
             bytes += command.byteCount
-            if let refusal = command.transaction.flatMap(machine.keyspace.refusal) {
+            if let refusal = command.transaction.flatMap(machine.keyspace.earlyRefusal) {
                 effects.answer(token, .applied(.reply(RESPValue(refusal))))
                 continue
             }
@@ -70,6 +90,7 @@ extension Replica {
                 endImportIfFull(before: command, room: room - reserved - marks, &effects)
             }
             reserved += added + marks
+            if isThrottled { throttledBytes += max(command.byteCount, added) }
             proposals.queue(command, token, reserving: added + marks)
         }
     }
@@ -80,7 +101,10 @@ extension Replica {
         let worst = max(0, StateMachine.worstPrice(of: command).added)
         let share = max(0, room) / Limits.roomShareDivisor
         guard worst > share else { return worst }
-        let expected = max(0, machine.price(of: command).added)
+        // The state machine finds out whether a bulky transaction needs less than the worst.
+        let isBulky = command.transaction?.isBulky == true
+        let guess = machine.level >= .fourth ? min(worst, max(0, room) / 2) : worst
+        let expected = isBulky ? guess : max(0, machine.price(of: command).added)
         guard expected == 0 || room > 0 && expected <= room + Limits.overdraftBytes else {
             return nil
         }

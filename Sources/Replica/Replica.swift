@@ -46,6 +46,8 @@ package struct Replica: Sendable {
     var applyBudget = 0
     /// The state machine's `steps` when this turn began.
     var stepsBeforeTurn = 0
+    /// The size of the recent writes, if they are being slowed down. Each tick takes some off.
+    var throttledBytes = 0
     /// The entry after `applied`, if a turn has applied a part of it.
     var currentEntry: EntryInProgress?
 
@@ -201,6 +203,7 @@ package struct Replica: Sendable {
         setClock(now)
         raft.step(.tick, into: &raftEffects)
         ticks += 1
+        throttledBytes = max(0, throttledBytes - Limits.throttledBytesPerTick)
         // Without a majority this node can neither lead nor learn the outcome of a write. An early
         // error lets clients try another node.
         let waitMax = raft.isPartitioned ? 2 * raft.configuration.electionTicks : .max

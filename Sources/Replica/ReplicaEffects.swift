@@ -152,8 +152,8 @@ package struct Tuning: Sendable {
     /// Maximum commands applied per turn, rounded up to a whole entry. Keeps a node from delaying
     /// heartbeats while it catches up or works off a backlog after a slow write.
     package var appliedPerTurnMax = 4_096
-    /// After so many `Steps` a turn applies no further command: about 8 ms.
-    package var stepsPerTurnMax = 24 * 1024 * 1024
+    /// After so many `Steps` a turn applies no further command: about 5 ms.
+    package var stepsPerTurnMax = 12 * 1024 * 1024
     /// A command of more steps becomes a `LongCommand`; `nil` for a driver without threads.
     package var stepsPerCommandMax: Int?
     /// Maximum committed but unapplied entries before a leader refuses writes.

@@ -28,6 +28,8 @@ struct SnapshotPolicy: Sendable {
     private var baseIndex: LogIndex
     /// The payload bytes applied since `baseIndex`.
     private var appliedBytes = 0
+    /// The log that the latest snapshot replaces, and what this leader has added since its start.
+    private var pinnedBytes = 0
 
     /// Whether a snapshot was started and is neither stored nor abandoned yet.
     private var isStoring = false
@@ -138,11 +140,19 @@ struct SnapshotPolicy: Sendable {
     /// Counts the payload of an applied entry.
     mutating func recordApplied(bytes count: Int) { appliedBytes += count }
 
+    /// Counts what the writes of an entry may have added. The values that they replace stay in
+    /// memory while a snapshot is written.
+    mutating func recordAdded(bytes count: Int) { pinnedBytes += count }
+
+    /// About the memory that waits for the end of the snapshot that is being stored.
+    var backlogBytes: Int { isStoring ? pinnedBytes + appliedBytes : 0 }
+
     /// Records that a snapshot at `applied` was started.
     mutating func recordStarted(at applied: LogIndex) {
         precondition(!isStoring, "one snapshot at a time")
         isStoring = true
         needsReplacement = false
+        pinnedBytes = logBytes(at: applied)
         measureGrowth(from: applied)
     }
 

@@ -94,9 +94,12 @@ extension StateMachine {
     mutating func apply(_ command: Command, addingAtMost bytes: Int) -> Outcome {
         let price = price(of: command)
         guard price.added <= bytes else { return .refused(.noMemory) }
+        let discarded = keyspace.discardedMembers
+        let outcome = apply(command)
         // A deleted hash may have paid for a new one, so its members must go as fast as those come.
-        defer { removeDue(steps: min(price.steps / (2 * Steps.record), Limits.commandsPerEntry)) }
-        return apply(command)
+        let steps = min(keyspace.discardedMembers &- discarded, price.steps / (2 * Steps.record))
+        if steps > 0 { removeDue(steps: steps) }
+        return outcome
     }
 
     /// The memory of the marks that a command may leave during an import.

@@ -73,6 +73,22 @@ struct MemoryTests {
         #expect(group[leader].memoryUse == used)
     }
 
+    @Test("writes slow down while snapshots hold much memory")
+    mutating func throttle() {
+        var limit = MemoryLimit(bytes: 1 << 28)
+        limit.snapshotBacklog = 1 << 27
+        group.turn(leader) { replica, _ in replica.memoryLimit = limit }
+        let tokens = group.submit((0..<30).map { .write(store("\($0)", Self.value)) }, at: leader)
+        for answered in [3, 6] {
+            group.settle()
+            #expect(group.answers.words(tokens).count { $0 == .applied } == answered)
+            group.tick(leader)
+        }
+        self.limit(to: 1 << 28)
+        group.settle()
+        #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
+    }
+
     @Test("at the limit, writes that grow nothing succeed")
     mutating func atLimit() throws {
         func set(_ value: String) -> Command {

@@ -26,7 +26,7 @@ extension ClientConnection {
 
     /// Appends several replies, which this node has made.
     func write(all replies: [RESPValue]) {
-        let footprint = ReplyFootprint(of: .array(replies))
+        let footprint = ReplyFootprint(of: .array(replies), visitsMax: Limits.measuredElementsMax)
         guard footprint.wireBytes > Limits.encodedBytesMax else {
             for reply in replies { writer.value(reply) }
             return
@@ -45,7 +45,7 @@ extension ClientConnection {
 
     /// Returns `nil` if the reply is small enough to encode at once.
     func large(_ reply: RESPValue, from source: LargeReply.Source) -> LargeReply? {
-        let footprint = ReplyFootprint(of: reply)
+        let footprint = ReplyFootprint(of: reply, visitsMax: Limits.measuredElementsMax)
         guard footprint.wireBytes > Limits.encodedBytesMax else { return nil }
         return LargeReply(
             [reply],

@@ -43,6 +43,8 @@ final class NodeContext: Sendable {
     let slowLog = SlowLog()
     /// The sum of `Replica.memoryUse` over all groups.
     let memoryUse = Atomic(0)
+    /// The same of `Replica.snapshotBacklog`.
+    let snapshotBacklog = Atomic(0)
     let clientMemory = NIOLockedValueBox(ClientMemory())
     /// The highest result of any `TurnWatch`.
     let longestTurn = NIOLockedValueBox<UInt64>(0)

@@ -12,7 +12,6 @@
 // While groups or answers have a backlog, each turn serves only one connection. This finishes
 // started requests first and bounds memory use.
 
-import ClusterConfig
 import ClusterStatus
 import Commands
 import HoldfastWire
@@ -24,7 +23,6 @@ import NodeBasics
 import RaftCore
 import Replica
 import StateMachine
-import Synchronization
 
 /// A replica's answer that has not been rendered as a reply yet.
 struct PendingAnswer {
@@ -116,24 +114,6 @@ extension Reactor {
         let microseconds = MonotonicClock.now().microseconds(since: start)
         meter.counts.withLockedValue { $0.turns.add(microseconds: microseconds) }
         return processed == count
-    }
-
-    private func memoryLimit(of group: LocalGroup) -> MemoryLimit? {
-        let limit = limits.memoryBytesMax
-        guard limit > 0 || group.hasFullVoter else { return nil }
-        let total = node.memoryUse.load(ordering: .relaxed)
-        return MemoryLimit(
-            bytes: limit,
-            usedByOthers: total - group.countedBytes,
-            isReachedElsewhere: group.hasFullVoter
-        )
-    }
-
-    func countMemory(of group: LocalGroup) {
-        let bytes = group.replica.inspect { $0.memoryUse }
-        guard bytes != group.countedBytes else { return }
-        node.memoryUse.add(bytes - group.countedBytes, ordering: .relaxed)
-        group.countedBytes = bytes
     }
 
     private func executeEffects(of group: LocalGroup) {

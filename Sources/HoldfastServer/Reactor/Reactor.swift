@@ -59,6 +59,8 @@ final class LocalGroup {
     var isDropping = false
     /// The group's part in `NodeContext.memoryUse`.
     var countedBytes = 0
+    /// Its part in `NodeContext.snapshotBacklog`.
+    var countedBacklog = 0
     /// Whether the memory of another node that holds the group was full at the last tick.
     var hasFullVoter = false
 
