@@ -13,7 +13,10 @@ package struct ReplyFootprint: Sendable {
 
     private var visitsLeft: Int
 
-    /// Beyond `visitsMax` elements, assumes that the rest are like those before them.
+    /// An estimate stays below the size of the largest reply, whatever its sample was.
+    private static let estimatedBytesMax = 96 * 1024 * 1024
+
+    /// Beyond `visitsMax` elements, assumes that the rest of a list of strings is like its start.
     package init(of value: RESPValue, visitsMax: Int = .max) {
         visitsLeft = visitsMax
         add(value)
@@ -26,37 +29,40 @@ package struct ReplyFootprint: Sendable {
         elements * MemoryLayout<RESPValue>.stride + pairs * MemoryLayout<RESPPair>.stride
     }
 
-    private mutating func add(_ value: RESPValue) {
+    private mutating func add(_ value: RESPValue, isNested: Bool = false) {
         switch value {
         case .bulk(let string): bytes += string.count
         case .array(let values), .set(let values), .push(let values):
-            add(count: values.count) { all, index in
-                all.elements += 1
-                all.add(values[index])
-            }
+            elements += values.count
+            add(count: values.count, isNested: isNested) { $0.add(values[$1], isNested: true) }
         case .map(let map):
-            add(count: map.count) { all, index in
-                all.pairs += 1
+            pairs += map.count
+            add(count: map.count, isNested: isNested) { all, index in
                 all.bytes += map[index].keySize
-                all.add(map[index].value)
+                all.add(map[index].value, isNested: true)
             }
         default: break
         }
     }
 
     @inline(__always)
-    private mutating func add(count: Int, _ element: (inout ReplyFootprint, Int) -> Void) {
-        let before = self
+    private mutating func add(
+        count: Int,
+        isNested: Bool,
+        _ element: (inout ReplyFootprint, Int) -> Void
+    ) {
+        // The replies in that to EXEC have nothing in common, so each of them is visited.
+        let visitsMin = isNested ? 1 : visitsLeft
+        let before = bytes
         var visited = 0
-        while visited < count, visited == 0 || visitsLeft > 0 {
+        while visited < count, visited < visitsMin || visitsLeft > 0 {
             visitsLeft -= 1
             element(&self, visited)
             visited += 1
         }
-        guard visited < count else { return }
-        bytes += (bytes - before.bytes) * (count - visited) / visited
-        elements += (elements - before.elements) * (count - visited) / visited
-        pairs += (pairs - before.pairs) * (count - visited) / visited
+        guard visited < count, visited > 0 else { return }
+        let estimate = before + (bytes - before) / visited * count
+        bytes = max(bytes, min(estimate, Self.estimatedBytesMax))
     }
 }
 

@@ -116,7 +116,7 @@ package final class Lua {
                 arguments.isEmpty
                 ? .error("ERR Please specify at least one argument for this redis lib call")
                 : try handler(RequestFrame(arguments: arguments.map(\.array)))
-            guard reply.size <= limits.bytes else {
+            guard reply.size <= limits.bytes / 4 else {
                 throw .notDone("ERR a command's reply is too large for a script")
             }
             writer.value(reply)

@@ -4,6 +4,15 @@ import Testing
 
 @Suite("Replies in slices")
 struct SlicedReplyTests {
+    @Test("the estimate for a transaction does not take its errors for more large replies")
+    func estimate() {
+        let members = RESPValue.set(Array(repeating: .text("member"), count: 500))
+        let reply = RESPValue.array([members, members] + repeatElement(.error("ERR"), count: 50))
+        let footprint = ReplyFootprint(of: reply, visitsMax: 100)
+        #expect(footprint.bytes == 6_000)
+        #expect(footprint.elements == 1_052)
+    }
+
     @Test(
         "the slices together are the reply, wherever they end",
         arguments: [RESPVersion.two, .three],

@@ -66,7 +66,7 @@ struct TransactionTests {
                 try transaction(growth + Array(repeating: "GET big", count: 200))
             )
         else { throw ErrorReply.syntax }
-        #expect(replies.count { $0.asError == nil } == 98)
+        #expect(replies.count { $0.asError == nil } == 1 + 96)
     }
 
     @Test("a read that the log's decoder would refuse is not queued")

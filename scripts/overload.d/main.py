@@ -100,7 +100,8 @@ def try_crowds(nodes: Nodes) -> None:
     crowd(nodes, "messages for 900 subscribers", 900, encode(b"SUBSCRIBE", b"news"), encode(b"PUBLISH", b"news", value) * 3)
     crowd(nodes, "messages for many patterns", 200, encode(b"PSUBSCRIBE", *patterns),
           encode(b"PUBLISH", b"".join(b"%d" % number for number in range(255)).ljust(1024, b"a"), b"m") * 10)
-    channels = b"".join(encode(b"SUBSCRIBE", *[(b"%d:%d" % (part, each)).ljust(500) for each in range(10000)]) for part in range(9))
+    names = [(b"%d" % number).ljust(500) for number in range(90000)]
+    channels = b"".join(encode(b"SUBSCRIBE", *names[part::9]) for part in range(9))
     ask(PORTS[0], channels + encode(b"UNSUBSCRIBE") + channels)
     nodes.check("90,000 subscriptions")
     crowd(nodes, "large replies that are not read", 40, encode(b"HGETALL", b"hash") * 4)
@@ -147,7 +148,7 @@ def main() -> int:
                 clients = [pool.submit(send_random, f"{options.seed}-{each}", options.seconds, secrets) for each in range(4)]
                 count = sum(client.result() for client in clients)
             nodes.check(f"{count} random requests of seed {options.seed}")
-            print(f"{count} random requests; longest turn {nodes.longest_turn / 1000} ms, at most {nodes.resident_mib} MiB resident")
+            print(f"{count} random requests; longest turn {nodes.longest_turn // 1000} ms, {nodes.resident_mib} MiB resident")
             if nodes.problems:
                 raise Failed(f"{len(nodes.problems)} problems, listed above")
     except (Failed, OSError) as problem:

@@ -94,7 +94,8 @@ def running(binaries: pathlib.Path, work: pathlib.Path) -> Iterator[Nodes]:
                 command = [*limit, str(binaries / "holdfastd"), "--config", "nodes.yaml", "--node", name, "--data", name]
                 children.append(subprocess.Popen(command, cwd=work, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
         deadline = time.monotonic() + 60
-        while subprocess.run([binaries / "holdfast", "ready", "--config", "nodes.yaml"], cwd=work, capture_output=True).returncode:
+        ready = [str(binaries / "holdfast"), "ready", "--config", "nodes.yaml"]
+        while subprocess.run(ready, cwd=work, capture_output=True).returncode:
             if time.monotonic() > deadline or any(child.poll() is not None for child in children):
                 raise Failed("the nodes did not start")
             time.sleep(0.2)

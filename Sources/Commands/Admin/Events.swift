@@ -80,7 +80,8 @@ extension RequestReader {
         for index in stride(from: first, to: end, by: 2) {
             guard index + 1 < end else { throw .syntax }
             if frame.equals(index, "AFTER") {
-                cursorText = frame.string(index + 1)
+                // Far more than the positions of all groups take.
+                cursorText = Self.excerpt(frame, index + 1, 128 * 1024)
             } else if frame.equals(index, "COUNT") {
                 count = min(try pageSize(frame, index + 1), Limits.eventsPerRead)
             } else {

@@ -272,7 +272,10 @@ extension RequestReader {
     ) throws(ErrorReply) -> (UInt8, UInt8) {
         if frame.equals(index, "OFF") { return (0, 0) }
         if frame.equals(index, "EXACT") { return (32, 128) }
-        let parts = frame.string(index).split(separator: "/", omittingEmptySubsequences: false)
+        let parts = Self.excerpt(frame, index, ErrorReply.excerptBytesMax).split(
+            separator: "/",
+            omittingEmptySubsequences: false
+        )
         guard parts.count == 2, let ipv4Bits = UInt8(parts[0]), let ipv6Bits = UInt8(parts[1]),
             1...32 ~= ipv4Bits, 1...128 ~= ipv6Bits
         else {

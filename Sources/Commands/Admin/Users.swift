@@ -162,7 +162,7 @@ extension RequestReader {
     }
 
     private func role(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UserRole {
-        let word = frame.string(index).lowercased()
+        let word = Self.excerpt(frame, index, ErrorReply.excerptBytesMax).lowercased()
         guard let role = UserRole(name: word) else {
             throw ErrorReply("ERR the role must be one of \(UserRole.allNames)")
         }

@@ -440,7 +440,9 @@ extension RequestReader {
         return .local(.command(names.isEmpty ? .all : .info(names)))
     }
 
+    /// Returns names of commands or sections. No name is this long, and changing the case of
+    /// megabytes would take a second.
     private func strings(_ frame: RequestFrame, from start: Int) -> [String] {
-        (start..<frame.count).map { frame.string($0) }
+        (start..<frame.count).map { Self.excerpt(frame, $0, ErrorReply.excerptBytesMax) }
     }
 }

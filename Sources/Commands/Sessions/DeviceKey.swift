@@ -56,7 +56,7 @@ extension RequestReader {
 
     func prove(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let id = try presentedID(frame)
-        guard let challenge = Challenge(frame.string(3)) else {
+        guard let challenge = Challenge(Self.excerpt(frame, 3, ErrorReply.excerptBytesMax)) else {
             throw ErrorReply("ERR the challenge is not from SESSION CHALLENGE")
         }
         let proof = ProveSession(
