@@ -157,8 +157,8 @@ extension Keyspace {
         priceOfWrites(in: transaction).excess.map(ErrorReply.aborted)
     }
 
-    /// The same for a leader, in its event loop. It leaves a bulky transaction to the state machine;
-    /// below level 4, which has no budget, it assumes the worst instead.
+    /// The same for a leader, in its event loop. It leaves a bulky transaction to the state
+    /// machine; below level 4, which has no budget, it assumes the worst instead.
     package func earlyRefusal(of transaction: Transaction) -> ErrorReply? {
         guard transaction.isBulky else { return refusal(of: transaction) }
         guard !isPriced else { return nil }

@@ -61,7 +61,8 @@ struct AdministrationTests {
                 "\($0.kind) \(String(decoding: $0.subject + [32] + $0.reason, as: UTF8.self))"
             }
                 == [
-                    "levelRaised \(ClusterLevel.latest) ", "userAdded ann app", "roleChanged ann operator",
+                    "levelRaised \(ClusterLevel.latest) ", "userAdded ann app",
+                    "roleChanged ann operator",
                     "passwordChanged ann ", "userDisabled ann ", "userEnabled ann ",
                     "passwordChanged ann second password added",
                     "passwordChanged ann old password discarded",

@@ -1,5 +1,5 @@
-// Shares the limit on memory among the groups of all reactors. Each group reports what it uses after
-// its turn, and learns before the next what the others use.
+// Shares the limit on memory among the groups of all reactors. Each group reports what it uses
+// after its turn, and learns before the next what the others use.
 
 import ClusterConfig
 import Replica
