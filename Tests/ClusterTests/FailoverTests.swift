@@ -14,13 +14,13 @@ struct FailoverTests {
         try await TestCluster.with(settings: settings) { cluster in
             let proxy = try Proxy.haproxy(cluster)
             defer { proxy.process.end(by: SIGKILL) }
-            // A node repeats writes once it has seen that their groups are at level 3.
+            // A node repeats writes once it has seen that their groups have left level 1.
             for name in cluster.names {
                 try await cluster.wait {
                     let client = try RawClient(port: cluster.clusterPort(of: name))
                     client.send(command: ["HOLDFAST", "UPGRADE", "STATUS"])
                     client.finishSending()
-                    return client.all().contains("level\r\n:3")
+                    return client.all().contains("level\r\n:4")
                 }
             }
             var victim = ""
