@@ -84,6 +84,10 @@ package struct NodeReport: Sendable {
         package var max = 0
         package var accepted = 0
         package var refused = 0
+        /// The memory of their requests and unsent replies.
+        package var memoryBytes = 0
+        /// The number that were closed because of that memory.
+        package var evicted = 0
 
         package init() {}
     }

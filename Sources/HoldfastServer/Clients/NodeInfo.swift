@@ -63,14 +63,14 @@ struct NodeInfo {
             return [
                 "used_memory:\(report.memoryBytes)", "maxmemory:\(report.memoryBytesMax)",
                 "maxmemory_policy:noeviction", "used_memory_dataset:\(report.datasetBytes)",
-                "mem_clients_normal:\(node.clientMemory.withLockedValue(\.bytes))",
+                "mem_clients_normal:\(report.clients.memoryBytes)",
             ] + (report.residentBytes.map { ["used_memory_rss:\($0)"] } ?? [])
         case "Persistence":
             let status = report.disk == .stalled || report.disk == .full ? "err" : "ok"
             return ["loading:0", "aof_enabled:1", "aof_last_write_status:\(status)"]
         case "Stats":
             return [
-                "evicted_clients:\(node.clientMemory.withLockedValue(\.evictedCount))",
+                "evicted_clients:\(report.clients.evicted)",
                 "longest_turn_cpu_usec:\(node.longestTurn.withLockedValue { $0 })",
                 "total_connections_received:\(report.clients.accepted)",
                 "total_commands_processed:\(node.answeredRequests)",

@@ -107,6 +107,16 @@ struct Metrics {
             "Connections beyond the limit.",
             report.clients.refused
         )
+        output.gauge(
+            "holdfast_clients_memory_bytes",
+            "Memory of clients' requests and unsent replies.",
+            report.clients.memoryBytes
+        )
+        output.counter(
+            "holdfast_clients_evicted_total",
+            "Clients that were closed, because all together held too much memory.",
+            report.clients.evicted
+        )
     }
 
     private mutating func writeRequests() {

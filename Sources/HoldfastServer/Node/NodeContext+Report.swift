@@ -69,6 +69,10 @@ extension NodeContext {
         report.memoryBytes = board.memoryBytes
         report.residentBytes = ProcessStatistics.residentBytes
         report.datasetBytes = board.snapshot().reduce(0) { $0 + $1.datasetBytes }
+        clientMemory.withLockedValue {
+            report.clients.memoryBytes = $0.bytes
+            report.clients.evicted = $0.evictedCount
+        }
         report.memoryBytesMax = limits.memoryBytesMax
         report.diskFreeBytes = space.free
         report.disk = counts.isDiskStalled ? .stalled : space.level.condition
