@@ -2,7 +2,7 @@
 // parts are independent, so the request as a whole is not atomic.
 //
 //     command             parts
-//     MGET, DEL, EXISTS   one per hash slot
+//     MGET, DEL, EXISTS   one per hash slot; beyond some hundreds, each after a reply
 //     DBSIZE, FLUSHDB     one per served group
 //     KEYS                for each served group, one per page of its SCAN
 //     SCAN                one, for the cursor's group or the next one that is served
@@ -76,8 +76,9 @@ package struct Join: Sendable {
     package private(set) var operation: MultiGroupOperation
     package var parts: [KeyedOperation] = []
     private let groups: Groups
-    /// For each part, the positions of its keys among all keys.
+    /// For each slot of a request on keys, the positions of its keys among all keys.
     private var positions: [[Int]] = []
+    private var slots: [UInt16] = []
     /// By part. Above `KeyspaceLimits.replyBytes`, only whether a part has replied is kept.
     private var replies: [Int: RESPValue] = [:]
     private var replyBytes = 0
@@ -89,6 +90,9 @@ package struct Join: Sendable {
         min(replyBytes, KeyspaceLimits.replyBytes) + 512 * parts.count
             + listed.count * MemoryLayout<RESPValue>.stride
     }
+
+    /// Maximum parts of a request on keys that wait for a reply. All would take 50 ms to make.
+    private static let openPartsMax = 1_024
 
     private var isTooLarge: Bool {
         replyBytes > KeyspaceLimits.replyBytes || listed.count > KeyspaceLimits.listedKeys
@@ -205,9 +209,7 @@ package struct Join: Sendable {
 
     private mutating func split(_ call: Call) throws(ErrorReply) {
         var partOfSlot: [UInt16: Int] = [:]
-        var slots: [UInt16] = []
-        let keys = Array(call.keyPositions)
-        for (number, position) in keys.enumerated() {
+        for (number, position) in call.keyPositions.enumerated() {
             let slot = HashSlot.of(call[position])
             if partOfSlot[slot] == nil {
                 partOfSlot[slot] = slots.count
@@ -222,11 +224,16 @@ package struct Join: Sendable {
         guard groups.allowsManySlots, call.command.flags.contains(.splits) else {
             throw groups.allowsManySlots ? .crossSlotWithAdvice : .crossSlot
         }
-        let step = call.command.syntax.shape.keys.step
-        for (slot, numbers) in zip(slots, positions) {
-            let own = numbers.flatMap { call[keys[$0]..<keys[$0] + step] }
-            add(slot: slot, call, ([call[0]] + own).map(Array.init))
+        for _ in slots.prefix(Self.openPartsMax) { addNextSlot(of: call) }
+    }
+
+    private mutating func addNextSlot(of call: Call) {
+        let keys = call.command.syntax.shape.keys
+        let own = positions[parts.count].flatMap { number in
+            let start = keys.first + number * keys.step
+            return call[start..<start + keys.step]
         }
+        add(slot: slots[parts.count], call, ([call[0]] + own).map(Array.init))
     }
 
     private mutating func scan(_ given: ScanCursor, _ call: Call) throws(ErrorReply) {
@@ -264,6 +271,7 @@ package struct Join: Sendable {
             for case .bulk(let value) in values { replyBytes += value.count }
         }
         replies[index] = isTooLarge ? .null : reply
+        if case .keys(let call) = operation, parts.count < slots.count { addNextSlot(of: call) }
         if case .login(let login) = operation, let next = login.step(after: values) {
             parts.append(next)
         }

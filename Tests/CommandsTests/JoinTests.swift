@@ -45,6 +45,19 @@ struct JoinTests {
         #expect(reply(try join("DEL a b"), .integer(1), .integer(1)) == .integer(2))
     }
 
+    @Test("the parts of very many keys are made as replies arrive")
+    func manyKeys() throws {
+        let keys = (0..<3_000).map { "k\($0)" }
+        var get = try join("MGET " + keys.joined(separator: " "))
+        #expect(get.parts.count == 1_024)
+        var index = 0
+        while get.reply == nil, let frame = get.parts[index].frame {
+            get.record(.array((1..<frame.count).map { .text(frame.string($0)) }), ofPart: index)
+            index += 1
+        }
+        #expect(get.reply == .array(keys.map { .text($0) }))
+    }
+
     @Test("the cluster port takes keys of one slot only")
     func oneSlot() throws {
         #expect(try join("DEL {a}1 {a}2", allowsManySlots: false).parts.count == 1)

@@ -89,7 +89,11 @@ extension ClientConnection {
         let count = join?.parts.count ?? 0
         join?.record(reply, ofPart: index)
         countMemory()
-        if join?.parts.count == count + 1 { return submit(target(of: pipeline.front, part: count)) }
+        if join?.parts.count == count + 1 {
+            // Not submitted here: a part that fails at once would recurse for each of the rest.
+            waitingParts = waitingParts.lowerBound..<count + 1
+            return serveLater()
+        }
         guard let whole = join?.reply else { return }
         join = nil
         answerFront(whole)
