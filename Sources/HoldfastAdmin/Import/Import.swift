@@ -180,7 +180,13 @@ package struct Import {
         guard let error = reply.asError else {
             return report.count(reply == .integer(1) ? .copied : .kept, key)
         }
-        guard error.code == "ERR", error != .importEnded else { throw target.refusal(error) }
+        guard error != .importEnded else {
+            throw ProbeError(
+                description: "\(target.refusal(error)). It ended during this run: by --finish or "
+                    + "FLUSHDB, or because the memory had no room for its marks, which a node logs"
+            )
+        }
+        guard error.code == "ERR" else { throw target.refusal(error) }
         try await skip(key, error.message)
     }
 
