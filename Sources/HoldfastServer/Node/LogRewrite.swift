@@ -63,11 +63,11 @@ struct LogRewrite {
     }
 
     private static func kind(of command: Command) -> String {
-        switch command {
-        case .forwarded(let command, _), .audited(let command, by: _): kind(of: command)
+        switch command.unwrapped {
+        case .audited(let command, by: _): kind(of: command)
         case .call(let call): call.command.name
         // The name of the case. Only a case without values has no child.
-        default: Mirror(reflecting: command).children.first?.label ?? "\(command)"
+        case let command: Mirror(reflecting: command).children.first?.label ?? "\(command)"
         }
     }
 }
