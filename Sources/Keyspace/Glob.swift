@@ -25,33 +25,41 @@ package struct GlobPattern: Hashable, Sendable {
         words = bytes.count / 64 + 1
         reached = Array(repeating: 0, count: 256 * words)
         stars = Array(repeating: 0, count: words)
+        // The positions that follow an element which lists the bytes that it does not match.
+        var negated = stars
         var index = 0
         while index < bytes.count {
             let byte = bytes[index]
             index += 1
             switch byte {
-            case UInt8(ascii: "*"): stars[end / 64] |= 1 << UInt64(end % 64)
-            case UInt8(ascii: "?"): append([], isNegated: true)
+            case UInt8(ascii: "*"): Self.mark(end, in: &stars)
+            case UInt8(ascii: "?"):
+                append([])
+                Self.mark(end, in: &negated)
             case UInt8(ascii: "["):
                 let (ranges, isNegated) = Self.set(bytes, &index)
-                append(ranges, isNegated: isNegated)
+                append(ranges)
+                if isNegated { Self.mark(end, in: &negated) }
             case UInt8(ascii: "\\") where index < bytes.count:
                 append([bytes[index]...bytes[index]])
                 index += 1
             default: append([byte...byte])
             }
         }
+        for index in reached.indices { reached[index] ^= negated[index % words] }
+    }
+
+    private static func mark(_ position: Int, in positions: inout [UInt64]) {
+        positions[position / 64] |= 1 << UInt64(position % 64)
     }
 
     /// Adds an element that matches one byte.
-    private mutating func append(_ ranges: [ClosedRange<UInt8>], isNegated: Bool = false) {
+    private mutating func append(_ ranges: [ClosedRange<UInt8>]) {
         end += 1
         let (word, bit) = (end / 64, UInt64(1) << UInt64(end % 64))
         for range in ranges {
             for byte in range { reached[Int(byte) * words + word] |= bit }
         }
-        guard isNegated else { return }
-        for byte in 0..<256 { reached[byte * words + word] ^= bit }
     }
 
     package func matches(_ text: ArraySlice<UInt8>) -> Bool {

@@ -1,5 +1,6 @@
 // The subscriptions at this node.
 
+import Glibc
 import Keyspace
 
 /// A channel or a pattern.
@@ -15,6 +16,13 @@ struct Topic: Hashable, Sendable {
         var hasher = Hasher()
         name.withUnsafeBytes { hasher.combine(bytes: $0) }
         nameHash = hasher.finalize()
+    }
+
+    /// An array would compare each of its bytes separately.
+    static func == (left: Topic, right: Topic) -> Bool {
+        left.nameHash == right.nameHash && left.isPattern == right.isPattern
+            && left.name.count == right.name.count
+            && memcmp(left.name, right.name, left.name.count) == 0
     }
 
     func hash(into hasher: inout Hasher) { hasher.combine(nameHash) }
