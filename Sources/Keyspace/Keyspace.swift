@@ -70,6 +70,15 @@ package struct Keyspace: Sendable {
             + collectionCount * KeyspaceLimits.collectionOverheadBytes
     }
 
+    /// Whether no write waits for the copy of its page (`DeferringArray`).
+    package var isSettled: Bool { records.payloads.isSettled && members.isSettled }
+
+    /// Makes such writes until they have taken so many steps, and counts those.
+    package mutating func settle(steps limit: Int) {
+        let steps = records.settle(steps: limit)
+        records.steps &+= steps + members.settle(steps: limit - steps)
+    }
+
     // MARK: Reading
 
     /// Returns the record of `key`, even if it has expired.

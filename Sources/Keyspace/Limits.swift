@@ -33,8 +33,6 @@ package enum KeyspaceLimits {
     package static let elementBytes = 256
     /// Maximum number of names in the reply to KEYS, which the client's node collects.
     package static let listedKeys = 1024 * 1024
-    /// Maximum number of arguments in a transaction that a leader prices by their keys: 20 ms.
-    static let pricedArguments = 4 * keysPerCall
     /// Maximum number of members of a key whose deletion pays for other writes of a transaction.
     static let refundedMembers = 1_024
     /// Maximum number of members that one step of the timer wheel frees.

@@ -25,7 +25,7 @@ package struct Sandbox {
         steps: 96 * 1024 * 1024
     )
     /// The same for one command, which may begin just before the time is over.
-    private static let stepsPerCall = 48 * 1024 * 1024
+    private static let stepsPerCall = Steps.inTurn
     private static let stepsPerGuard = 4 * Steps.record
     private static let copiedBytesMax = 8 * 1024 * 1024
 

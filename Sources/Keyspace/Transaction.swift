@@ -44,10 +44,7 @@ package struct Transaction: Equatable, Sendable {
 
     package var isWrite: Bool { calls.contains { $0.command.isWrite } }
     package var grows: Bool { calls.contains { $0.command.flags.contains(.grows) } }
-    /// Whether looking up all its arguments would take too long for an event loop.
-    package var isBulky: Bool {
-        calls.reduce(0) { $0 + $1.count } > KeyspaceLimits.pricedArguments
-    }
+    package var argumentCount: Int { calls.reduce(0) { $0 + $1.count } }
     var guardSteps: Int {
         guards.reduce(0) { $0 + Steps.record + Steps.requestByte * $1.key.name.count }
     }
@@ -141,28 +138,20 @@ extension Keyspace {
         return .array(transaction.calls.map { read($0, now: now, &meter) })
     }
 
-    /// Whether a transaction may take more than so many steps. One with very many commands counts
+    /// Whether a transaction may take more than so many steps. One with very many arguments counts
     /// as long without a look at its keys, which would take long too.
     package func exceeds(_ steps: Int, _ transaction: Transaction) -> Bool {
         func exceeds(in keyspace: Keyspace?) -> Bool {
-            let (writes, reads) = Forecast.price(of: transaction, in: keyspace)
-            return writes.steps + reads.steps > steps
+            let quote = Forecast.price(of: transaction, in: keyspace)
+            return quote.writes.steps + quote.reads.steps > steps
         }
-        let least = transaction.calls.reduce(0) { $0 + $1.steps + Steps.command }
+        let least = transaction.calls.reduce(0) { $0 + $1.steps + $1.count * Steps.record }
         return least > steps || exceeds(in: nil) && exceeds(in: self)
     }
 
     /// Returns the error for a transaction whose writes exceed the budget; `nil` if they fit.
     package func refusal(of transaction: Transaction) -> ErrorReply? {
-        priceOfWrites(in: transaction).excess.map(ErrorReply.aborted)
-    }
-
-    /// The same for a leader, in its event loop. It leaves a bulky transaction to the state
-    /// machine; below level 4, which has no budget, it assumes the worst instead.
-    package func earlyRefusal(of transaction: Transaction) -> ErrorReply? {
-        guard transaction.isBulky else { return refusal(of: transaction) }
-        guard !isPriced else { return nil }
-        return Forecast.price(of: transaction, in: nil).writes.excess.map(ErrorReply.aborted)
+        priceOfWrites(in: transaction).refusal
     }
 
     /// Looks at the keys only if the worst price would leave too little for the reads, or nothing.
@@ -178,7 +167,7 @@ extension Keyspace {
         guard holds(transaction.guards) else { return .nullArray }
         let writes = priceOfWrites(in: transaction)
         if isPriced {
-            if let excess = writes.excess { return RESPValue(.aborted(excess)) }
+            if let refusal = writes.refusal { return RESPValue(refusal) }
         } else if !fitsThirdLevel(transaction.calls) {
             return RESPValue(.aborted("would copy too many large values or collections"))
         }
@@ -216,6 +205,11 @@ extension Keyspace {
         let worst = Forecast.price(of: call, in: nil).steps
         return worst == call.steps ? worst : Forecast.price(of: call, in: self).steps
     }
+}
+
+extension Price {
+    /// The error for a transaction whose writes have this price; `nil` if it is within the budget.
+    package var refusal: ErrorReply? { excess.map(ErrorReply.aborted) }
 }
 
 extension ErrorReply {

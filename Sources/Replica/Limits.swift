@@ -23,8 +23,14 @@ package enum Limits {
 
     // MARK: Memory
 
+    /// With a small `limits.max-memory`, the logs get this part of it, and at least so many bytes.
+    static let logShareDivisor = 16
+    static let logBytesMin = 16 * 1024 * 1024
+
     /// A pass of a turn takes no further write once it has priced writes of this size.
     static let pricedBytesPerPass = 512 * 1024
+    /// A transaction with more arguments takes several passes to price: these take about 3 ms.
+    static let pricedArgumentsPerPass = 8_192
     /// With a limit on memory, further writes wait once a group has reserved this much.
     static let reservedBytesMax = 8 * 1024 * 1024
     /// A write may reserve this part of the free memory beyond its expected price.

@@ -12,6 +12,12 @@ package struct LogUse: Equatable, Sendable {
     /// A snapshot writes the whole state. A large state is not rewritten to free a small log.
     var isWorthSnapshot: Bool { log >= state / Limits.snapshotCostRatio }
 
+    /// The memory that the logs may always use. A `memoryBytesMax` of 0 means no limit.
+    package static func floor(snapshotBytes: Int, memoryBytesMax: Int) -> Int {
+        guard memoryBytesMax > 0 else { return snapshotBytes }
+        return min(snapshotBytes, max(Limits.logBytesMin, memoryBytesMax / Limits.logShareDivisor))
+    }
+
     /// Returns the index of the group that should take a snapshot, because the logs together exceed
     /// both `floor` and their share of the states.
     package static func largestOverBudget(_ groups: [LogUse], floor: Int) -> Int? {

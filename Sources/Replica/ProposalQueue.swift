@@ -66,6 +66,8 @@ struct ProposalQueue: Sendable {
     private var waiting: [(command: Command, token: RequestToken)] = []
     private var takenCount = 0
     private var waitingBytes = 0
+    /// The price of the first waiting write, if that is a transaction that takes several passes.
+    var quote: Quote?
     /// Whether the waiting writes need an entry to be applied first.
     var isPaused = false
     private var queued: [QueuedWrite] = []
@@ -87,6 +89,7 @@ struct ProposalQueue: Sendable {
     private var lastToken: UInt64 = 0
 
     var hasWaiting: Bool { takenCount < waiting.count }
+    var firstWaiting: Command? { hasWaiting ? waiting[takenCount].command : nil }
     /// Whether a turn could propose something.
     var hasQueued: Bool { hasWaiting && !isPaused || hasProposal }
     private var hasProposal: Bool {
@@ -170,6 +173,7 @@ struct ProposalQueue: Sendable {
         requests += followUps.map { (.validate($0.proof), $0.token) }
         waiting.removeAll()
         waitingBytes = 0
+        quote = nil
         followUps.removeAll()
         attestation = nil
         bootstrapCommands = []

@@ -34,7 +34,7 @@ extension Replica {
     /// The memory of the state, and of the writes that this node has proposed and not yet applied.
     package var memoryUse: Int { machine.memoryBytes + (memoryLimit == nil ? 0 : reservedBytes) }
 
-    /// The memory that is freed when the snapshot that is being written is stored.
+    /// The memory that is freed when a snapshot that is due is stored.
     package var snapshotBacklog: Int { snapshots.backlogBytes }
 
     /// Whether writes must slow down, because they arrive faster than snapshots free their memory.
@@ -63,7 +63,7 @@ extension Replica {
         let isThrottled = isThrottled
         if !isThrottled { throttledBytes = 0 }
         defer { proposals.removeTaken() }
-        while bytes < Limits.pricedBytesPerPass, proposals.hasWaiting {
+        while bytes < Limits.pricedBytesPerPass, let first = proposals.firstWaiting {
             // The reservations are upper bounds: only the applied state shows what is really left.
             if let room, room > 0, reserved >= min(room, Limits.reservedBytesMax) {
                 return proposals.isPaused = true
@@ -71,9 +71,13 @@ extension Replica {
             guard throttledBytes < Limits.throttledBytesPerTick else {
                 return proposals.isPaused = true
             }
+            guard advanceQuote(of: first) else { return }
+            let quoted = proposals.quote.take()?.writes
             var (command, token) = proposals.takeWaiting()
             bytes += command.byteCount
-            if let refusal = command.transaction.flatMap(machine.keyspace.earlyRefusal) {
+            if let refusal = quoted.map(\.refusal)
+                ?? command.transaction.flatMap(machine.keyspace.refusal)
+            {
                 effects.answer(token, .applied(.reply(RESPValue(refusal))))
                 continue
             }
@@ -81,7 +85,7 @@ extension Replica {
                 proposals.queue(command, token, reserving: 0)
                 continue
             }
-            guard let added = fit(&command, into: room - reserved) else {
+            guard let added = fit(&command, quoted: quoted, into: room - reserved) else {
                 effects.answer(token, .noMemory)
                 continue
             }
@@ -95,16 +99,24 @@ extension Replica {
         }
     }
 
+    /// Prices the next part of a transaction with many arguments. Returns `false` if more remains.
+    private mutating func advanceQuote(of command: Command) -> Bool {
+        guard let transaction = command.transaction,
+            proposals.quote != nil || transaction.argumentCount > Limits.pricedArgumentsPerPass
+        else { return true }
+        var quote = proposals.quote.take() ?? Quote(transaction, in: machine.keyspace)
+        quote.advance(arguments: Limits.pricedArgumentsPerPass)
+        proposals.quote = quote
+        return quote.isSettled
+    }
+
     /// Returns the bytes to reserve for a command, and limits it to them if it could take more.
     /// Returns `nil` if the command does not fit.
-    private func fit(_ command: inout Command, into room: Int) -> Int? {
-        let worst = max(0, StateMachine.worstPrice(of: command).added)
+    private func fit(_ command: inout Command, quoted: Price?, into room: Int) -> Int? {
+        let worst = quoted == nil ? max(0, StateMachine.worstPrice(of: command).added) : .max
         let share = max(0, room) / Limits.roomShareDivisor
         guard worst > share else { return worst }
-        // The state machine finds out whether a bulky transaction needs less than the worst.
-        let isBulky = command.transaction?.isBulky == true
-        let guess = machine.level >= .fourth ? min(worst, max(0, room) / 2) : worst
-        let expected = isBulky ? guess : max(0, machine.price(of: command).added)
+        let expected = max(0, (quoted ?? machine.price(of: command)).added)
         guard expected == 0 || room > 0 && expected <= room + Limits.overdraftBytes else {
             return nil
         }

@@ -243,6 +243,8 @@ package struct Replica: Sendable {
         followerReads.ownTime = wallTime
         applyBudget = tuning.appliedPerTurnMax
         stepsBeforeTurn = machine.steps
+        // This comes first, so that no further command is applied while much of it remains.
+        if !machine.keyspace.isSettled { machine.settle(steps: tuning.stepsPerTurnMax) }
         if stopReason == nil { runTurn(at: wallTime, &effects) }
         guard let stopReason else { return }
         // The replica's state cannot be trusted any more: discard this turn's output.
@@ -265,7 +267,7 @@ package struct Replica: Sendable {
         effects.redirect = parkedRequests.count == 0 ? remoteLeader : nil
         effects.isUnfinished =
             applied < committed && currentEntry?.isWaiting != true || proposals.hasQueued
-            || barriers.hasQueued
+            || barriers.hasQueued || !machine.keyspace.isSettled
     }
 
     /// Hands the queued writes and reads to Raft, then processes its effects.

@@ -42,7 +42,7 @@ struct SnapshotPolicy: Sendable {
     /// The tick from which a requested snapshot may be retried. `nil` if no snapshot was abandoned
     /// since the last one was stored.
     private var retryTick: Int?
-    /// The last tick in which the snapshot was postponed for a follower.
+    /// The last tick in which the next snapshot was postponed for a follower.
     private var postponedTick: Int?
 
     /// Creates the policy of a replica whose newest snapshot ends at the entry `snapshotIndex`.
@@ -144,8 +144,10 @@ struct SnapshotPolicy: Sendable {
     /// memory while a snapshot is written.
     mutating func recordAdded(bytes count: Int) { pinnedBytes += count }
 
-    /// About the memory that waits for the end of the snapshot that is being stored.
-    var backlogBytes: Int { isStoring ? pinnedBytes + appliedBytes : 0 }
+    /// About the memory that waits for the end of a snapshot that is being stored, or postponed.
+    var backlogBytes: Int {
+        isStoring ? pinnedBytes + appliedBytes : postponedTick == nil ? 0 : appliedBytes
+    }
 
     /// Records that a snapshot at `applied` was started.
     mutating func recordStarted(at applied: LogIndex) {
@@ -178,6 +180,7 @@ struct SnapshotPolicy: Sendable {
     private mutating func measureGrowth(from index: LogIndex) {
         baseIndex = index
         appliedBytes = 0
+        postponedTick = nil
         isOverBudget = false
     }
 }

@@ -209,6 +209,9 @@ package struct StateMachine: Sendable {
 
     /// Counts the work of all commands, in `Steps`. It wraps.
     package var steps: Int { records.steps }
+
+    /// See `Keyspace.settle`.
+    package mutating func settle(steps: Int) { keyspace.settle(steps: steps) }
 }
 
 extension StateMachine {

@@ -139,7 +139,8 @@ struct PriceTests {
     }
 
     private func together(_ transaction: Transaction, in group: Group) {
-        let (writes, reads) = Forecast.price(of: transaction, in: group.machine.keyspace)
+        let quote = Forecast.price(of: transaction, in: group.machine.keyspace)
+        let (writes, reads) = (quote.writes, quote.reads)
         let (cost, reply) = group.cost { $0.machine.apply(.transaction(transaction)).reply }
         let isRefused = reply.asError?.code == "EXECABORT"
         #expect(isRefused == !writes.fits(.budget))

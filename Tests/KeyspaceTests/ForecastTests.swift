@@ -52,7 +52,8 @@ struct ForecastTests {
                 }
             }
             let transaction = try transaction(lines)
-            let (writes, reads) = Forecast.price(of: transaction, in: run.keyspace)
+            let quote = Forecast.price(of: transaction, in: run.keyspace)
+            let (writes, reads) = (quote.writes, quote.reads)
             #expect(writes.fits(Forecast.price(of: transaction, in: nil).writes), "\(lines)")
             let (memory, steps) = (settled(run.keyspace), run.keyspace.records.steps)
             let reply = run.keyspace.apply(transaction)

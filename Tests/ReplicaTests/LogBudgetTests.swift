@@ -33,4 +33,13 @@ struct LogBudgetTests {
         group.write(store("b"), at: leader)
         #expect(group.counts.cuts == 1)
     }
+
+    @Test(
+        "a small limit on memory lowers the floor, in MiB",
+        arguments: [(64, 0, 64), (64, 4_096, 64), (64, 512, 32), (64, 32, 16), (1, 32, 1)]
+    )
+    func floor(snapshot: Int, memory: Int, expected: Int) {
+        let floor = LogUse.floor(snapshotBytes: snapshot << 20, memoryBytesMax: memory << 20)
+        #expect(floor == expected << 20)
+    }
 }

@@ -120,17 +120,31 @@ struct MemoryTests {
         #expect(group.write(put, at: leader) == .reply(RESPValue(.importEnded)))
     }
 
-    @Test("a transaction beyond the budget is not logged")
-    mutating func budget() throws {
+    @Test("a transaction beyond the budget is not logged", arguments: [0, 14_000])
+    mutating func budget(afterReads count: Int) throws {
         let last = group[leader].raft.log.last
         let creates = try transaction(
-            (0..<2_000).map { redis("SETRANGE", "\($0)", "1048575", "x") }
+            (0..<count).map { _ in redis("EXISTS", "a", "b", "c", "d") }
+                + (0..<2_000).map { redis("SETRANGE", "\($0)", "1048575", "x") }
         )
         guard case .reply(let reply)? = group.write(creates, at: leader) else {
             throw ErrorReply.syntax
         }
         #expect(reply.asError?.code == "EXECABORT")
         #expect(group[leader].raft.log.last == last)
+    }
+
+    @Test("a transaction of many arguments keeps its place, and its price in memory")
+    mutating func quoted() throws {
+        let stores = try transaction((0..<6_000).map { store("\($0)", "first") })
+        #expect(burst([stores, store("0", "later")]) == [.applied, .applied])
+        #expect(group[leader].machine.get(key("0")) == bytes("later"))
+        limit(to: 1)
+        let more = try transaction((1...6_000).map { store("\($0)", "other") })
+        let last = group[leader].raft.log.last
+        #expect(burst([more]) == [.noMemory])
+        #expect(group[leader].raft.log.last == last)
+        #expect(burst([stores]) == [.applied])
     }
 
     @Test("an expensive entry takes several turns")

@@ -53,18 +53,21 @@ struct SlowFollowerTests {
     @Test("a follower that receives a snapshot slowly finds the log after it")
     func catchesUp() {
         var (group, leader, away) = Self.group()
-        var rounds = 0
+        var (rounds, backlog) = (0, 0)
         while group[away].applied != group[leader].applied, rounds < 400 {
             Self.round(at: leader, pieces: 1, &group)
+            backlog = group[leader].snapshotBacklog
             rounds += 1
         }
         #expect(group.counts.installs == 1)
         #expect(rounds > 60, "another snapshot was due meanwhile")
         #expect(group[away].applied == group[leader].applied)
+        #expect(backlog > 0, "its log counts as memory that waits for a snapshot")
         let cuts = group.counts.cuts
         for _ in 0..<20 { Self.round(at: leader, pieces: 1, &group) }
         #expect(group.counts.cuts > cuts, "the postponed snapshot is created")
         group.settle()
+        #expect(group[leader].snapshotBacklog == 0)
         expectEqualMachines(&group)
     }
 

@@ -41,7 +41,7 @@ struct LimitTests {
         _ = machine.apply(.create(login(1, "alice")))
         // Only the count is changed: four billion records fit no test.
         tamper(&machine.records, \.payloads) { payloads in
-            tamper(&payloads, \.count) { $0 = KeyspaceLimits.recordSlots }
+            tamper(&payloads, \.stored.count) { $0 = KeyspaceLimits.recordSlots }
         }
         #expect(machine.records.isFull)
         #expect(

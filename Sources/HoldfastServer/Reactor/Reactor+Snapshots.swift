@@ -11,8 +11,11 @@ extension Reactor {
     /// is this reactor's.
     func enforceLogBudget() {
         let uses = node.board.snapshot().map(\.logUse)
-        guard let largest = LogUse.largestOverBudget(uses, floor: node.configuration.snapshot.bytes)
-        else { return }
+        let floor = LogUse.floor(
+            snapshotBytes: node.configuration.snapshot.bytes,
+            memoryBytesMax: limits.memoryBytesMax
+        )
+        guard let largest = LogUse.largestOverBudget(uses, floor: floor) else { return }
         groups[largest]?.replica.shrinkLog()
     }
 

@@ -5,7 +5,7 @@
 // its memory is paid for. That needs no lookup, and settles nearly every request.
 
 /// Upper bounds of the keys that some commands use, after those commands.
-package struct Forecast {
+package struct Forecast: Sendable {
     struct Key {
         /// The length of its string.
         var value = 0
@@ -42,9 +42,18 @@ package struct Forecast {
     /// Whether another command follows, which needs to know the changes.
     private let remembers: Bool
 
-    private init(_ keyspace: Keyspace?, remembers: Bool) {
+    fileprivate init(_ keyspace: Keyspace?, remembers: Bool) {
         self.keyspace = keyspace
         self.remembers = remembers && keyspace != nil
+    }
+
+    /// Makes room for the keys of a transaction: a large dictionary takes 100 ms to grow.
+    fileprivate mutating func reserve(for calls: [Call]) {
+        guard remembers else { return }
+        let keys = calls.reduce(0) {
+            $0 + ($1.command.isWrite ? $1.keyPositions.underestimatedCount : 0)
+        }
+        changed.reserveCapacity(min(keys, Price.budget.steps / (3 * Steps.record)))
     }
 
     /// Returns the price of a command in a state, or in the worst one.
@@ -53,25 +62,14 @@ package struct Forecast {
         return forecast.price(of: call)
     }
 
-    /// Returns the prices of a transaction's writes and of its reads. `added` is the highest that
-    /// the state is above its start, after any of the commands.
-    package static func price(of transaction: Transaction, in keyspace: Keyspace?)
-        -> (writes: Price, reads: Price)
-    {
-        var forecast = Forecast(keyspace, remembers: true)
-        var writes = Price(steps: transaction.guardSteps)
-        var reads = Price()
-        var peak = 0
-        for call in transaction.calls {
-            let price = forecast.price(of: call)
-            if call.command.isWrite { writes += price } else { reads += price }
-            peak = max(peak, writes.added)
-        }
-        writes.added = peak
-        return (writes, reads)
+    /// Returns the prices of a whole transaction in a state, or in the worst one.
+    package static func price(of transaction: Transaction, in keyspace: Keyspace?) -> Quote {
+        var quote = Quote(transaction, in: keyspace)
+        quote.advance(arguments: .max)
+        return quote
     }
 
-    private mutating func price(of call: Call) -> Price {
+    fileprivate mutating func price(of call: Call) -> Price {
         call.command.tariff.price(&self, call)
             + Price(reply: KeyspaceLimits.elementBytes, steps: call.steps)
     }
@@ -158,5 +156,44 @@ package struct Forecast {
         let key = self[name]
         guard let keyspace, !key.isChanged else { return nil }
         return keyspace.value(of: field.map { keyspace.member($0, of: key.record) } ?? key.record)
+    }
+}
+
+/// The prices of a transaction's writes and of its reads, which can be found a part at a time.
+package struct Quote: Sendable {
+    /// `added` is the highest that the state is above its start, after any of the commands.
+    package private(set) var writes: Price
+    package private(set) var reads = Price()
+    private var added = 0
+    private var forecast: Forecast
+    private var rest: ArraySlice<Call>
+
+    package init(_ transaction: Transaction, in keyspace: Keyspace?) {
+        writes = Price(steps: transaction.guardSteps)
+        forecast = Forecast(keyspace, remembers: true)
+        forecast.reserve(for: transaction.calls)
+        rest = transaction.calls[...]
+    }
+
+    /// Whether further commands cannot change the decision to run the transaction.
+    package var isSettled: Bool { rest.isEmpty || !writes.fits(.budget) }
+
+    /// Adds the next commands, until they have so many arguments.
+    package mutating func advance(arguments: Int) {
+        var count = 0
+        while count < arguments, let call = rest.popFirst() {
+            count += call.count
+            let price = forecast.price(of: call)
+            guard call.command.isWrite else {
+                reads += price
+                continue
+            }
+            added += price.added
+            writes += Price(
+                added: max(0, added - writes.added),
+                reply: price.reply,
+                steps: price.steps
+            )
+        }
     }
 }

@@ -11,13 +11,14 @@ struct MemberTable: Sendable {
 
     /// Maps an owner to its position in `lists`, which is stored in `Entry.record`.
     private var positions = HashIndex()
-    private var lists = PagedArray<Members>()
+    private var lists = DeferringArray<Members>()
     private var free = PagedArray<RecordID>()
 
     private static let empty = Members()
 
     /// The number of owners.
     var count: Int { positions.count }
+    var isSettled: Bool { lists.isSettled }
 
     /// The first change adds an owner.
     subscript(owner: RecordID) -> Members {
@@ -33,6 +34,9 @@ struct MemberTable: Sendable {
             yield &lists[position]
         }
     }
+
+    /// See `DeferringArray.settle`.
+    mutating func settle(steps limit: Int) -> Int { lists.settle(steps: limit) }
 
     mutating func remove(_ owner: RecordID) {
         guard let position = position(of: owner) else { return }

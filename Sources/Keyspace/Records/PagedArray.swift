@@ -1,9 +1,8 @@
 // An array in pages of 4 KiB, for tables that are written while a snapshot reads them.
 //
 // A copy shares all pages. The first write to the copy or the original duplicates the list of pages
-// (one pointer for each) and the one page that it changes. So a snapshot costs the writer a few
-// microseconds at a time, whereas a flat array would be copied as a whole. Growth never copies a
-// full page.
+// (one pointer for each) and the one page that it changes. So a snapshot costs the writer a page
+// at a time, whereas a flat array would be copied as a whole. Growth never copies a full page.
 
 /// Inlinable, because generic code is not specialized across modules otherwise.
 @usableFromInline
@@ -24,6 +23,16 @@ package struct PagedArray<Element: Sendable>: Sendable {
         get { pages[index / Self.pageSize][index % Self.pageSize] }
         @inline(__always)
         _modify { yield &pages[index / Self.pageSize][index % Self.pageSize] }
+    }
+
+    /// Whether a write to this element would copy its page.
+    @inlinable mutating func isShared(at index: Int) -> Bool {
+        // `Array` has no such test, but is only a reference to its storage.
+        withUnsafeMutablePointer(to: &pages[index / Self.pageSize]) {
+            $0.withMemoryRebound(to: AnyObject.self, capacity: 1) {
+                !isKnownUniquelyReferenced(&$0.pointee)
+            }
+        }
     }
 
     @inlinable package mutating func append(_ element: Element) {

@@ -32,7 +32,7 @@ package enum RecordKind: UInt8, Sendable {
 
 package struct RecordTable: Sendable {
     /// Indexed by record number. A payload is empty if and only if its slot is free.
-    package private(set) var payloads = PagedArray<[UInt8]>()
+    package private(set) var payloads = DeferringArray<[UInt8]>()
     /// Free numbers; the last one is reused next.
     package private(set) var free = PagedArray<RecordID>()
     package private(set) var wheel = TimerWheel()
@@ -137,6 +137,9 @@ package struct RecordTable: Sendable {
         wheel.cancel(id)
         free.append(id)
     }
+
+    /// See `DeferringArray.settle`.
+    mutating func settle(steps limit: Int) -> Int { payloads.settle(steps: limit) }
 
     /// Returns a record that is due; see `TimerWheel.due`.
     package mutating func due(at now: MachineTime, budget: inout Int) -> RecordID? {
