@@ -12,7 +12,9 @@ from expensive import encode
 
 SAMPLE = pathlib.Path(__file__).resolve().parents[2] / "cluster-configs/three-node.yaml"
 PORTS = (27201, 27202, 27203)
-MEMORY_MIB, ADDRESS_SPACE_MIB, TURN_MICROSECONDS = 256, 1536, 50_000
+MEMORY_MIB, TURN_MICROSECONDS = 256, 50_000
+# The allocator keeps the addresses of the memory that it has returned: about five times the limit.
+ADDRESS_SPACE_MIB = 9 * MEMORY_MIB
 # Database 0 is spread, so that requests with many keys are split. This one is together.
 DATABASE = encode(b"SELECT", b"1")
 
