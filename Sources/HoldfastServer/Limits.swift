@@ -130,12 +130,14 @@ enum Limits {
     static let helloTimeout = TimeAmount.seconds(10)
     /// Maximum buffer capacity that a peer link retains between writes.
     static let peerBytesKept = 64 * 1024
-    /// How long a node waits for the end of a connection before it confirms a request: many round
-    /// trips within a region, and little for the requests behind it.
-    static let confirmMilliseconds: UInt64 = 20
-    /// A request that is younger has not waited, and a gap between two ticks that is longer was a
-    /// pause. Far below any useful grace period.
-    static let promptMilliseconds: UInt64 = 1_000
+    /// How long a node waits for the end of a connection: many round trips within a region, and
+    /// little for the requests behind it.
+    static let listenMilliseconds: UInt64 = 20
+    /// What a connection reads ahead to find the end of its input: more than two kernels buffer.
+    static let listenedBytesMax = 16 * 1024 * 1024
+    /// The network cannot have held the request of a younger connection for long. Far below any
+    /// useful grace period.
+    static let newConnectionMilliseconds: UInt64 = 1_000
     /// The Sentinel port needs no login, so it takes only small requests.
     static let sentinelRequests = RequestLimits(
         argumentBytesMax: 1_024,

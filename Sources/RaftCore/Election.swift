@@ -51,7 +51,7 @@ extension RaftNode {
     /// uncommitted entry that makes B a voter. B lacks that entry, but its log is more up to date.
     /// A needs B's vote and cannot get it. So if B has no live leader, a PreVote request from a
     /// stale candidate allows B one campaign. Several requests do not add up.
-    var canCampaign: Bool {
+    package var canCampaign: Bool {
         guard !isRepairing, !membership.voters.isEmpty else { return false }
         return membership.isVoter(id) || history.membership(at: commit).isVoter(id)
             || sawStaleCandidate

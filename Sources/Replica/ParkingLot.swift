@@ -22,13 +22,13 @@ struct ParkingLot: Sendable {
         return true
     }
 
-    /// Removes and returns the requests that arrived before tick `start`. Usually there are none.
-    mutating func expire(before start: Int) -> [RequestToken] {
-        guard parked.contains(where: { $0.arrivedAtTick < start }) else { return [] }
-        let expired = parked.filter { $0.arrivedAtTick < start }.map(\.token)
-        parked.removeAll { $0.arrivedAtTick < start }
+    /// Removes and returns the requests that match. Usually there are none.
+    mutating func take(where matches: (WaitingRequest) -> Bool) -> [RequestToken] {
+        guard parked.contains(where: matches) else { return [] }
+        let taken = parked.filter(matches).map(\.token)
+        parked.removeAll(where: matches)
         bytes = parked.reduce(0) { $0 + $1.request.byteCount }
-        return expired
+        return taken
     }
 
     /// Removes and returns all requests in order, when there is a leader.

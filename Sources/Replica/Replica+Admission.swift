@@ -85,6 +85,18 @@ extension Replica {
     /// Whether a request would wait for a leader.
     package var parksRequests: Bool { raft.isLeader ? raft.isTransferring : remoteLeader == nil }
 
+    package var hasParkedRequests: Bool { parkedRequests.count > 0 }
+
+    /// Refuses the requests that wait for a leader, if their clients have given them up.
+    package mutating func dropParked(
+        into effects: inout ReplicaEffects,
+        where isGivenUp: (RequestToken) -> Bool
+    ) {
+        for token in parkedRequests.take(where: { isGivenUp($0.token) }) {
+            effects.answer(token, .noLeader)
+        }
+    }
+
     /// The other node that leads, as far as this node knows; `nil` if none is known.
     var remoteLeader: NodeID? {
         guard let leader = raft.leader else { return isOutside ? leaderHint : nil }

@@ -209,7 +209,7 @@ package struct Replica: Sendable {
         let waitMax = raft.isPartitioned ? 2 * raft.configuration.electionTicks : .max
         let parkingCutoff = ticks - min(tuning.parkingTicks, waitMax)
         let pendingCutoff = ticks - min(tuning.pendingTicks, waitMax)
-        for token in parkedRequests.expire(before: parkingCutoff) {
+        for token in parkedRequests.take(where: { $0.arrivedAtTick < parkingCutoff }) {
             effects.answer(token, .noLeader)
         }
         for token in proposals.expire(before: pendingCutoff) { effects.answer(token, .unknown) }

@@ -56,6 +56,39 @@ struct FailoverTests {
         }
     }
 
+    @Test("a write that its client has given up at a paused node does not run, at any port")
+    func givenUp() async throws {
+        try await TestCluster.with(nodeCount: 1) { cluster in
+            let (standalone, own) = (try cluster.port(of: "n1"), try cluster.clusterPort(of: "n1"))
+            let patient = try RawClient(port: standalone, seconds: 90)
+            try cluster.freeze("n1")
+            let scripts = [
+                "SET a 1", "GET a\r\nSET a 1", "MULTI\r\nSET a 1\r\nEXEC",
+                #"EVAL "redis.call('SET', KEYS[1], 1)" 1 a"#, "SESSION CREATE alice",
+            ]
+            let gone = try [standalone, own].flatMap { port in
+                try scripts.map { script in
+                    let client = try RawClient(port: port, seconds: 90)
+                    client.send(script + "\r\n")
+                    client.finishSending()
+                    return client
+                }
+            }
+            patient.send("SET b 1\r\n")
+            // The length of the pause is the input.
+            try await Task.sleep(for: .seconds(1))
+            try cluster.signal("n1", SIGCONT)
+            for client in gone {
+                let replies = client.all()
+                #expect(replies.contains("the write has waited; nothing was done"), "\(replies)")
+            }
+            #expect(patient.line() == "+OK")
+            patient.send("EXISTS a\r\nSESSION LIST alice\r\n")
+            #expect(patient.line() == ":0")
+            #expect(patient.line() == "*0")
+        }
+    }
+
     @Test("a node that has no leader gives a new connection the cause, and closes it")
     func outage() async throws {
         let cluster = try TestCluster(settings: [TestCluster.sentinels, "timing: {parking: 2s}"])

@@ -30,7 +30,9 @@ struct UnusualClientTests {
 
     @Test("a client that closes its sending side gets all its replies")
     func halfClosed() async throws {
-        try await TestCluster.with(nodeCount: 1) { cluster in
+        // A write that has waited for half an election timeout would be dropped.
+        let settings = ["timing: {election: 4s}"]
+        try await TestCluster.with(nodeCount: 1, settings: settings) { cluster in
             for port in [try cluster.port(of: "n1"), try cluster.clusterPort(of: "n1")] {
                 for _ in 0..<20 {
                     let client = try RawClient(port: port)

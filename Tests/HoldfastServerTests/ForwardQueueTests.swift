@@ -21,6 +21,19 @@ struct ForwardQueueTests {
         ByteBuffer(string: "\(connection) \(sequence)")
     }
 
+    @Test("only the unsent requests of a client that has gone are withdrawn")
+    func withdrawn() {
+        var queue = ForwardQueue()
+        for (client, sequence) in [(UInt64(1), 0), (1, 1), (2, 0)] {
+            queue.append(Self.request(client, sequence), for: Self.target(client, sequence), at: 0)
+        }
+        check(queue.takeNextToSend(), Self.request(1, 0))
+        check(queue.withdraw([1, 3]), [Self.target(1, 1)])
+        check(queue.takeNextToSend(), Self.request(2, 0))
+        check(queue.takeNextToSend(), nil)
+        check(queue.takeReplyTarget(), Self.target(1, 0))
+    }
+
     @Test(
         "a new client waits for the requests that were sent, not for the pipelines of 200 clients"
     )

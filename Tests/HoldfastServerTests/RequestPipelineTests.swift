@@ -45,6 +45,23 @@ struct RequestPipelineTests {
         return started
     }
 
+    @Test("a message waits for the writes to other slots, but not for other messages")
+    func messages() {
+        func rule(_ slot: UInt16, isMessage: Bool = false) -> Pipeline.Rule {
+            .init(isWrite: true, isExclusive: false, slot: slot, isMessage: isMessage)
+        }
+        let message = rule(1, isMessage: true)
+        let pipeline = Self.pipeline([rule(2), message])
+        #expect(Self.started(pipeline) == [0])
+        pipeline.removeFront()
+        #expect(Self.started(pipeline) == [1])
+        let together = Self.pipeline([rule(1), message, rule(2, isMessage: true)])
+        #expect(Self.started(together) == [0, 1])
+        let same = Self.pipeline([rule(1), message])
+        #expect(Self.started(same) == [0, 1] && same.runningWrite(before: 1) == 0)
+        #expect(Self.started(Self.pipeline([message, rule(2, isMessage: true)])) == [0, 1])
+    }
+
     @Test("a read that may write runs only beside reads of other keys")
     func updates() {
         func rule(_ key: Int?, mayWrite: Bool = false) -> Pipeline.Rule {

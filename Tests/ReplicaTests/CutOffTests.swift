@@ -40,6 +40,18 @@ struct CutOffTests {
         #expect(group.answers[next]?.answer.target == group.leader)
     }
 
+    @Test
+    func aParkedWriteThatIsGivenUpDoesNotRunAfterTheElection() {
+        var group = Group(tuning: Self.tuning)
+        let node = NodeID(1)
+        let tokens = group.submit([.write(store("a")), .write(store("b"))], at: node)
+        var effects = ReplicaEffects()
+        group.members[group.index(of: node)].replica.dropParked(into: &effects) { $0 == tokens[0] }
+        #expect(effects.answers.map(\.token) == [tokens[0]])
+        group.elect()
+        #expect(group.answers.words(tokens).map { $0 != nil } == [false, true])
+    }
+
     /// Two nodes of which neither can win yet: they answer each other, so a leader is near.
     @Test
     func requestsWaitForALeaderWhileAMajorityAnswers() {

@@ -3,6 +3,7 @@
 import ClusterStatus
 import Commands
 import HoldfastWire
+import Keyspace
 import RaftCore
 import StateMachine
 
@@ -15,10 +16,10 @@ extension ClientConnection {
         case forwarded(NodeID)
     }
 
-    /// Whether the group has asked to confirm a request (`+Confirm`).
+    /// Whether the group has asked to confirm a request (`+Presence`).
     enum Doubt: Equatable {
         case none
-        case since(Instant)
+        case raised(isPrompt: Bool)
         case decided
     }
 
@@ -102,7 +103,13 @@ extension Operation {
     var rule: RequestPipeline<ClientConnection.Received>.Rule {
         switch self {
         case .keyed(let operation):
-            .init(isWrite: operation.isWrite, isExclusive: false, slot: operation.slot)
+            .init(
+                isWrite: operation.isWrite,
+                isExclusive: false,
+                slot: operation.slot,
+                isMessage: operation.isWrite
+                    && operation.action.call?.command === ClientConnection.publish
+            )
         case .multiGroup(let operation): .init(isWrite: operation.isWrite, isExclusive: true)
         case .local: .init(isWrite: false, isExclusive: true)
         }

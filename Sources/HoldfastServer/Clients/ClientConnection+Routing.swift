@@ -57,7 +57,7 @@ extension ClientConnection {
     /// Sends a running request, or one part of it, to its group.
     func submit(_ target: ReplyTarget) {
         guard let request = pipeline.running(target.sequence), mayConfirm(request, target),
-            let part = part(target, of: request)
+            let part = part(target, of: request), !part.isWrite || mayWrite(target)
         else { return }
         guard let action = try? action(for: part, target, of: request) else {
             return fail(target, .unknown(ErrorReply.lostLeader))
@@ -117,6 +117,8 @@ extension ClientConnection {
         let part = part(target, of: request)
         switch route {
         case .forward(let leader):
+            // The write may have waited in the replica.
+            guard part?.isWrite != true || mayWrite(target) else { return }
             let before = part.flatMap { predecessor(of: $0, target) } ?? .here
             guard let part, before == .here || before == .forwarded(leader),
                 let forwarder = reactor.forwarder(
@@ -245,6 +247,7 @@ extension ClientConnection {
     }
 
     func tick() {
+        tickPresence()
         // A request that waits for the list of users must be checked again, too.
         if reactor.loginRule == .unknown || heldFrame != nil { serveLater() }
         if !backlog.isEmpty { countMemory() }

@@ -14,6 +14,7 @@ import Commands
 import HoldfastWire
 import NIOCore
 import RaftCore
+import Routing
 
 /// Which of a node's two RESP ports a client connected to.
 enum ClientPort: Sendable {
@@ -90,15 +91,14 @@ final class ClientConnection {
 
     /// Whether the connection closes once all replies are written. No further request is read.
     private(set) var isClosing = false
-    /// Whether the client has closed its sending side: no more input follows.
-    private(set) var hasInputEnded = false
+    var presence = Presence()
     /// Whether the channel is closed.
     private(set) var isClosed = false
     private var isFlushPending = false
     /// Whether the connection is queued in the reactor's `turnOrder`.
-    private var isQueued = false
+    private(set) var isQueued = false
     /// Whether the last read has ended and the next one has not been requested.
-    private var needsRead = true
+    private(set) var needsRead = true
     /// The number of requests that were read.
     private(set) var served = 0
 
@@ -123,6 +123,8 @@ final class ClientConnection {
     // MARK: Reading
 
     func received(_ bytes: inout ByteBuffer) {
+        presence.received(byteCount: bytes.readableBytes)
+        if reactor.pauses.isResuming(at: reactor.ticks) { presence.doubt() }
         parser.feed(&bytes)
         countMemory()
         serveLater()
@@ -137,16 +139,23 @@ final class ClientConnection {
 
     /// Handles the end of the input. The client may still read, as `printf … | nc` does.
     func inputEnded() {
-        hasInputEnded = true
+        presence.hasInputEnded = true
+        withdrawIfGivenUp()
         serveLater()
     }
 
+    private var wantsInput: Bool {
+        !isPaused && hasCapacity && largeRequestTick == nil
+            && writer.buffer.readableBytes < Limits.unsentReplyBytesMax
+            // Reading a little ahead notices the end of the connection.
+            && (!isParsingHeld || parser.bufferedBytes < Limits.readAheadMax)
+    }
+
     private func readIfNeeded() {
-        guard needsRead, let channel, !isClosing, !hasInputEnded, !isPaused, hasCapacity,
-            largeRequestTick == nil, channel.isWritable,
-            writer.buffer.readableBytes < Limits.unsentReplyBytesMax, mayReadOn,
-            // Reading a little ahead notices the end of the connection (`+Confirm`).
-            !isParsingHeld || parser.bufferedBytes < Limits.readAheadMax
+        guard needsRead, let channel, !isClosing, !presence.hasInputEnded, mayReadOn,
+            wantsInput && channel.isWritable
+                || presence.isListening && !isBeforeLogin
+                    && parser.bufferedBytes < Limits.listenedBytesMax
         else { return }
         needsRead = false
         channel.read()
@@ -175,7 +184,9 @@ final class ClientConnection {
         isQueued = false
         // After the end of the input, close unless a pause or a full pipeline has left requests
         // unparsed.
-        if hasInputEnded, !isClosing, !isPaused, !isParsingHeld, hasCapacity { closeWhenDone() }
+        if presence.hasInputEnded, !isClosing, !isPaused, !isParsingHeld, hasCapacity {
+            closeWhenDone()
+        }
         readIfNeeded()
         return false
     }
@@ -389,7 +400,7 @@ final class ClientConnection {
 
     /// Continues with waiting requests: a reply may have made room for them.
     func continueServing() {
-        if pipeline.hasWaiting || parser.bufferedBytes > 0 || needsRead || hasInputEnded {
+        if pipeline.hasWaiting || parser.bufferedBytes > 0 || needsRead || presence.hasInputEnded {
             serveLater()
         }
     }
@@ -442,9 +453,10 @@ final class ClientConnection {
         endCall(.failure(LocalCall.stopping))
     }
 
-    /// Handles the end of the channel. Groups finish the requests that they have started.
+    /// Handles the end of the channel. Groups finish the writes that they have accepted.
     func closed() {
         isClosed = true
+        if !pipeline.isEmpty { reactor.withdrawWrites(of: id) }
         releaseMemory()
         endSubscriptions {}
         reportMissingLogin()

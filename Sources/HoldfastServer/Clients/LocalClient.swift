@@ -22,7 +22,7 @@ final class LocalClient: Sendable {
         let command: CommandSpec
         let group: GroupID?
         let limit: TimeAmount
-        let hasCallerLeft: NIOLockedValueBox<Bool>?
+        let caller: Caller?
         let result: EventLoopPromise<LocalCall.Outcome>
     }
 
@@ -47,7 +47,7 @@ final class LocalClient: Sendable {
     func call(
         _ arguments: [[UInt8]],
         within limit: Duration,
-        hasCallerLeft: NIOLockedValueBox<Bool>? = nil,
+        for caller: Caller? = nil,
         on loop: any EventLoop
     ) -> EventLoopFuture<Result<RESPValue, ProbeError>> {
         let frame = RequestFrame(arguments: arguments)
@@ -67,7 +67,7 @@ final class LocalClient: Sendable {
             command: command,
             group: group,
             limit: TimeAmount(limit),
-            hasCallerLeft: hasCallerLeft,
+            caller: caller,
             result: loop.makePromise()
         )
         let isFirst = waiting[index].withLockedValue { calls in
@@ -119,7 +119,15 @@ final class LocalClient: Sendable {
     func close() { isOpen.withLockedValue { $0 = false } }
 }
 
-/// The caller that waits for the reply of a connection without a channel.
+/// The HTTP client for which a call runs.
+struct Caller: Sendable {
+    /// When the last bytes of its request were read.
+    var sentAt = Instant.zero
+    /// Becomes `true` when it closes its side of the connection.
+    let hasLeft = NIOLockedValueBox(false)
+}
+
+/// What waits for the reply of a connection without a channel.
 struct LocalCall {
     typealias Outcome = Result<RESPValue, ProbeError>
 
@@ -127,8 +135,7 @@ struct LocalCall {
 
     let result: EventLoopPromise<Outcome>
     let timeout: Scheduled<Void>
-    /// Whether the HTTP client for which the call runs has closed its connection.
-    var hasCallerLeft: NIOLockedValueBox<Bool>?
+    let caller: Caller?
     /// Waits for the end of the turn.
     var reply: RESPValue?
 }
@@ -150,11 +157,15 @@ extension Reactor {
         let timeout = loop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: call.limit) {
             connection.failCall(request, .failure(ProbeError(description: "no reply in time")))
         }
-        connection.call = LocalCall(
-            result: call.result,
-            timeout: timeout,
-            hasCallerLeft: call.hasCallerLeft
-        )
+        connection.call = LocalCall(result: call.result, timeout: timeout, caller: call.caller)
+        let timing = node.configuration.timing
+        if let caller = call.caller,
+            pauses.isResuming(at: ticks)
+                || request.arrival.milliseconds(since: caller.sentAt)
+                    > timing.patienceTicks * timing.tick
+        {
+            connection.presence.doubt()
+        }
         // Waiting bridges an election. A node that is cut off must fail at once instead, so that a
         // proxy asks another one without delay.
         if let group = call.group, let since = node.board.directory[group].leaderlessSince,

@@ -8,6 +8,7 @@
 //   - reads run beside reads and writes beside writes; a read waits for the writes before it, and a
 //     write for the reads;
 //   - a read that may continue with a write runs only beside reads of other keys;
+//   - a message waits for the writes to other slots, whose groups may commit them later;
 //   - a request that several groups or the node itself answer waits for everything before it.
 //
 // Memory stays bounded even if the client floods the connection or stops reading. A byte limit is
@@ -25,6 +26,8 @@ final class RequestPipeline<Request> {
         var isExclusive: Bool
         /// The slot, if the request is for one.
         var slot: UInt16?
+        /// Whether this write is a PUBLISH.
+        var isMessage = false
         /// Whether this read may continue with a write to its key.
         var mayWrite = false
         /// A hash of a read's only key; set only if some reads `mayWrite`.
@@ -133,8 +136,17 @@ final class RequestPipeline<Request> {
     private func mayRun(_ rule: Rule) -> Bool {
         if rule.isExclusive, next > 0 { return false }
         if rule.mayWrite || runningUpdates > 0, sharesKeyWithUpdate(rule) { return false }
+        if rule.isMessage, runningWrites > 0, hasRunningWrite(outside: rule.slot) { return false }
         // A write must not overtake one that is submitted again.
         return rule.isWrite ? runningReads == 0 && postponed.isEmpty : runningWrites == 0
+    }
+
+    private func hasRunningWrite(outside slot: UInt16?) -> Bool {
+        (0..<next).contains { offset in
+            guard case .running = entries[offset: offset].state else { return false }
+            let other = entries[offset: offset].rule
+            return !other.isMessage && other.slot != slot
+        }
     }
 
     private func sharesKeyWithUpdate(_ rule: Rule) -> Bool {
@@ -159,8 +171,10 @@ final class RequestPipeline<Request> {
     func runningWrite(before sequence: UInt64) -> Request? {
         guard runningWrites > 1, let offset = offset(of: sequence) else { return nil }
         let rule = entries[offset: offset].rule
-        for earlier in (0..<offset).reversed() where entries[offset: earlier].rule == rule {
-            if let request = running(front + UInt64(earlier)) { return request }
+        for earlier in (0..<offset).reversed() {
+            var other = entries[offset: earlier].rule
+            other.isMessage = rule.isMessage
+            if other == rule, let request = running(front + UInt64(earlier)) { return request }
         }
         return nil
     }

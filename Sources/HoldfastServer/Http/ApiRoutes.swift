@@ -116,7 +116,7 @@ struct ApiRoutes {
                     return node.client.call(
                         try arguments(),
                         within: Limits.apiTimeout,
-                        hasCallerLeft: request.hasClientLeft,
+                        for: request.caller,
                         on: loop
                     ).flatMap { reply(for: $0, body) }
                 } catch {

@@ -73,7 +73,7 @@ struct GatewayCheck {
         return observed.client.call(
             arguments,
             within: .milliseconds(wait),
-            hasCallerLeft: request.hasClientLeft,
+            for: request.caller,
             on: loop
         )
         .flatMap { result in
@@ -147,7 +147,8 @@ struct GatewayCheck {
         let arguments =
             ["SESSION", "ROTATE"].map { Array($0.utf8) } + [Array(id)]
             + ["GRACE", "600"].map { Array($0.utf8) }
-        return observed.client.call(arguments, within: limit, on: loop).map { result in
+        return observed.client.call(arguments, within: limit, for: request.caller, on: loop).map {
+            result in
             guard case .success(let value) = result, let newID = ReplyFields(value).text("id")
             else { return reply }
             var reply = reply

@@ -32,10 +32,9 @@ final class HttpHandler: ChannelInboundHandler {
     private var hasFailed = false
     /// Whether the client has closed its sending side. It may still want its replies.
     private var hasInputEnded = false {
-        didSet { hasClientLeft.withLockedValue { $0 = true } }
+        didSet { caller.hasLeft.withLockedValue { $0 = true } }
     }
-    /// The same, for the reactors.
-    private let hasClientLeft = NIOLockedValueBox(false)
+    private var caller = Caller()
     /// Whether the last read has ended and the next one has not been requested.
     private var needsRead = true
 
@@ -59,6 +58,7 @@ final class HttpHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !hasFailed, !isFinishing else { return }
+        caller.sentAt = MonotonicClock.now()
         parser.feed(unwrapInboundIn(data))
         guard isAnswering else { return serve() }
         if !server.connections.hold(parser.bufferedBytes, for: connection) {
@@ -134,7 +134,7 @@ final class HttpHandler: ChannelInboundHandler {
         var request = parsed
         request.address = address
         request.isLocal = isLocal
-        request.hasClientLeft = hasClientLeft
+        request.caller = caller
         isAnswering = true
         connection.enter(.answering)
         let (keepsAlive, hasBody) = (request.keepsAlive, request.method != "HEAD")

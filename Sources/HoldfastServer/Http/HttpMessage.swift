@@ -1,7 +1,6 @@
 // The requests and replies of the HTTP port. Header fields and the query stay bytes: as a `String`,
 // U+037E would equal `;`, and text that is not UTF-8 would be repaired.
 
-import NIOConcurrencyHelpers
 import NIOCore
 
 /// A request with its whole body.
@@ -21,8 +20,7 @@ struct HttpRequest: Sendable {
     var address = ""
     /// Whether the client is on the node's own host.
     var isLocal = false
-    /// Becomes `true` when the client closes its side of the connection.
-    var hasClientLeft: NIOLockedValueBox<Bool>?
+    var caller: Caller?
 
     /// The memory that the request holds. A field costs about 128 bytes beyond its text.
     var byteCount: Int { headBytes + body.count + 128 * headers.fields.count }

@@ -92,10 +92,22 @@ struct ForwardQueue {
     /// Removes the waiting requests that were queued before `tick`, and returns their reply
     /// targets. Requests in flight stay, because replies are matched to them by order alone.
     mutating func expire(before tick: Int) -> [ReplyTarget] {
-        guard hasWaiting else { return [] }
+        hasWaiting ? removeWaiting(of: Array(clients.keys), before: tick) : []
+    }
+
+    /// Does the same for all waiting requests of these clients.
+    mutating func withdraw(_ connections: Set<UInt64>) -> [ReplyTarget] {
+        hasWaiting ? removeWaiting(of: connections, before: .max) : []
+    }
+
+    private mutating func removeWaiting(of some: some Sequence<ClientID>, before tick: Int)
+        -> [ReplyTarget]
+    {
         var expired: [ReplyTarget] = []
-        for (clientID, var client) in clients {
-            guard let oldest = client.waiting.first, oldest.queuedAtTick < tick else { continue }
+        for clientID in some {
+            guard var client = clients[clientID], let oldest = client.waiting.first,
+                oldest.queuedAtTick < tick
+            else { continue }
             while let request = client.waiting.first, request.queuedAtTick < tick {
                 client.waiting.removeFirst()
                 waitingBytes -= request.bytes.readableBytes

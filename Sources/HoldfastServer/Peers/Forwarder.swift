@@ -69,6 +69,8 @@ final class Forwarder {
     /// Sends the queued requests, combining small ones into one write.
     func flush() {
         guard case .open(let channel) = state, queue.hasWaiting else { return }
+        // As late as possible: nothing takes a request back once it is sent.
+        reactor.checkForPause(at: MonotonicClock.now())
         while channel.isWritable, var bytes = queue.takeNextToSend() {
             while bytes.readableBytes < Limits.forwardedWriteBytes,
                 let next = queue.takeNextToSend()
@@ -89,12 +91,26 @@ final class Forwarder {
         let isAlive = reactor.peers[peer.id]?.isAlive(at: reactor.ticks) == true
         // A live peer that has accepted the connection is busy, even if the handshake is not done.
         complete(expired, isOpen || (isAlive && channel != nil) ? .busy : .notDone)
-        guard let channel, !queue.isEmpty else { return }
+        guard channel != nil, !queue.isEmpty else { return }
         // Allow an election timeout. A live peer also gets the longest time that a request may take
         // there: waiting for a leader, and then for the commit.
         var limit = timing.electionTicks
         if isOpen, isAlive { limit += timing.parkingTicks + timing.commitTicks }
-        if reactor.ticks - lastProgress > limit { channel.close(promise: nil) }
+        if reactor.ticks - lastProgress > limit { stopWaiting() }
+    }
+
+    /// Returns the unsent requests of these connections.
+    func withdraw(_ clients: Set<UInt64>) { complete(queue.withdraw(clients), .notDone) }
+
+    func withdrawAll() { complete(queue.expire(before: .max), .notDone) }
+
+    /// Returns all requests now: with TLS, closing waits for the peer, which is silent.
+    func stopWaiting() {
+        guard !queue.isEmpty else { return }
+        let channel = channel
+        if channel != nil { state = .idle }
+        failAll()
+        channel?.close(promise: nil)
     }
 
     // MARK: The connection
@@ -182,7 +198,8 @@ final class Forwarder {
         failAll()
     }
 
-    fileprivate func received(_ bytes: inout ByteBuffer) {
+    fileprivate func received(_ bytes: inout ByteBuffer, from source: any Channel) {
+        guard source === channel else { return }
         parser.feed(&bytes)
         lastProgress = reactor.ticks
         do {
@@ -200,8 +217,8 @@ final class Forwarder {
         if queue.hasWaiting { reactor.scheduleTurn() }
     }
 
-    fileprivate func disconnected() {
-        guard channel != nil else { return }
+    fileprivate func disconnected(_ source: any Channel) {
+        guard source === channel else { return }
         state = .idle
         failAll()
     }
@@ -234,12 +251,12 @@ private final class ForwardHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
-        forwarder.received(&bytes)
+        forwarder.received(&bytes, from: context.channel)
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) { forwarder.flush() }
 
-    func channelInactive(context: ChannelHandlerContext) { forwarder.disconnected() }
+    func channelInactive(context: ChannelHandlerContext) { forwarder.disconnected(context.channel) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         context.close(promise: nil)

@@ -124,10 +124,10 @@ final class PeerLink {
         lastReceived = tick
     }
 
-    func isAlive(at tick: Int) -> Bool {
-        guard let lastReceived else { return false }
-        return tick - lastReceived <= silenceTicks
-    }
+    /// Ticks since the peer's latest message.
+    func silentTicks(at tick: Int) -> Int { lastReceived.map { tick - $0 } ?? .max }
+
+    func isAlive(at tick: Int) -> Bool { silentTicks(at: tick) <= silenceTicks }
 
     /// Whether the peer has been alive for at least `ticks`.
     func isSteady(_ ticks: Int, at tick: Int) -> Bool {

@@ -74,7 +74,11 @@ struct RequestTable {
         return RequestToken(rawValue: UInt64(cells[index].generation) << 32 | UInt64(index))
     }
 
-    /// Returns the action of the request of `token`; `nil` if it was answered already.
+    /// Returns the request of `token`; `nil` if it was answered already.
+    subscript(token: RequestToken) -> GroupRequest? {
+        index(of: token).flatMap { cells[$0].request }
+    }
+
     func action(of token: RequestToken) -> Action? {
         index(of: token).flatMap { cells[$0].request?.action }
     }

@@ -88,6 +88,9 @@ extension Reactor {
             if index == 0, isPlaced, !peer.isAlive(at: ticks) {
                 record(leads: [], of: peer.peer.id)
             }
+            if peer.silentTicks(at: ticks) == node.configuration.timing.electionTicks + 1 {
+                fellSilent(peer.peer.id)
+            }
             // A late message of a dead leader undoes the evidence.
             if peer.isUnreachable { checkDeath(of: peer.peer.id) }
             peer.sendNotice(isLowOnSpace: isLowOnSpace, after: noticeTicks)

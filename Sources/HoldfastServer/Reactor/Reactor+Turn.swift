@@ -43,6 +43,8 @@ extension Reactor {
             node.longestTurn.withLockedValue { $0 = max($0, used) }
         }
         clock.read(wall: WallClock.now(), at: start)
+        checkForPause(at: start)
+        if !goneClients.isEmpty { withdrawWrites() }
         if hasNewLeader { resumePostponed() }
         serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
         if !scriptGroups.isEmpty {

@@ -116,8 +116,9 @@ final class Reactor: @unchecked Sendable {
     var reactors: [Reactor] = []
     /// Ticks since start.
     var ticks = 0
-    /// When this reactor last continued after a pause.
-    private(set) var resumedAt = Instant.zero
+    var pauses: PauseWatch
+    /// The connections whose waiting writes the next turn withdraws.
+    var goneClients: Set<UInt64> = []
     /// The tick of the last request that went to the slow log; -1 before the first.
     var lastSlowTick = -1
     var balance = LeaderBalance()
@@ -198,6 +199,7 @@ final class Reactor: @unchecked Sendable {
         isBootstrapping = node.bootstrap != nil
         outgoing = Array(repeating: Outbox(), count: node.reactorCount)
         let timing = node.configuration.timing
+        pauses = PauseWatch(patience: timing.patienceTicks, tickMilliseconds: timing.tick)
         diskWatch = DiskWatch(stallTicks: timing.diskStallTicks, stopTicks: timing.diskStopTicks)
     }
 
@@ -232,14 +234,12 @@ final class Reactor: @unchecked Sendable {
     private func tick() {
         ticks += 1
         let now = MonotonicClock.now()
-        let previous = meter.counts.withLockedValue { counts in
-            defer { counts.lastTick = now }
-            return counts.lastTick
-        }
-        if ticks > 1, now.milliseconds(since: previous) > Limits.promptMilliseconds {
-            resumedAt = now
-        }
+        meter.counts.withLockedValue { $0.lastTick = now }
+        checkForPause(at: now)
         let level = node.space.level
+        if !isPlaced, node.board.isPlaced, ticks > 1 {
+            closeSubscribers("with 'replicas', only group 0 has key events")
+        }
         isPlaced = node.board.isPlaced
         for case let group? in groups {
             dropIfExcluded(group)
@@ -256,9 +256,8 @@ final class Reactor: @unchecked Sendable {
         continueLongReads()
         endTrials()
         balanceLeaders()
-        if groups.prefix(isPlaced ? 1 : groups.count).contains(where: {
-            $0?.replica.raft.isPartitioned == true || $0?.memberState == .removed
-        }) {
+        if groups.prefix(isPlaced ? 1 : groups.count).contains(where: { $0.map(isCutOff) == true })
+        {
             closeSubscribers("this node reaches no majority, or was removed")
         }
         guard self === reactors.first else { return }
@@ -269,6 +268,18 @@ final class Reactor: @unchecked Sendable {
         if ticks % Limits.spaceCheckTicks == 0 { watchSpace() }
         if ticks % Limits.bootstrapReminderTicks == 1 { logPendingBootstrap() }
         if ticks % Limits.snapshotSweepTicks == 0 { node.snapshots.sweep() }
+    }
+
+    /// Whether this node will not learn what the group commits, as far as it can tell.
+    func isCutOff(from group: LocalGroup) -> Bool {
+        group.memberState == .removed
+            || group.replica.inspect { replica in
+                // A node that never campaigns does not find out whether it reaches a majority.
+                replica.raft.isPartitioned
+                    || replica.raft.leader == nil && !replica.raft.canCampaign
+                        && ticks - (group.lastLedTick ?? 0) > 2
+                            * node.configuration.timing.electionTicks
+            }
     }
 
     private func watchDisk() {
@@ -343,6 +354,17 @@ final class Reactor: @unchecked Sendable {
         guard peers[peer]?.isUnreachable == true, node.admissions.level(of: peer) == nil else {
             return
         }
+        replaceLeader(peer)
+    }
+
+    /// Stops waiting for a peer that has sent nothing for an election timeout. Its successors
+    /// campaign in their order, without the random delay, and forwarded requests return.
+    func fellSilent(_ peer: NodeID) {
+        replaceLeader(peer)
+        for (lane, forwarder) in forwarders where lane.peer == peer { forwarder.stopWaiting() }
+    }
+
+    private func replaceLeader(_ peer: NodeID) {
         for case let group? in groups where group.replica.raft.leader == peer {
             group.replica.peerDied(peer, at: MonotonicClock.now())
             group.redirectTarget = nil
