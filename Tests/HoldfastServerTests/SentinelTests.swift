@@ -71,9 +71,16 @@ struct SentinelTests {
             "subscribe +switch-master 1 subscribe +sdown 2"
         )
         check(ask("PSUBSCRIBE * x*"), "psubscribe * 3 psubscribe x* 4")
+        let replica = "pmessage * +slave slave db2:7202 db2 7202 @ mymaster db1 7201"
+        let planned = ["message \(text)", "pmessage * \(text)", replica]
+        check(session.messages(from: old, isDown: false, in: view).map(words), planned)
+        let master = "master mymaster db2 7202"
         check(
-            session.messages(from: old, in: view).map(words),
-            ["message \(text)", "pmessage * \(text)"]
+            session.messages(from: old, isDown: true, in: view).map(words),
+            [
+                "message +sdown \(master)", "pmessage * +sdown \(master)",
+                "pmessage * +odown \(master) #quorum 2/2",
+            ] + planned
         )
         check(ask("PING"), "pong ")
         check(
@@ -82,6 +89,6 @@ struct SentinelTests {
         )
         check(ask("UNSUBSCRIBE"), "unsubscribe +switch-master 3 unsubscribe +sdown 2")
         check(ask("PUNSUBSCRIBE *"), "punsubscribe * 1")
-        check(session.messages(from: old, in: view), [])
+        check(session.messages(from: old, isDown: true, in: view), [])
     }
 }

@@ -112,9 +112,9 @@ final class SentinelHandler: ChannelInboundHandler {
 
     /// Announces the master if it has replaced `old`, and continues a request that waits.
     fileprivate func tick(replacing old: NodeID?) {
-        if let old = old.flatMap(standalonePort) {
+        if let old, let server = standalonePort(of: old) {
             guard channel?.isWritable == true else { return close() }
-            write(session.messages(from: old, in: view))
+            write(session.messages(from: server, isDown: reactor.seemsDown(old), in: view))
             channel?.flush()
         }
         guard let since = waiting?.tick else { return }
@@ -161,12 +161,18 @@ extension Reactor {
         return group.replica.isLeader ? node.id : group.redirectTarget
     }
 
+    /// Tells a master that has failed from one that has passed its leadership on.
+    fileprivate func seemsDown(_ id: NodeID) -> Bool {
+        guard let peer = peers[id] else { return false }
+        return !peer.isOpen || peer.silentTicks(at: ticks) > node.configuration.timing.patienceTicks
+    }
+
     /// Called each tick, on the first reactor.
     func tickSentinels() {
         let old = master == nil || master == sentinels.announced ? nil : sentinels.announced
         sentinels.announced = master ?? sentinels.announced
         // Its subscribers would miss the next master.
-        let isCutOff = groups[0].map { $0.replica.raft.isPartitioned || $0.memberState == .removed }
+        let isCutOff = groups[0].map(isCutOff)
         for handler in sentinels.handlers.values {
             if isCutOff == true { handler.close() } else { handler.tick(replacing: old) }
         }

@@ -33,7 +33,6 @@ struct SentinelSession {
     private var channels: [[UInt8]] = []
     private var patterns: [[UInt8]] = []
 
-    private static let switchChannel = Array("+switch-master".utf8)
     private static let sharedCommands: [StaticString] = ["PING", "HELLO", "AUTH", "CLIENT", "QUIT"]
 
     private var subscriptions: Int { channels.count + patterns.count }
@@ -104,7 +103,7 @@ struct SentinelSession {
         let names = frame.count > 1 ? (1..<frame.count).map(frame.bytes) : self[keyPath: list]
         if adds, frame.count == 1 { return [RESPValue(.arity(word))] }
         if adds, subscriptions + names.count > Limits.sentinelSubscriptionsMax {
-            return [.error("ERR too many subscriptions; the only channel is +switch-master")]
+            return [.error("ERR too many subscriptions")]
         }
         guard !names.isEmpty else { return [.push([.text(word), .null, .number(subscriptions)])] }
         return names.map { name in
@@ -114,23 +113,40 @@ struct SentinelSession {
         }
     }
 
-    /// Returns the messages that announce a new master to this client.
-    func messages(from old: SentinelView.Server, in view: SentinelView) -> [RESPValue] {
+    /// Returns the messages that announce a new master to this client. Some clients ask for it
+    /// only after the events that surround `+switch-master` at a Redis Sentinel.
+    func messages(from old: SentinelView.Server, isDown: Bool, in view: SentinelView) -> [RESPValue]
+    {
         guard let new = view.master else { return [] }
-        let tail: [RESPValue] = [
-            .bulk(Self.switchChannel[...]),
-            .text("\(view.name) \(old.host) \(old.port) \(new.host) \(new.port)"),
+        let (from, to) = ("\(old.host) \(old.port)", "\(new.host) \(new.port)")
+        var events: [(channel: String, text: String)] = []
+        if isDown {
+            let master = "master \(view.name) \(from)"
+            events = [
+                ("+sdown", master), ("+odown", master + " #quorum \(view.quorum)/\(view.quorum)"),
+            ]
+        }
+        events += [
+            ("+switch-master", "\(view.name) \(from) \(to)"),
+            ("+slave", "slave \(old.host):\(old.port) \(from) @ \(view.name) \(to)"),
         ]
+        return events.flatMap { messages(on: Array($0.channel.utf8), $0.text) }
+    }
+
+    private func messages(on channel: [UInt8], _ text: String) -> [RESPValue] {
+        let tail: [RESPValue] = [.bulk(channel[...]), .text(text)]
         let direct: [RESPValue] =
-            channels.contains(Self.switchChannel) ? [.push([.text("message")] + tail)] : []
+            channels.contains(channel) ? [.push([.text("message")] + tail)] : []
         return direct
-            + patterns.filter { GlobPattern($0).matches(Self.switchChannel) }.map {
+            + patterns.filter { GlobPattern($0).matches(channel) }.map {
                 .push([.text("pmessage"), .bulk($0[...])] + tail)
             }
     }
 }
 
 extension SentinelView {
+    fileprivate var quorum: Int { (others.count + 1) / 2 + 1 }
+
     /// Answers SENTINEL; `nil` if the reply needs the master, and there is none.
     fileprivate func reply(to frame: RequestFrame) -> RESPValue? {
         guard frame.count > 1 else { return RESPValue(.arity("sentinel")) }
@@ -165,7 +181,7 @@ extension SentinelView {
         let counts: [RESPPair] = [
             .init("role-reported", .text("master")), .init("num-slaves", .text("0")),
             .init("num-other-sentinels", .text("\(others.count)")),
-            .init("quorum", .text("\((others.count + 1) / 2 + 1)")),
+            .init("quorum", .text("\(quorum)")),
         ]
         return master.map { entry(name, $0, "master", counts) }
     }
