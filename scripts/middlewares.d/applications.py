@@ -30,11 +30,11 @@ class Site:
     def settings(self) -> str:
         return (self.folder / "settings").read_text()
 
-    def run(self, *command: object, **options: Any) -> contextlib.AbstractContextManager[None]:
+    def run(self, *command: object, **options: Any) -> contextlib.AbstractContextManager[object]:
         return running(self.folder, self.port, *command, **options)
 
 
-Start = Callable[[Site], contextlib.AbstractContextManager[None]]
+Start = Callable[[Site], contextlib.AbstractContextManager[object]]
 
 
 def python(module: str) -> Start:
@@ -70,7 +70,7 @@ def oauth2_proxy(site: Site) -> Iterator[None]:
         yield
 
 
-def gitea(site: Site) -> contextlib.AbstractContextManager[None]:
+def gitea(site: Site) -> contextlib.AbstractContextManager[object]:
     (site.folder / "app.ini").write_text((APPS / "gitea.ini").read_text().replace("@PORT@", str(site.port)) + site.settings)
     programs = site.tools / "gitea/bin"
     options: dict[str, Any] = {"env": {"HOME": str(site.folder), "PATH": f"{programs}:{os.environ['PATH']}"}}

@@ -1,5 +1,7 @@
-"""Kills nodes while users send requests, and counts logouts and lost updates."""
+"""Kills and freezes nodes while users send requests, and counts logouts, lost updates and undone logouts."""
 import concurrent.futures
+import contextlib
+import copy
 import dataclasses
 import threading
 import time
@@ -10,6 +12,7 @@ from users import LoggedOut, User
 
 PAUSE_SECONDS = 0.1
 DOWN_SECONDS = 2
+FROZEN_SECONDS = 10
 # Lets haproxy and the leaders return to a restarted node, so that the next kill finds connections everywhere.
 RETURN_SECONDS = 3
 
@@ -21,22 +24,47 @@ class Tally:
     failed: int = 0
     logouts: int = 0
     lost_updates: int = 0
+    revived: int = 0
+    # Whether the user logs out after the next request, and in again.
+    is_leaving: bool = False
+    ended: list[User] = dataclasses.field(default_factory=list)
 
     def browse(self, stop: threading.Event) -> None:
         """Sends one request at a time. A failed request may have counted, so the count may skip."""
-        least = 0
+        least, is_logged_in = 0, True
         while not stop.wait(PAUSE_SECONDS):
             try:
+                if not is_logged_in:
+                    self.user.cookies = {}
+                    self.user.log_in()
+                    least, is_logged_in = 0, True
+                leaves = self.is_leaving
                 count = self.user.count()
+                self.lost_updates += count < least
+                self.served += 1
+                least = count + self.user.step
+                if leaves:
+                    self.is_leaving = is_logged_in = False
+                    self.leave()
             except LoggedOut:
                 self.logouts += 1
                 return
             except Failed:
                 self.failed += 1
-                continue
-            self.lost_updates += count < least
-            self.served += 1
-            least = count + self.user.step
+
+    def leave(self) -> None:
+        """Logs out, and keeps the old cookies if that has ended their session."""
+        old = copy.deepcopy(self.user)
+        self.user.log_out()
+        if not is_valid(old):
+            self.ended.append(old)
+
+
+def is_valid(user: User) -> bool:
+    with contextlib.suppress(LoggedOut):
+        copy.deepcopy(user).count()
+        return True
+    return False
 
 
 def wait_until_all_are_served(tallies: list[Tally], problem: str) -> None:
@@ -45,7 +73,7 @@ def wait_until_all_are_served(tallies: list[Tally], problem: str) -> None:
     wait_until(lambda: all(tally.logouts or tally.served >= goal for tally, goal in goals), problem)
 
 
-def crash(cluster: Cluster, nodes: list[str], users: dict[str, list[User]]) -> dict[str, dict[str, int]]:
+def crash(cluster: Cluster, nodes: list[str], frozen: list[str], users: dict[str, list[User]]) -> dict[str, dict[str, int]]:
     """Returns the totals of each application. Its users must be logged in."""
     tallies = {name: [Tally(user) for user in users[name]] for name in users}
     everybody = [tally for group in tallies.values() for tally in group]
@@ -62,10 +90,21 @@ def crash(cluster: Cluster, nodes: list[str], users: dict[str, list[User]]) -> d
                 cluster.start(node)
                 wait_until(cluster.is_ready, f"{node} has not caught up")
                 time.sleep(RETURN_SECONDS)
+            for node in frozen:
+                say(f"  freezing {node}{', the master' * (node == cluster.master())}, under {', '.join(users)}")
+                with cluster.frozen(node):
+                    for tally in everybody[::2]:
+                        tally.is_leaving = True
+                    time.sleep(FROZEN_SECONDS)
+                wait_until(cluster.is_ready, f"{node} has not caught up")
+                time.sleep(RETURN_SECONDS)
+                wait_until_all_are_served(everybody, f"some users are not served after the freeze of {node}")
             wait_until_all_are_served(everybody, "some users are not served after the last restart")
         finally:
             stop.set()
     for future in futures:
         future.result()
-    fields = ("served", "failed", "logouts", "lost_updates")
+    for tally in everybody:
+        tally.revived = sum(map(is_valid, tally.ended))
+    fields = ("served", "failed", "logouts", "lost_updates", "revived")
     return {name: {field: sum(getattr(tally, field) for tally in tallies[name]) for field in fields} for name in users}

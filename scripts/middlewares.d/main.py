@@ -106,12 +106,14 @@ class Run:
             if not users:
                 return
             nodes = [cluster.master()] if self.options.one_kill else list(stores.NODES)
+            frozen = [] if self.options.one_kill else nodes
             # A failure here ends the run: a node may be down.
-            for name, totals in crash(cluster, nodes, users).items():
-                self.results[name] |= {"users": USERS, "kills": len(nodes), **totals}
+            for name, totals in crash(cluster, nodes, frozen, users).items():
+                self.results[name] |= {"users": USERS, "kills": len(nodes), "freezes": len(frozen), **totals}
                 with self.step("crashes", name):
                     expect(not totals["logouts"], f"{totals['logouts']} of {USERS} users are logged out")
                     expect(not totals["lost_updates"], f"{totals['lost_updates']} acknowledged updates are lost")
+                    expect(not totals["revived"], f"{totals['revived']} logouts are undone")
 
     def run(self) -> None:
         self.on_redis()
@@ -129,7 +131,10 @@ def describe(result: dict[str, Any]) -> str:
         return f"FAILED {result['problem']}"
     if "replies" in result:
         return f"replayed: {result['replies']} replies match"
-    crashes = "kills {kills}, requests served {served}, failed {failed}, logouts {logouts}, lost updates {lost_updates}"
+    crashes = (
+        "kills {kills}, freezes {freezes}, requests served {served}, failed {failed}, logouts {logouts}, "
+        "lost updates {lost_updates}, undone logouts {revived}"
+    )
     return f"{', '.join(result['holdfast'])}; {crashes.format(**result)}"
 
 

@@ -46,8 +46,8 @@ def is_listening(port: int) -> bool:
 
 
 @contextlib.contextmanager
-def running(folder: pathlib.Path, port: int, *command: object, **options: Any) -> Iterator[None]:
-    """Runs a server in `folder`, and kills it with its workers at the end. The options are those of Popen."""
+def running(folder: pathlib.Path, port: int, *command: object, **options: Any) -> Iterator[int]:
+    """Runs a server in `folder`, gives its pid, and kills it with its workers at the end. The options are those of Popen."""
     expect(not is_listening(port), f"port {port} is in use")
     log = folder / f"{port}.log"
     with log.open("ab") as output:
@@ -58,7 +58,7 @@ def running(folder: pathlib.Path, port: int, *command: object, **options: Any) -
     try:
         wait_until(lambda: process.poll() is not None or is_listening(port), f"{command[0]} does not listen")
         expect(process.poll() is None, f"{command[0]} has ended: {log.read_text(errors='replace')[-500:]}")
-        yield
+        yield process.pid
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)

@@ -1,8 +1,10 @@
 """The two stores: a redis-server and three nodes. Both have one address and a Sentinel, so the same settings fit both."""
 import contextlib
 import http.client
+import os
 import pathlib
 import re
+import signal
 import subprocess
 from collections.abc import Iterator
 
@@ -14,7 +16,7 @@ NODES = {"n1": 17201, "n2": 17202, "n3": 17203}
 HTTP_PORTS = 17401, 17402, 17403
 
 
-def redis(work: pathlib.Path, port: int) -> contextlib.AbstractContextManager[None]:
+def redis(work: pathlib.Path, port: int) -> contextlib.AbstractContextManager[object]:
     return running(work, port, "redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "")
 
 
@@ -31,13 +33,22 @@ class Cluster:
     def __init__(self, binaries: pathlib.Path, work: pathlib.Path) -> None:
         self.binaries, self.work = binaries, work
         self.nodes = {name: contextlib.ExitStack() for name in NODES}
+        self.pids: dict[str, int] = {}
 
     def start(self, name: str) -> None:
         command = self.binaries / "holdfastd", "--config", "nodes.yaml", "--node", name, "--data", self.work / name
-        self.nodes[name].enter_context(running(self.work, NODES[name], *command))
+        self.pids[name] = self.nodes[name].enter_context(running(self.work, NODES[name], *command))
 
     def kill(self, name: str) -> None:
         self.nodes[name].close()
+
+    @contextlib.contextmanager
+    def frozen(self, name: str) -> Iterator[None]:
+        os.kill(self.pids[name], signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(self.pids[name], signal.SIGCONT)
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
