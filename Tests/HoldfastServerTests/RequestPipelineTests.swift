@@ -45,6 +45,14 @@ struct RequestPipelineTests {
         return started
     }
 
+    @Test("no write starts beside one to several groups, which may have parts left to submit")
+    func partsFirst() {
+        let pipeline = Self.pipeline([Self.writeAll, Self.write, Self.write])
+        #expect(Self.started(pipeline) == [0])
+        pipeline.removeFront()
+        #expect(Self.started(pipeline) == [1, 2])
+    }
+
     @Test("a message waits for the writes to other slots, but not for other messages")
     func messages() {
         func rule(_ slot: UInt16, isMessage: Bool = false) -> Pipeline.Rule {

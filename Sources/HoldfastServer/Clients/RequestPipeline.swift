@@ -9,7 +9,8 @@
 //     write for the reads;
 //   - a read that may continue with a write runs only beside reads of other keys;
 //   - a message waits for the writes to other slots, whose groups may commit them later;
-//   - a request that several groups or the node itself answer waits for everything before it.
+//   - a request that several groups or the node itself answer waits for everything before it,
+//     and if it writes, everything after it waits too.
 //
 // Memory stays bounded even if the client floods the connection or stops reading. A byte limit is
 // checked before a request is added or started, so the last request, or the replies to those that
@@ -135,6 +136,8 @@ final class RequestPipeline<Request> {
 
     private func mayRun(_ rule: Rule) -> Bool {
         if rule.isExclusive, next > 0 { return false }
+        // Such a write submits its parts a few at a time.
+        if runningWrites > 0, entries[offset: 0].rule.isExclusive { return false }
         if rule.mayWrite || runningUpdates > 0, sharesKeyWithUpdate(rule) { return false }
         if rule.isMessage, runningWrites > 0, hasRunningWrite(outside: rule.slot) { return false }
         // A write must not overtake one that is submitted again.
