@@ -83,19 +83,20 @@ package struct Join: Sendable {
     private var replies: [Int: RESPValue] = [:]
     private var replyBytes = 0
     /// The names that KEYS has found so far.
-    private var listed: [RESPValue] = []
+    private var pages: [[RESPValue]] = []
+    private var listedCount = 0
 
     /// About the memory of the parts and their replies.
     package var memoryBytes: Int {
         min(replyBytes, KeyspaceLimits.replyBytes) + 512 * parts.count
-            + listed.count * MemoryLayout<RESPValue>.stride
+            + listedCount * MemoryLayout<RESPValue>.stride
     }
 
     /// Maximum parts of a request on keys that wait for a reply. All would take 50 ms to make.
-    private static let openPartsMax = 1_024
+    private static let openPartsMax = 256
 
     private var isTooLarge: Bool {
-        replyBytes > KeyspaceLimits.replyBytes || listed.count > KeyspaceLimits.listedKeys
+        replyBytes > KeyspaceLimits.replyBytes || listedCount > KeyspaceLimits.listedKeys
     }
 
     /// A new policy gets `now` as its revision, so that the later of two changes wins, as far as
@@ -262,7 +263,8 @@ package struct Join: Sendable {
         guard parts.indices.contains(index), replies[index] == nil else { return }
         if case .list(let call) = operation, let page = reply.page {
             for case .bulk(let key) in page.keys { replyBytes += key.count }
-            listed += page.keys
+            pages.append(page.keys)
+            listedCount += page.keys.count
             replies[index] = .null
             guard !page.cursor.elementsEqual("0".utf8), !isTooLarge else { return }
             return list(call, from: page.cursor, at: parts[index].slot)
@@ -271,6 +273,10 @@ package struct Join: Sendable {
             for case .bulk(let value) in values { replyBytes += value.count }
         }
         replies[index] = isTooLarge ? .null : reply
+        // After an error the remaining keys would only delay the refusal.
+        if reply.asError != nil || isTooLarge {
+            slots.removeLast(max(0, slots.count - parts.count))
+        }
         if case .keys(let call) = operation, parts.count < slots.count { addNextSlot(of: call) }
         if case .login(let login) = operation, let next = login.step(after: values) {
             parts.append(next)
@@ -279,10 +285,17 @@ package struct Join: Sendable {
 
     private var values: [RESPValue] { parts.indices.compactMap { replies[$0] } }
 
+    package var isComplete: Bool { replies.count == parts.count }
+
+    /// Whether making the reply, and freeing the parts, takes too long for an event loop.
+    package var isLong: Bool {
+        parts.count > Self.openPartsMax || listedCount > 16 * Self.openPartsMax
+    }
+
     /// The reply to the whole request; `nil` until all parts have replied.
     package var reply: RESPValue? {
-        guard replies.count == parts.count else { return nil }
-        guard !isTooLarge else { return RESPValue(listed.isEmpty ? .replyLimit : .listLimit) }
+        guard isComplete else { return nil }
+        guard !isTooLarge else { return RESPValue(listedCount == 0 ? .replyLimit : .listLimit) }
         let values = values
         if case .login(let login) = operation, let reply = login.reply(after: values) {
             return reply
@@ -310,7 +323,7 @@ package struct Join: Sendable {
         case .login: return nil
         case .events: return EventCursor.joined(values, of: groups.cluster)
         case .scan(let cursor, _): return page(values.first, from: cursor)
-        case .list: return .array(listed)
+        case .list: return .array(Array(pages.joined()))
         case .database(let call) where call.command.flags.contains(.random):
             let keys = values.filter { $0 != .null }
             return keys.isEmpty ? .null : keys[Int(call.seed >> 8) % keys.count]

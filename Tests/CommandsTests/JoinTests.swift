@@ -49,13 +49,21 @@ struct JoinTests {
     func manyKeys() throws {
         let keys = (0..<3_000).map { "k\($0)" }
         var get = try join("MGET " + keys.joined(separator: " "))
-        #expect(get.parts.count == 1_024)
+        #expect(get.parts.count == 256)
         var index = 0
         while get.reply == nil, let frame = get.parts[index].frame {
             get.record(.array((1..<frame.count).map { .text(frame.string($0)) }), ofPart: index)
             index += 1
         }
         #expect(get.reply == .array(keys.map { .text($0) }))
+    }
+
+    @Test("after an error no further parts are made")
+    func earlyFailure() throws {
+        var delete = try join("DEL " + (0..<3_000).map { "k\($0)" }.joined(separator: " "))
+        let refused = RESPValue(.noLeader("for slot 1"))
+        for index in 0..<256 { delete.record(index == 0 ? refused : .integer(1), ofPart: index) }
+        #expect(delete.reply?.asError?.effect == .unknown)
     }
 
     @Test("the cluster port takes keys of one slot only")

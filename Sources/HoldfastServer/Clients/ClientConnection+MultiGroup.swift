@@ -90,12 +90,13 @@ extension ClientConnection {
         join?.record(reply, ofPart: index)
         countMemory()
         if join?.parts.count == count + 1 {
+            pipeline.running(pipeline.front)?.tick = reactor.ticks
             // Not submitted here: a part that fails at once would recurse for each of the rest.
             waitingParts = waitingParts.lowerBound..<count + 1
             return serveLater()
         }
-        guard let whole = join?.reply else { return }
-        join = nil
-        answerFront(whole)
+        guard join?.isComplete == true, let join = join.take() else { return }
+        guard join.isLong else { return answerFront(join.reply ?? .null) }
+        Background.run(on: reactor.loop, { join.reply ?? .null }, then: answerFront)
     }
 }

@@ -31,8 +31,8 @@ extension ClientConnection {
         let access: Access
         /// The command's index in the command table.
         let command: Int
-        /// The tick at which the request arrived. Timeouts count from here.
-        let tick: Int
+        /// The tick at which the request arrived or made its latest part: timeouts count from it.
+        var tick: Int
         /// The exact time at which it arrived.
         let arrival = MonotonicClock.now()
         /// Whether an attempt to pass the request to a leader has failed.
