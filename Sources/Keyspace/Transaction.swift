@@ -44,7 +44,7 @@ package struct Transaction: Equatable, Sendable {
 
     package var isWrite: Bool { calls.contains { $0.command.isWrite } }
     package var grows: Bool { calls.contains { $0.command.flags.contains(.grows) } }
-    package var argumentCount: Int { calls.reduce(0) { $0 + $1.count } }
+    package var pricingWeight: Int { calls.reduce(0) { $0 + $1.pricingWeight } }
     var guardSteps: Int {
         guards.reduce(0) { $0 + Steps.record + Steps.requestByte * $1.key.name.count }
     }

@@ -29,8 +29,8 @@ package enum Limits {
 
     /// A pass of a turn takes no further write once it has priced writes of this size.
     static let pricedBytesPerPass = 512 * 1024
-    /// A transaction with more arguments takes several passes to price: these take about 3 ms.
-    static let pricedArgumentsPerPass = 8_192
+    /// A transaction with more `pricingWeight` takes several passes to price: this takes 3 ms.
+    static let pricedWeightPerPass = 8_192
     /// With a limit on memory, further writes wait once a group has reserved this much.
     static let reservedBytesMax = 8 * 1024 * 1024
     /// A write may reserve this part of the free memory beyond its expected price.
@@ -40,10 +40,12 @@ package enum Limits {
     static let overdraftBytes = 1024 * 1024 + 64 * 1024
     /// Writes slow down if unfinished snapshots hold this part of the limit, and at least so many
     /// bytes. Both are twice the size of the log at which a snapshot begins.
-    static let backlogShareDivisor = 4
+    static let backlogShareDivisor = 8
     static let backlogBytesMin = 32 * 1024 * 1024
     /// Then a group takes this much in a tick: 5 MB a second, or ten thousand logins.
     static let throttledBytesPerTick = 256 * 1024
+    /// At so many times that backlog, a write that is larger than a tick's share is refused.
+    static let backlogLevelMax = 3
     /// The marks of imports may exceed the limit by this part of it.
     static let markShareDivisor = 8
 

@@ -37,11 +37,11 @@ extension Replica {
     /// The memory that is freed when a snapshot that is due is stored.
     package var snapshotBacklog: Int { snapshots.backlogBytes }
 
-    /// Whether writes must slow down, because they arrive faster than snapshots free their memory.
-    private var isThrottled: Bool {
-        guard let limit = memoryLimit else { return false }
+    /// How often the snapshots' backlog contains the size at which writes must slow down.
+    private var backlogLevel: Int {
+        guard let limit = memoryLimit else { return 0 }
         return limit.snapshotBacklog
-            > max(Limits.backlogBytesMin, limit.bytes / Limits.backlogShareDivisor)
+            / max(Limits.backlogBytesMin, limit.bytes / Limits.backlogShareDivisor)
     }
 
     private var reservedBytes: Int {
@@ -60,7 +60,7 @@ extension Replica {
         }
         var reserved = room == nil ? 0 : reservedBytes
         var bytes = 0
-        let isThrottled = isThrottled
+        let isThrottled = backlogLevel > 0
         if !isThrottled { throttledBytes = 0 }
         defer { proposals.removeTaken() }
         while bytes < Limits.pricedBytesPerPass, let first = proposals.firstWaiting {
@@ -89,23 +89,29 @@ extension Replica {
                 effects.answer(token, .noMemory)
                 continue
             }
+            let size = max(command.byteCount, added)
+            // Slowing these down further would stop the logins behind them.
+            if size > Limits.throttledBytesPerTick, backlogLevel >= Limits.backlogLevelMax {
+                effects.answer(token, .overloaded)
+                continue
+            }
             let marks = machine.markBytes(of: command)
             if marks > 0 {
                 endImportIfFull(before: command, room: room - reserved - marks, &effects)
             }
             reserved += added + marks
-            if isThrottled { throttledBytes += max(command.byteCount, added) }
+            if isThrottled { throttledBytes += size }
             proposals.queue(command, token, reserving: added + marks)
         }
     }
 
-    /// Prices the next part of a transaction with many arguments. Returns `false` if more remains.
+    /// Prices the next part of a large transaction. Returns `false` if more remains.
     private mutating func advanceQuote(of command: Command) -> Bool {
         guard let transaction = command.transaction,
-            proposals.quote != nil || transaction.argumentCount > Limits.pricedArgumentsPerPass
+            proposals.quote != nil || transaction.pricingWeight > Limits.pricedWeightPerPass
         else { return true }
         var quote = proposals.quote.take() ?? Quote(transaction, in: machine.keyspace)
-        quote.advance(arguments: Limits.pricedArgumentsPerPass)
+        quote.advance(weight: Limits.pricedWeightPerPass)
         proposals.quote = quote
         return quote.isSettled
     }

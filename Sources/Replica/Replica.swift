@@ -263,6 +263,9 @@ package struct Replica: Sendable {
         if proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported || canAskLeader {
             runPass(at: now, &effects)
         }
+        if !machine.keyspace.isSettled {
+            machine.settle(steps: tuning.stepsPerTurnMax - (machine.steps &- stepsBeforeTurn))
+        }
         if isBetweenEntries { startSnapshotIfDue(&effects) }
         effects.redirect = parkedRequests.count == 0 ? remoteLeader : nil
         effects.isUnfinished =

@@ -89,6 +89,17 @@ struct MemoryTests {
         #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
     }
 
+    @Test("a large write is refused only at a very large backlog, in MiB", arguments: [95, 96])
+    mutating func largeWrite(backlog: Int) {
+        var limit = MemoryLimit(bytes: 1 << 28)
+        limit.snapshotBacklog = backlog << 20
+        group.turn(leader) { replica, _ in replica.memoryLimit = limit }
+        let large = store("a", String(repeating: "v", count: 300_000))
+        #expect(
+            burst([store("b", "1"), large]) == [.applied, backlog == 96 ? .overloaded : .applied]
+        )
+    }
+
     @Test("at the limit, writes that grow nothing succeed")
     mutating func atLimit() throws {
         func set(_ value: String) -> Command {

@@ -65,7 +65,7 @@ package struct Forecast: Sendable {
     /// Returns the prices of a whole transaction in a state, or in the worst one.
     package static func price(of transaction: Transaction, in keyspace: Keyspace?) -> Quote {
         var quote = Quote(transaction, in: keyspace)
-        quote.advance(arguments: .max)
+        quote.advance(weight: .max)
         return quote
     }
 
@@ -178,11 +178,11 @@ package struct Quote: Sendable {
     /// Whether further commands cannot change the decision to run the transaction.
     package var isSettled: Bool { rest.isEmpty || !writes.fits(.budget) }
 
-    /// Adds the next commands, until they have so many arguments.
-    package mutating func advance(arguments: Int) {
+    /// Adds the next commands, until they have this `pricingWeight`.
+    package mutating func advance(weight: Int) {
         var count = 0
-        while count < arguments, let call = rest.popFirst() {
-            count += call.count
+        while count < weight, let call = rest.popFirst() {
+            count += call.pricingWeight
             let price = forecast.price(of: call)
             guard call.command.isWrite else {
                 reads += price
@@ -196,4 +196,9 @@ package struct Quote: Sendable {
             )
         }
     }
+}
+
+extension Call {
+    /// The work of finding its price, in short arguments: a long name is hashed several times.
+    var pricingWeight: Int { count + byteCount / 128 }
 }
