@@ -54,10 +54,13 @@ enum Limits {
     static let topicBytes = 256
     /// An incomplete request from this size on waits its turn if memory is short: any login fits.
     static let largeRequestBytes = 128 * 1024
-    /// Ticks after which such a turn passes to the next client.
+    /// Ticks after which such a turn passes to the next client, and if its request runs.
     static let largeRequestTicks = 10
-    /// Ticks after which the stored values in a client's unsent replies count as its own.
+    static let busyLargeRequestTicks = 100
+    /// Ticks after which the stored values in a client's unsent replies count as its own: if it
+    /// reads nothing, and if it reads.
     static let sharedReplyTicks = 20
+    static let slowReplyTicks = 200
     /// A larger reply is encoded in slices.
     static let encodedBytesMax = 16 * 1024
     /// The size of a reply with more elements is estimated: each takes a miss of the cache.

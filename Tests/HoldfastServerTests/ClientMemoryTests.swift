@@ -36,6 +36,11 @@ struct ClientMemoryTests {
         check(gate.leave(1), [2])
         check(gate.enter(2, at: 0), true)
         check(gate.enter(3, at: Limits.largeRequestTicks), true)
+        let passed = (Limits.largeRequestTicks...200).first { tick in
+            gate.extendTurn(of: 3, at: tick)
+            return gate.enter(4, at: tick)
+        }
+        check(passed, 2 * Limits.largeRequestTicks + Limits.busyLargeRequestTicks - 1)
     }
 
     @Test("large and small replies keep their order, and go out in slices")
@@ -75,6 +80,19 @@ struct ClientMemoryTests {
         #expect(bench.node.clientMemory.withLockedValue(\.evictedCount) == 1)
     }
 
+    @Test("a client that reads has longer, but not for ever")
+    func reading() throws {
+        let bench = try Bench()
+        bench.receive("GET a\r\n")
+        let reply = RESPValue.array(Array(repeating: .bulk(Self.value), count: 200))
+        bench.connection.complete(bench.target(0), with: reply)
+        let counted = stride(from: 0, through: Limits.slowReplyTicks + 10, by: 10).filter { tick in
+            _ = bench.connection.backlog.takeSlice(bytesMax: 100, at: tick)
+            return bench.connection.backlog.heldBytes(at: tick) > Self.value.count
+        }
+        #expect(counted == [Limits.slowReplyTicks + 10])
+    }
+
     @Test("subscribers share a message, and its delivery can pause after each of them")
     func message() throws {
         let bench = try Bench()
@@ -102,7 +120,7 @@ struct ClientMemoryTests {
         }
         #expect(calls >= 100)
         #expect(subscribers.allSatisfy { $0.unsentBytes > Self.value.count })
-        let held = subscribers.map { $0.backlog.heldBytes(sharedBefore: .max) }.reduce(0, +)
+        let held = subscribers.map { $0.backlog.heldBytes(at: .max) }.reduce(0, +)
         #expect(held < Self.value.count + 100 * 256)
     }
 }

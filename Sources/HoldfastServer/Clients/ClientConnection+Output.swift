@@ -59,7 +59,7 @@ extension ClientConnection {
     /// Sends the next slice of the backlog, if the last one is gone, and after it the newest bytes.
     func sendOutput(to channel: any Channel) {
         if !backlog.isEmpty, socketBytes.unconfirmed == 0 {
-            send(backlog.takeSlice(bytesMax: Limits.sliceBytes), to: channel)
+            send(backlog.takeSlice(bytesMax: Limits.sliceBytes, at: reactor.ticks), to: channel)
         }
         guard backlog.isEmpty, writer.buffer.readableBytes > 0 else { return }
         send(writer.buffer, to: channel)

@@ -251,6 +251,9 @@ extension ClientConnection {
         // A request that waits for the list of users must be checked again, too.
         if reactor.loginRule == .unknown || heldFrame != nil { serveLater() }
         if !backlog.isEmpty { countMemory() }
+        if isShortOfMemory, pipeline.running(pipeline.front) != nil {
+            reactor.largeRequests.extendTurn(of: id, at: reactor.ticks)
+        }
         submitPostponed()
     }
 

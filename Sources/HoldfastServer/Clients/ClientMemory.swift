@@ -52,17 +52,26 @@ struct ClientMemory: Sendable {
 /// Lets a reactor's clients send their large requests one after the other while memory is short. If
 /// all sent a part, none could finish.
 struct LargeRequestGate {
-    private var holder: (connection: UInt64, tick: Int)?
+    private var holder: (connection: UInt64, tick: Int, busyTick: Int)?
     private var waiting: Set<UInt64> = []
 
     /// Returns whether the connection may read on. If not, a later `leave` returns it.
     mutating func enter(_ connection: UInt64, at tick: Int) -> Bool {
-        if let holder, tick - holder.tick < Limits.largeRequestTicks {
+        if let holder, tick - holder.busyTick < Limits.largeRequestTicks {
             if holder.connection != connection { waiting.insert(connection) }
             return holder.connection == connection
         }
-        holder = (connection, tick)
+        holder = (connection, tick, tick)
         return true
+    }
+
+    /// Extends the turn of a connection whose request waits for its reply: the memory is not free
+    /// before that.
+    mutating func extendTurn(of connection: UInt64, at tick: Int) {
+        guard let holder, holder.connection == connection,
+            tick - holder.tick < Limits.busyLargeRequestTicks
+        else { return }
+        self.holder?.busyTick = tick
     }
 
     /// Returns the connections that should try again, if this one had its turn.
@@ -103,7 +112,7 @@ extension ClientConnection {
         parser.bufferedBytes + 2 * pipeline.requestBytes + pipeline.count * Limits.requestBytes
             + transaction.memoryBytes + subscriptions.memoryBytes + (join?.memoryBytes ?? 0)
             + pipeline.replyBytes + writer.buffer.readableBytes + socketBytes.unconfirmed
-            + backlog.heldBytes(sharedBefore: reactor.ticks - Limits.sharedReplyTicks)
+            + backlog.heldBytes(at: reactor.ticks)
     }
 
     /// Reports what the connection holds, if that has changed much. May close it, or others.
@@ -133,7 +142,10 @@ extension ClientConnection {
         let limit = reactor.limits.clientBytesMax
         reactor.node.logger.warning(
             "closed the client that holds the most memory, because all together hold too much",
-            metadata: ["client": "\(remoteEndpoint)", "bytes": "\(heldBytes)", "limit": "\(limit)"]
+            metadata: [
+                "client": "\(remoteEndpoint)", "bytes": "\(heldBytes)", "limit": "\(limit)",
+                "is-node": "\(isFromNode)",
+            ]
         )
         let error = ErrorReply.notDone(
             "OVERLOADED the clients of this node hold more than \(limit) bytes, and this one most"

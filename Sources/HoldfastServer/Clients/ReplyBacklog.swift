@@ -66,16 +66,20 @@ struct ReplyBacklog {
     private(set) var wireBytes = 0
     private var ownBytes = 0
     private var sharedBytes = 0
+    private var lastSliceTick = 0
 
     /// Whether nothing waits for the socket.
     var isEmpty: Bool { pieces.isEmpty }
 
     /// Returns the memory that the replies keep alive. Values may be overwritten, so they count too
-    /// once a reply from before tick `start` is unsent.
-    func heldBytes(sharedBefore start: Int) -> Int {
+    /// once the client has stopped reading, or takes very long.
+    func heldBytes(at tick: Int) -> Int {
         guard sharedBytes > 0 else { return ownBytes }
         // Encoded bytes are always followed by a large reply.
-        for case .large(let reply) in pieces.prefix(2) where reply.tick < start {
+        for case .large(let reply) in pieces.prefix(2)
+        where tick - max(reply.tick, lastSliceTick) > Limits.sharedReplyTicks
+            || tick - reply.tick > Limits.slowReplyTicks
+        {
             return ownBytes + sharedBytes
         }
         return ownBytes
@@ -104,7 +108,8 @@ struct ReplyBacklog {
     }
 
     /// Removes and returns the next bytes for the socket: about `bytesMax`, unless they end first.
-    mutating func takeSlice(bytesMax: Int) -> ByteBuffer {
+    mutating func takeSlice(bytesMax: Int, at tick: Int) -> ByteBuffer {
+        lastSliceTick = tick
         var slice = ByteBufferAllocator().buffer(capacity: min(bytesMax, wireBytes) + 64)
         while let piece = pieces.first, slice.readableBytes < bytesMax {
             switch piece {
