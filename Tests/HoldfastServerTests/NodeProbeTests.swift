@@ -1,4 +1,5 @@
 import ClusterConfig
+import Glibc
 import HoldfastWire
 import NIOCore
 import NIOEmbedded
@@ -18,17 +19,20 @@ struct NodeProbeTests {
     ) async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         try await SilentServer.with(on: loop) { server in
-            let node = NodeConfiguration(
-                name: "n1",
-                id: NodeID(1),
-                host: "127.0.0.1",
-                clusterPort: server.port,
-                standalonePort: 1,
-                peerPort: 2,
-                dataDirectory: nil
-            )
-            try await body(node, server.received)
+            try await body(Self.node(at: server.port), server.received)
         }
+    }
+
+    private static func node(at port: Int) -> NodeConfiguration {
+        NodeConfiguration(
+            name: "n1",
+            id: NodeID(1),
+            host: "127.0.0.1",
+            clusterPort: port,
+            standalonePort: 1,
+            peerPort: 2,
+            dataDirectory: nil
+        )
     }
 
     @Test("a cancelled question does not wait for the answer")
@@ -56,9 +60,20 @@ struct NodeProbeTests {
 
     @Test("a node that is not there is not reachable")
     func away() async throws {
-        var gone: NodeConfiguration?
-        try await withSilentNode { node, _ in gone = node }
-        let node = try #require(gone)
+        // Bound, but not listening: another test could take a port that is only closed.
+        let handle = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        defer { close(handle) }
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
+        var length = socklen_t(MemoryLayout<sockaddr_in>.size)
+        let isBound = withUnsafeMutablePointer(to: &address) { pointer in
+            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                bind(handle, $0, length) == 0 && getsockname(handle, $0, &length) == 0
+            }
+        }
+        try #require(isBound)
+        let node = Self.node(at: Int(UInt16(bigEndian: address.sin_port)))
         // The default time limit may be too short while other tests use the processors.
         let error = await #expect(throws: ProbeError.self) {
             try await NodeProbe.send(node, ["PING"], timeout: .seconds(300))
