@@ -16,6 +16,7 @@ struct ReceiveBuffer: Sendable {
     private(set) var movedBytes = 0
 
     var count: Int { bytes.readableBytes }
+    var storageBytes: Int { bytes.storageCapacity }
 
     /// Moves all of `incoming` into the buffer. Small reads are copied, because the socket's large
     /// read buffer can only be reused if no slice of it is retained. With TLS, a retained slice
@@ -24,6 +25,8 @@ struct ReceiveBuffer: Sendable {
         if count == 0, incoming.readableBytes > WireLimits.copiedBytesMax {
             bytes = incoming
         } else {
+            // A parser that always has another message left never compacts by itself.
+            if count > 0, bytes.readerIndex > max(count, WireLimits.copiedBytesMax) { compact() }
             if count == 0 { bytes = ByteBufferAllocator().buffer(capacity: incoming.readableBytes) }
             bytes.writeImmutableBuffer(incoming)
         }
