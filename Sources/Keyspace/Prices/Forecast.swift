@@ -19,6 +19,8 @@ package struct Forecast: Sendable {
         /// Its record before the commands; `nil` once its memory has gone to another key.
         var record: RecordID?
         var isChanged = false
+        /// Whether the key, or any of its members, may be gone.
+        var hasRemovals = false
 
         fileprivate static let largest = Key(
             value: KeyspaceLimits.valueBytes,

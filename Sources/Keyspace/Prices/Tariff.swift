@@ -90,7 +90,10 @@ extension Tariff {
 
 extension Tariff {
     /// Changes the expiry of the key, or deletes it.
-    static let expiry = Tariff { _, call in Price(steps: Forecast.steps(changing: call.key(1))) }
+    static let expiry = Tariff { forecast, call in
+        forecast[call.key(1)].hasRemovals = true
+        return Price(steps: Forecast.steps(changing: call.key(1)))
+    }
 
     /// Returns the key's string.
     static let oldValue = Tariff { forecast, call in Price(reply: forecast[call.key(1)].value) }
@@ -152,7 +155,11 @@ extension Tariff {
         Tariff { forecast, call in
             let key = call.key(1)
             let old = forecast.value(of: key, field: inField ? call[2] : nil)
-            let new = old.flatMap { length($0, call.count > 2 ? call.last : nil) } ?? longest
+            let operand = call.count > 2 ? call.last : nil
+            var new = old.flatMap { length($0, operand) } ?? longest
+            if new < longest, forecast[key].hasRemovals {
+                new = max(new, length(Numbers.zero, operand) ?? longest)
+            }
             return price
                 + (inField ? forecast.put([(call[2], new)], in: key) : forecast.store(new, in: key))
         }
@@ -230,9 +237,7 @@ extension Tariff {
     }
 
     /// Removes the members in the arguments after the key.
-    static let remove = Tariff { _, call in
-        Price(steps: Forecast.steps(changing: call.key(1)) + call.count * Steps.record)
-    }
+    static let remove = expiry + Tariff { _, call in Price(steps: call.count * Steps.record) }
 
     /// Removes a member from the first key, and stores it in the second.
     static let moveMember =
