@@ -45,8 +45,8 @@ enum Hashes {
             price: .members,
             read: hgetall
         ),
-        .init("HKEYS key", "Returns all fields.", price: .members, read: hkeys),
-        .init("HVALS key", "Returns all values.", price: .members, read: hvals),
+        .init("HKEYS key", "Returns all fields.", price: .members + .fieldParts(), read: hkeys),
+        .init("HVALS key", "Returns all values.", price: .members + .fieldParts(), read: hvals),
         .init(
             "HDEL key field...",
             "Removes fields, and returns how many existed.",
@@ -89,7 +89,7 @@ enum Hashes {
             "Returns any fields.",
             [.random],
             differs: Sets.choice + " In RESP3 too the reply is a flat array.",
-            price: .draws,
+            price: .draws + .fieldParts(areDrawn: true),
             read: hrandfield
         ),
         .init(
@@ -178,13 +178,17 @@ enum Hashes {
     static func hkeys(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
         -> RESPValue
     {
-        .array(try fields(keyspace, call).map { .bulk(keyspace.name(of: $0)) })
+        .array(try fields(keyspace, call).map { .bulk(keyspace.detachedName(of: $0)) })
     }
 
     static func hvals(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
         -> RESPValue
     {
-        .array(try fields(keyspace, call).map { .bulkOrNull(keyspace.value(of: $0)) })
+        .array(
+            try fields(keyspace, call).map {
+                .bulkOrNull(keyspace.value(of: $0)?.detached(from: keyspace.records.payload($0)))
+            }
+        )
     }
 
     static func hdel(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
@@ -240,12 +244,16 @@ enum Hashes {
             throw .syntax
         }
         let chosen = try Sets.choose(count, of: try hash(keyspace, call), keyspace, call)
-        guard call.count > 2 else { return .bulkOrNull(chosen.first.map(keyspace.name)) }
-        return try .values(
-            chosen.flatMap {
-                [keyspace.name(of: $0)] + (call.count == 4 ? [keyspace.value(of: $0)] : [])
-            }
+        guard call.count > 2 else { return .bulkOrNull(chosen.first.map(keyspace.detachedName)) }
+        guard call.count == 3 else {
+            return try .values(chosen.flatMap { [keyspace.name(of: $0), keyspace.value(of: $0)] })
+        }
+        // Check the size before copying, and copy a name once however often it is drawn.
+        _ = try RESPValue.values(chosen.map(keyspace.name))
+        let names = Dictionary(
+            uniqueKeysWithValues: Set(chosen).map { ($0, keyspace.detachedName(of: $0)) }
         )
+        return try .values(chosen.map { names[$0] })
     }
 
     static func hscan(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)

@@ -270,7 +270,7 @@ enum Keys {
         }
         return scan.page(of: keyspace.databases[Int(call.database)].index, in: keyspace) {
             type == nil || type == keyspace.records.kind($0).typeName
-                ? [.bulk(keyspace.name(of: $0))] : []
+                ? [.bulk(keyspace.detachedName(of: $0))] : []
         }
     }
 
@@ -280,7 +280,8 @@ enum Keys {
             let bucket = index.bucket((Int(call.seed) + step) % index.bucketCount)
             let live = bucket.filter { !keyspace.isExpired($0.record) }
             if !live.isEmpty {
-                return .bulk(keyspace.name(of: live[Int(call.seed >> 16) % live.count].record))
+                let chosen = live[Int(call.seed >> 16) % live.count]
+                return .bulk(keyspace.detachedName(of: chosen.record))
             }
         }
         return .null

@@ -129,6 +129,11 @@ package struct Keyspace: Sendable {
         ValueLayout.key(of: records.payload(record))
     }
 
+    /// Returns the name of a record for a reply that does not have its value.
+    func detachedName(of record: RecordID) -> ArraySlice<UInt8> {
+        name(of: record).detached(from: records.payload(record))
+    }
+
     func key(of record: RecordID) -> DatabaseKey {
         DatabaseKey(name(of: record), in: ValueLayout.database(of: records.payload(record)))
     }
@@ -241,6 +246,14 @@ package struct Keyspace: Sendable {
         case .keep: record.flatMap { records.deadline($0) }
         case .to(let expiry): expiry.resolved(at: time)
         }
+    }
+}
+
+extension ArraySlice<UInt8> {
+    /// Returns a copy if this is a small part of a large record. A reply counts only its own bytes,
+    /// but a slice keeps the whole record alive after its replacement.
+    package func detached(from record: [UInt8]) -> ArraySlice<UInt8> {
+        record.count > 2 * count + KeyspaceLimits.sliceSlackBytes ? Array(self)[...] : self
     }
 }
 

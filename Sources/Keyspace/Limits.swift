@@ -31,6 +31,8 @@ package enum KeyspaceLimits {
     static let readBytes = 96 * 1024 * 1024
     /// What each member or element adds to that size, besides its bytes.
     package static let elementBytes = 256
+    /// A slice in a reply may keep twice its size alive, and this much. Small records need no copy.
+    static let sliceSlackBytes = 1_024
     /// Maximum number of names in the reply to KEYS, which the client's node collects.
     package static let listedKeys = 1024 * 1024
     /// Maximum number of members of a key whose deletion pays for other writes of a transaction.

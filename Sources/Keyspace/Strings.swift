@@ -93,13 +93,13 @@ enum Strings {
         .init(
             "GETRANGE key start end",
             "Returns a part of a value.",
-            price: .values,
+            price: .values + .range,
             read: getrange
         ),
         .init(
             "SUBSTR key start end",
             "Returns a part of a value, as GETRANGE does.",
-            price: .values,
+            price: .values + .range,
             read: getrange
         ),
         .init(
@@ -172,11 +172,13 @@ enum Strings {
         -> RESPValue
     {
         let (from, to) = (Int(try call.integer(2)), Int(try call.integer(3)))
-        let value = try keyspace.string(of: keyspace.find(call.key(1))) ?? []
+        guard let record = keyspace.find(call.key(1)) else { return .bulk([]) }
+        let value = try keyspace.string(of: record) ?? []
         let start = max(0, from < 0 ? from + value.count : from)
         let end = min(value.count - 1, max(0, to < 0 ? to + value.count : to))
         guard start <= end, from >= 0 || to >= 0 || from <= to else { return .bulk([]) }
-        return .bulk(value.dropFirst(start).prefix(end - start + 1))
+        let part = value.dropFirst(start).prefix(end - start + 1)
+        return .bulk(part.detached(from: keyspace.records.payload(record)))
     }
 
     static func set(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {

@@ -156,7 +156,7 @@ extension Command {
 
 extension [SessionField] {
     /// The size of the fields in a record, where a name and a value each have a length.
-    fileprivate var byteCount: Int { reduce(0) { $0 + $1.name.count + $1.value.count + 5 } }
+    var byteCount: Int { reduce(0) { $0 + $1.name.count + $1.value.count + 5 } }
 }
 
 extension ByteReader {

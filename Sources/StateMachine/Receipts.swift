@@ -89,16 +89,21 @@ struct Receipts: Sendable {
     }
 
     fileprivate mutating func record(_ outcome: Outcome, of id: ForwardID, from sender: Int) {
-        var receipt = Receipt(number: id.number, lane: id.lane, outcome: outcome)
+        var receipt = Receipt(number: id.number, lane: id.lane)
         let size =
             switch outcome {
             case .reply(let reply): reply.size
             case .value(let value): value?.count ?? 0
+            case .handedOver(let fields): fields.byteCount
+            case .notRefreshed(.mismatch(let session, _, _)): session.payload.count
+            case .notRefreshed(.revoked(let tombstone)): tombstone.payload.count
             default: 0
             }
-        if size > Limits.smallOutcomeBytes {
-            let fits = senders.reduce(size) { $0 + $1.bytes } <= Limits.receiptBytes
-            if fits { receipt.bytes = size } else { receipt.outcome = nil }
+        if size <= Limits.smallOutcomeBytes {
+            receipt.outcome = outcome.detached
+        } else if senders.reduce(size, { $0 + $1.bytes }) <= Limits.receiptBytes {
+            receipt.outcome = outcome.detached
+            receipt.bytes = size
         }
         senders[sender].add(receipt)
     }
@@ -141,6 +146,35 @@ struct Receipts: Sendable {
             next += gap + 1
         }
         senders.append(sender)
+    }
+}
+
+extension Outcome {
+    /// The outcome without slices that would keep a much larger record or log entry alive.
+    fileprivate var detached: Outcome {
+        switch self {
+        case .reply(let reply): return .reply(reply.detached)
+        case .handedOver(let fields):
+            return .handedOver(
+                fields.map { SessionField(name: Array($0.name)[...], value: Array($0.value)[...]) }
+            )
+        case .rotated(var rotated):
+            rotated.sealedSecret = Array(rotated.sealedSecret)[...]
+            return .rotated(rotated)
+        default: return self
+        }
+    }
+}
+
+extension RESPValue {
+    /// A string that is longer than any key is most of its record. So are a set's members, and a
+    /// map's pairs.
+    fileprivate var detached: RESPValue {
+        switch self {
+        case .bulk(let bytes) where bytes.count <= KeyspaceLimits.keyBytes: .bulk(Array(bytes)[...])
+        case .array(let values): .array(values.map(\.detached))
+        default: self
+        }
     }
 }
 

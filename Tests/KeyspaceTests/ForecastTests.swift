@@ -78,12 +78,50 @@ struct ForecastTests {
             (["HINCRBY h f 1"], false), (["DEL h", "HSET h g 1"], false), (["SADD m a"], false),
             (["SADD m b"], true), (["RENAME s t"], false), (["RENAME s tt"], true),
             (["RENAME s t", "SET s 1"], true), (["SET new 1", "DEL s"], true),
+            (["PEXPIRE s 9", "INCR s"], false),
         ]
     )
     mutating func growth(lines: [String], grows: Bool) throws {
         _ = run("SET s 12345; HSET h f 1; SADD m a")
         let price = Forecast.price(of: try transaction(lines), in: run.keyspace).writes
         #expect((price.added > 0) == grows)
+    }
+
+    @Test(
+        "a sum is priced for a number that an earlier command may have removed",
+        arguments: [
+            ["GETDEL s", "INCRBYFLOAT s 1e4900"], ["PEXPIRE s 0", "INCRBYFLOAT s 1e4900"],
+            ["HDEL h f", "HINCRBYFLOAT h f 1e4900"], ["PEXPIRE h 0", "HINCRBYFLOAT h f 1e4900"],
+        ]
+    )
+    mutating func removedNumber(lines: [String]) throws {
+        _ = run("SET s -1e4900; HSET h f -1e4900")
+        let (transaction, before) = (try transaction(lines), settled(run.keyspace))
+        let price = Forecast.price(of: transaction, in: run.keyspace).writes
+        _ = run.keyspace.apply(transaction)
+        let added = settled(run.keyspace) - before
+        #expect(added > 4_000 && added <= price.added)
+    }
+
+    @Test(
+        "a small reply does not keep a large record alive",
+        arguments: [
+            "GETRANGE s 0 0", "HKEYS h", "HRANDFIELD h", "HRANDFIELD h -2", "HVALS n",
+            "SCAN 0 MATCH s",
+        ]
+    )
+    mutating func smallReply(line: String) {
+        /// A slice of a record begins after its header, and a copy at 0.
+        func starts(_ reply: RESPValue) -> [Int] {
+            if case .array(let values) = reply { return values.flatMap(starts) }
+            return if case .bulk(let bytes) = reply { [bytes.startIndex] } else { [] }
+        }
+        let large = String(repeating: "v", count: 10_000)
+        for write in ["SET s \(large)", "HSET h f \(large)", "HSET n \(large) v"] {
+            _ = run.keyspace.apply(call(write, valueBytesMax: 1 << 20))
+        }
+        #expect(Set(starts(run.keyspace.apply(call(line)))) == [0])
+        #expect(starts(run.keyspace.apply(call("GETRANGE s 1 -1"))) != [0])
     }
 
     @Test(

@@ -40,6 +40,39 @@ struct ReceiptTests {
         #expect(machine.receipts.senders.count == 2)
     }
 
+    @Test("a kept outcome is no small slice of a large record")
+    mutating func slices() throws {
+        let large = ArraySlice(repeating: UInt8(0x61), count: 4_000)
+        let (handle, digest) = (SessionHandle(high: 1, low: 2), SecretDigest(1, 2, 3, 4))
+        var create = CreateSession(
+            handle: handle,
+            digest: digest,
+            subject: bytes("u"),
+            idle: .zero,
+            lifetime: .seconds(60)
+        )
+        create.fields = [
+            SessionField(name: [1], value: [1]), SessionField(name: [2], value: large),
+        ]
+        _ = machine.apply(.call(try #require(Call([bytes("SET"), large, [1]]))))
+        let commands: [Command] = [
+            .call(try #require(Call([bytes("GETDEL"), large]))), .create(create),
+            .takeField(TakeField(handle: handle, digest: digest, name: [1])),
+        ]
+        for (number, command) in commands.enumerated() {
+            let id = ForwardID(sender: 1, number: UInt64(number), oldest: 0, lane: 0)
+            let first = machine.apply(.forwarded(command, id))
+            let kept = machine.apply(.forwarded(command, id))
+            #expect(kept == first)
+            // A slice of a record begins after its header, and a copy at 0.
+            switch kept {
+            case .reply(.bulk(let value)), .value(let value?): #expect(value.startIndex == 0)
+            case .created(let info, _): #expect(info.subject.startIndex == 0)
+            default: Issue.record("unexpected \(kept)")
+            }
+        }
+    }
+
     @Test("a write does not run after a later one of the same client and slot")
     mutating func order() {
         #expect(send(2, lane: 5) == count(1) && send(1, lane: 6) == count(2))

@@ -61,6 +61,8 @@ package enum Steps {
     package static let requestByte = 4
     /// Copying a stored byte into new memory. The budget then allows 128 MiB of copies.
     static let storedByte = 8
+    /// Copying a stored byte for a reply.
+    static let replyByte = 2
     /// Reading, writing or removing a record that is not in the processor's cache.
     package static let record = 1_024
     /// Retaining such a record, for the copy of a page.

@@ -69,6 +69,27 @@ extension Tariff {
         (count + min(key.members, count + Scan.bucketMax)) * Steps.record
     }
 
+    /// Copies the range in the arguments, if it is the smaller part of the key's string.
+    static let range = Tariff { forecast, call in
+        var bytes = forecast[call.key(1)].value / 2
+        if let from = DecimalText.parse(call[2]), let to = DecimalText.parse(call[3]),
+            (from < 0) == (to < 0)
+        {
+            bytes = min(bytes, max(0, Int(to - from))) + 1
+        }
+        return Price(steps: Steps.replyByte * bytes)
+    }
+
+    /// Copies the name or the value of each field, if that is its smaller part.
+    static func fieldParts(areDrawn: Bool = false) -> Tariff {
+        Tariff { forecast, call in
+            let key = forecast[call.key(1)]
+            let names = min(key.members, areDrawn ? call.drawCount : .max) * KeyspaceLimits.keyBytes
+            let bytes = min(names, key.memberBytes / 2, KeyspaceLimits.replyBytes)
+            return Price(steps: Steps.replyByte * bytes)
+        }
+    }
+
     /// Returns a page of the database's keys.
     static let keyPage = Tariff { _, call in
         Scan.price(of: call, cursorAt: 1, records: .max, bytes: .max)

@@ -168,7 +168,7 @@ extension StateMachine {
         }
         var fields = view.fields
         let index = fields.firstIndex { $0.name == take.name }
-        let value = index.map { fields.remove(at: $0).value }
+        let value = index.map { fields.remove(at: $0).value.detached(from: view.payload) }
         var change = FieldChange(fields: fields, version: view.version + (value == nil ? 0 : 1))
         change.remember(.taken(value), to: take.request, after: view.requests)
         return store(change, in: record, view) ?? .value(value)
@@ -261,6 +261,8 @@ extension SessionView {
     /// Returns the answer to `request` if it was applied before and is remembered.
     func answer(to request: RequestID?) -> RememberedRequest.Answer? {
         guard let request else { return nil }
-        return requests.first { $0.id == request }?.answer
+        let answer = requests.first { $0.id == request }?.answer
+        guard case .taken(let value) = answer else { return answer }
+        return .taken(value?.detached(from: payload))
     }
 }

@@ -141,7 +141,7 @@ package struct SessionView: Equatable, Sendable {
     package var info: SessionInfo {
         SessionInfo(
             handle: handle,
-            subject: subject,
+            subject: subject.detached(from: payload),
             version: version,
             createdAt: createdAt,
             idleExpiresAt: idleExpiresAt,
