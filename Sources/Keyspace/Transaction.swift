@@ -138,15 +138,20 @@ extension Keyspace {
         return .array(transaction.calls.map { read($0, now: now, &meter) })
     }
 
-    /// Whether a transaction may take more than so many steps. One with very many arguments counts
-    /// as long without a look at its keys, which would take long too.
+    /// Whether a transaction may take more than so many steps.
     package func exceeds(_ steps: Int, _ transaction: Transaction) -> Bool {
-        func exceeds(in keyspace: Keyspace?) -> Bool {
+        charge(for: transaction, limit: steps) > steps
+    }
+
+    /// See `StateMachine.charge`. A transaction with very many arguments exceeds the limit without
+    /// a look at its keys, which would take long too.
+    package func charge(for transaction: Transaction, limit: Int) -> Int {
+        func steps(in keyspace: Keyspace?) -> Int {
             let quote = Forecast.price(of: transaction, in: keyspace)
-            return quote.writes.steps + quote.reads.steps > steps
+            return quote.writes.steps + quote.reads.steps
         }
         let least = transaction.calls.reduce(0) { $0 + $1.steps + $1.count * Steps.record }
-        return least > steps || exceeds(in: nil) && exceeds(in: self)
+        return least > limit || steps(in: nil) <= limit ? least : max(least, steps(in: self))
     }
 
     /// Returns the error for a transaction whose writes exceed the budget; `nil` if they fit.

@@ -29,7 +29,7 @@ package enum Limits {
 
     /// A pass of a turn takes no further write once it has priced writes of this size.
     static let pricedBytesPerPass = 512 * 1024
-    /// A transaction with more `pricingWeight` takes several passes to price: this takes 3 ms.
+    /// The same for their `pricingWeight`: 3 ms. A larger transaction takes several passes.
     static let pricedWeightPerPass = 8_192
     /// With a limit on memory, further writes wait once a group has reserved this much.
     static let reservedBytesMax = 8 * 1024 * 1024

@@ -141,9 +141,10 @@ extension Replica {
         while entry.next < entry.commands.count {
             let command = entry.commands[entry.next]
             onApply?(.command(offset: entry.next))
-            guard entry.longOutcome != nil || hasStepsLeft && !handOver(command, &entry, &effects)
-            else { return false }
-            let outcome = entry.longOutcome.take() ?? machine.apply(command)
+            guard entry.longOutcome != nil || hasStepsLeft else { return false }
+            guard let outcome = entry.longOutcome.take() ?? run(command, &entry, &effects) else {
+                return false
+            }
             if entry.next < entry.waiters.writes.count, let token = entry.waiters.writes[entry.next]
             {
                 let isFull = if case .refused(.noMemory) = outcome { true } else { false }
@@ -157,14 +158,19 @@ extension Replica {
         return true
     }
 
-    /// Passes the entry's next command to the driver if it is long. Returns whether it is.
-    private func handOver(
+    /// Applies the entry's next command. If it is long, passes it to the driver and returns `nil`.
+    private mutating func run(
         _ command: Command,
         _ entry: inout EntryInProgress,
         _ effects: inout ReplicaEffects
-    ) -> Bool {
-        guard let limit = tuning.stepsPerCommandMax, machine.exceeds(limit, command) else {
-            return false
+    ) -> Outcome? {
+        guard let limit = tuning.stepsPerCommandMax else { return machine.apply(command) }
+        let charge = machine.charge(for: command, limit: limit)
+        guard charge > limit else {
+            let before = machine.steps
+            let outcome = machine.apply(command)
+            stepsBeforeTurn &-= max(0, charge - (machine.steps &- before))
+            return outcome
         }
         var copy = machine
         copy.publications = entry.publishes ? [] : nil
@@ -175,7 +181,7 @@ extension Replica {
             machine: copy
         )
         entry.isWaiting = true
-        return true
+        return nil
     }
 
     /// Continues the session validations that waited for the entry that was just applied.

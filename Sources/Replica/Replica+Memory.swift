@@ -59,11 +59,13 @@ extension Replica {
             )
         }
         var reserved = room == nil ? 0 : reservedBytes
-        var bytes = 0
+        var (bytes, weight) = (0, 0)
         let isThrottled = backlogLevel > 0
         if !isThrottled { throttledBytes = 0 }
         defer { proposals.removeTaken() }
-        while bytes < Limits.pricedBytesPerPass, let first = proposals.firstWaiting {
+        while bytes < Limits.pricedBytesPerPass, weight < Limits.pricedWeightPerPass,
+            let first = proposals.firstWaiting
+        {
             // The reservations are upper bounds: only the applied state shows what is really left.
             if let room, room > 0, reserved >= min(room, Limits.reservedBytesMax) {
                 return proposals.isPaused = true
@@ -75,6 +77,7 @@ extension Replica {
             let quoted = proposals.quote.take()?.writes
             var (command, token) = proposals.takeWaiting()
             bytes += command.byteCount
+            weight += command.transaction?.pricingWeight ?? 0
             if let refusal = quoted.map(\.refusal)
                 ?? command.transaction.flatMap(machine.keyspace.refusal)
             {
@@ -85,7 +88,7 @@ extension Replica {
                 proposals.queue(command, token, reserving: 0)
                 continue
             }
-            guard let added = fit(&command, quoted: quoted, into: room - reserved) else {
+            guard let added = fit(&command, quoted: quoted, into: room - reserved, &weight) else {
                 effects.answer(token, .noMemory)
                 continue
             }
@@ -117,11 +120,14 @@ extension Replica {
     }
 
     /// Returns the bytes to reserve for a command, and limits it to them if it could take more.
-    /// Returns `nil` if the command does not fit.
-    private func fit(_ command: inout Command, quoted: Price?, into room: Int) -> Int? {
+    /// Returns `nil` if the command does not fit. Adds the work of pricing it to `weight`.
+    private func fit(_ command: inout Command, quoted: Price?, into room: Int, _ weight: inout Int)
+        -> Int?
+    {
         let worst = quoted == nil ? max(0, StateMachine.worstPrice(of: command).added) : .max
         let share = max(0, room) / Limits.roomShareDivisor
         guard worst > share else { return worst }
+        weight += machine.pricingWeight(of: command)
         let expected = max(0, (quoted ?? machine.price(of: command)).added)
         guard expected == 0 || room > 0 && expected <= room + Limits.overdraftBytes else {
             return nil

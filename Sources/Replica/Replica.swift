@@ -44,7 +44,7 @@ package struct Replica: Sendable {
     var committed: LogIndex
     /// Commands that can still be applied in this turn; an entry without commands counts as one.
     var applyBudget = 0
-    /// The state machine's `steps` when this turn began.
+    /// The state machine's `steps` when this turn began, less the charges beyond that count.
     var stepsBeforeTurn = 0
     /// The size of the recent writes, if they are being slowed down. Each tick takes some off.
     var throttledBytes = 0

@@ -24,8 +24,35 @@ extension StateMachine {
 
     /// Whether a command may take more than so many steps.
     package func exceeds(_ steps: Int, _ command: Command) -> Bool {
-        if let transaction = command.transaction { return keyspace.exceeds(steps, transaction) }
-        return Self.worstPrice(of: command).steps > steps && price(of: command).steps > steps
+        charge(for: command, limit: steps) > steps
+    }
+
+    /// Returns the least steps to charge a turn for a command: `steps` counts the changed records,
+    /// but a command may read much and change nothing. If the worst price is above `limit`, this is
+    /// the price in this state. Other commands need no lookup.
+    package func charge(for command: Command, limit: Int) -> Int {
+        if let transaction = command.transaction {
+            return keyspace.charge(for: transaction, limit: limit)
+        }
+        return Self.worstPrice(of: command).steps > limit ? price(of: command).steps : 0
+    }
+
+    /// Returns the work of finding a command's price in this state, in lookups of short names.
+    package func pricingWeight(of command: Command) -> Int {
+        func weight(comparing fields: [SessionField], with session: SessionView?) -> Int {
+            fields.count + (session?.fieldCount ?? 0)
+                + (fields.byteCount + (session?.payload.count ?? 0)) / 128
+        }
+        switch command.unwrapped {
+        case .call(let call): return call.pricingWeight
+        case .setFields(let set): return weight(comparing: set.fields, with: session(set.handle))
+        case .changeSubject(let change):
+            let sessions = list(change.subject)
+            let least = sessions.count + weight(comparing: change.fields, with: nil)
+            guard sessions.count <= Self.comparedSessionsMax else { return least }
+            return sessions.reduce(least) { $0 + weight(comparing: change.fields, with: $1) }
+        default: return command.transaction?.pricingWeight ?? 1
+        }
     }
 
     /// The commands that add nothing keep a user logged in, or log one out. What they store is
@@ -47,7 +74,7 @@ extension StateMachine {
             return request + Price(added: old.map { max(0, set.value.count - $0.count) } ?? whole)
         case .create:
             // A lower limit on the subject's sessions may end all the others.
-            let evictions = 2 * Steps.record * Limits.sessionsPerSubject
+            let evictions = (2 * Steps.record + Steps.reference) * Limits.sessionsPerSubject
             return oneSession
                 + Price(added: command.byteCount + sessionOverheadBytes, steps: evictions)
         case .rotate(let rotate):
@@ -93,7 +120,10 @@ extension StateMachine {
     /// Applies a command unless it could add more than so many bytes.
     mutating func apply(_ command: Command, addingAtMost bytes: Int) -> Outcome {
         let price = price(of: command)
-        guard price.added <= bytes else { return .refused(.noMemory) }
+        guard price.added <= bytes else {
+            records.steps &+= pricingWeight(of: command) * Steps.record
+            return .refused(.noMemory)
+        }
         let discarded = keyspace.discardedMembers
         let outcome = apply(command)
         // A deleted hash may have paid for a new one, so its members must go as fast as those come.

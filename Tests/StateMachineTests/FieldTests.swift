@@ -167,4 +167,13 @@ struct FieldTests {
         machine.at(1_100_000)
         #expect(machine.apply(set(1, field("a", "y"))) == .ended(.expired))
     }
+
+    @Test("many fields are set at once as they are one by one")
+    func manyFields() {
+        let fields = (0..<200).map {
+            SessionField(name: bytes("\($0 * $0 % 101)"), value: bytes("\($0)"))
+        }
+        let (old, new) = (Array(fields[..<20]), Array(fields[20...]))
+        #expect(old.setting(new) == new.reduce(old) { $0.setting([$1]) })
+    }
 }

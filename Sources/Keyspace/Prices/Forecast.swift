@@ -202,5 +202,5 @@ package struct Quote: Sendable {
 
 extension Call {
     /// The work of finding its price, in short arguments: a long name is hashed several times.
-    var pricingWeight: Int { count + byteCount / 128 }
+    package var pricingWeight: Int { count + byteCount / 128 }
 }

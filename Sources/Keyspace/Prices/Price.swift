@@ -65,8 +65,8 @@ package enum Steps {
     static let replyByte = 2
     /// Reading, writing or removing a record that is not in the processor's cache.
     package static let record = 1_024
-    /// Retaining such a record, for the copy of a page.
-    static let reference = 256
+    /// Retaining such a record, for the copy of a page or to check its deadline.
+    package static let reference = 256
 
     /// The most that a command may take in an event loop. A longer one runs on another thread.
     package static let inTurn = 48 * 1024 * 1024

@@ -225,6 +225,7 @@ extension StateMachine {
         // The list may include expired sessions, so its length is an upper bound.
         guard listed.count >= effectiveLimit else { return 0 }
         let live = liveSessions(of: create.subject, hash: subjectHash)
+        records.steps &+= live.count * Steps.reference
         let excess = live.count - effectiveLimit + 1
         guard excess > 0 else { return 0 }
         guard canEvict else { return nil }

@@ -149,7 +149,7 @@ extension StateMachine {
             return .integer(count)
         }
         let before = view.fields
-        let fields = before.filter { !unset.names.contains($0.name) }
+        let fields = before.removing(unset.names)
         let removed = before.count - fields.count
         var change = FieldChange(fields: fields, version: view.version + (removed > 0 ? 1 : 0))
         change.remember(.removed(removed), to: unset.request, after: view.requests)
@@ -180,6 +180,7 @@ extension StateMachine {
         in record: RecordID,
         _ view: SessionView
     ) -> Outcome? {
+        records.steps &+= change.fields.count * Steps.argument
         guard let changed = view.with(change) else { return .refused(.tooLarge) }
         store(changed, in: record)
         return nil
@@ -187,17 +188,41 @@ extension StateMachine {
 }
 
 extension [SessionField] {
+    /// Beyond so many pairs of names, hashing each name is cheaper than comparing all.
+    private static let comparisonsMax = 512
+
     /// Returns the fields with `new` set; those that did not exist come last.
     func setting(_ new: [SessionField]) -> [SessionField] {
         var fields = self
+        var positions: [DatabaseKey: Int]?
+        if new.count * (count + new.count) > Self.comparisonsMax {
+            positions = Dictionary(indices.map { (DatabaseKey(self[$0].name), $0) }) { first, _ in
+                first
+            }
+        }
         for field in new {
-            if let index = fields.firstIndex(where: { $0.name == field.name }) {
+            let name = DatabaseKey(field.name)
+            let index =
+                if let positions { positions[name] } else {
+                    fields.firstIndex { $0.name == field.name }
+                }
+            if let index {
                 fields[index].value = field.value
             } else {
+                positions?[name] = fields.count
                 fields.append(field)
             }
         }
         return fields
+    }
+
+    /// Returns the fields that have none of these names.
+    fileprivate func removing(_ names: [ArraySlice<UInt8>]) -> [SessionField] {
+        guard names.count * count > Self.comparisonsMax else {
+            return filter { !names.contains($0.name) }
+        }
+        let removed = Set(names.map { DatabaseKey($0) })
+        return filter { !removed.contains(DatabaseKey($0.name)) }
     }
 }
 

@@ -68,6 +68,11 @@ package struct SessionView: Equatable, Sendable {
         return fields
     }
 
+    var fieldCount: Int {
+        var reader = reader(after: Self.stringCount)
+        return readFieldCount(&reader)
+    }
+
     /// The offset of the fields.
     var fieldsStart: Int { payload.count - reader(after: Self.stringCount).remaining }
 
