@@ -8,5 +8,7 @@ package enum ApplyStep: Hashable, Sendable {
     case entry(LogPosition)
     /// The command of that entry that has `offset` commands before it.
     case command(offset: Int)
+    /// The rest of the entry waits for a later turn.
+    case paused
     case finished
 }

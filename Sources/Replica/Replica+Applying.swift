@@ -140,8 +140,11 @@ extension Replica {
         defer { effects.publications += machine.publications.take() ?? [] }
         while entry.next < entry.commands.count {
             let command = entry.commands[entry.next]
+            guard entry.longOutcome != nil || hasStepsLeft else {
+                onApply?(.paused)
+                return false
+            }
             onApply?(.command(offset: entry.next))
-            guard entry.longOutcome != nil || hasStepsLeft else { return false }
             guard let outcome = entry.longOutcome.take() ?? run(command, &entry, &effects) else {
                 return false
             }
@@ -166,7 +169,7 @@ extension Replica {
     ) -> Outcome? {
         guard let limit = tuning.stepsPerCommandMax else { return machine.apply(command) }
         let charge = machine.charge(for: command, limit: limit)
-        guard charge > limit else {
+        guard charge > limit, entry.position != suspectedEntry else {
             let before = machine.steps
             let outcome = machine.apply(command)
             stepsBeforeTurn &-= max(0, charge - (machine.steps &- before))

@@ -73,6 +73,9 @@ package struct Replica: Sendable {
     package var publishesSince: MachineTime?
     /// Receives each step of applying before it runs. It has no influence on the replica.
     package var onApply: (@Sendable (ApplyStep) -> Void)?
+    /// The entry at which the previous process died. Its long commands run in the turn: on another
+    /// thread they would be the last step while another group ends the process.
+    package var suspectedEntry: LogPosition?
 
     /// Whether a leader refuses new entries because its proposals wait too long. Updated each tick.
     var isCommitBacklogged = false

@@ -122,6 +122,8 @@ struct CommandSkipTests {
         #expect(try directory.die(after: replay + [.command(offset: 0)]) == nil)
         let second = ApplyRecord.Deaths(count: 2, entry: position(2), offset: 1)
         #expect(try directory.die(after: replay + [.command(offset: 1)]) == second)
+        // Another group may end the process between the turns of an entry.
+        #expect(try directory.die(after: replay + [.command(offset: 0), .paused]) == second)
         // A node may be stopped while it waits for a leader.
         #expect(try directory.die(after: [.entry(position(1)), .finished]) == second)
         #expect(try directory.die(after: replay) == .init(count: 3, entry: position(2)))

@@ -4,7 +4,7 @@
 //
 // In: each replica's `ApplyStep`s. Out: at startup, the entries at which the node keeps dying.
 //
-// The file is never synced and may contain anything. It must never cause more than a log line.
+// The file is never synced and may contain anything. It must never change the result of a command.
 
 import LogStore
 import RaftCore
@@ -77,12 +77,21 @@ final class ApplyRecord: @unchecked Sendable {
             )
         case .command(let offset):
             slot.pointee.current.step = Place.firstCommand + UInt64(offset)
+        case .paused:
+            slot.pointee.current.step = Place.idle
         case .finished:
             slot.pointee.current.step = Place.idle
             if slot.pointee.current.index >= slot.pointee.lastDeath.index {
                 slot.pointee.deathCount = 0
             }
         }
+    }
+
+    /// Returns the entry of the latest death, unless it has been applied since.
+    func suspectedEntry(of group: GroupID) -> LogPosition? {
+        let slot = slot(of: group).pointee
+        guard slot.deathCount > 0 else { return nil }
+        return LogPosition(term: Term(slot.lastDeath.term), index: LogIndex(slot.lastDeath.index))
     }
 
     /// Returns the entry at which the process has died at least twice. One death says nothing: a

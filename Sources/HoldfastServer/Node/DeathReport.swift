@@ -31,6 +31,7 @@ struct DeathReport {
         for number in node.replicas.indices {
             let group = node.replicas[number].group
             node.replicas[number].onApply = { record.record($0, of: group) }
+            node.replicas[number].suspectedEntry = record.suspectedEntry(of: group)
             // A snapshot from the leader may have replaced the entry.
             guard let deaths = record.repeatedDeaths(of: group),
                 deaths.entry.index > node.replicas[number].applied
