@@ -12,6 +12,8 @@ package struct Database: Sendable {
     /// The latest version when an import began, and its end; zero without one (`Imports`).
     var importVersion: UInt64 = 0
     var importEndsAt = MachineTime.zero
+    /// The memory of its keys, if they are the marks of a running import. Not replicated.
+    var markBytes = 0
 
     /// The number of databases that clients can select. The others are internal.
     package static let selectable = 16

@@ -49,6 +49,7 @@ enum Imports {
         guard call.count == 2 || keyspace.databases[Int(call.database)].importVersion == 0 else {
             throw .importEnded
         }
+        keyspace.databases[Int(Database.marks(of: call.database))].markBytes = 0
         keyspace.databases[Int(call.database)].importVersion = keyspace.lastVersion
         keyspace.databases[Int(call.database)].importEndsAt = keyspace.time.advanced(
             by: KeyspaceLimits.importWindow
@@ -144,7 +145,21 @@ extension Keyspace {
         let end = databases[Int(call.database)].importEndsAt
         for key in call.keys where !records.isFull {
             let mark = entry(DatabaseKey(key.name, in: Database.marks(of: key.database)))
-            if mark.record == nil { store([], in: mark, .to(.at(end))) }
+            guard mark.record == nil else { continue }
+            store([], in: mark, .to(.at(end)))
+            countIfMark(mark.key)
+        }
+    }
+
+    mutating func countIfMark(_ key: DatabaseKey) {
+        guard Database.marks(of: 0)..<Database.stage(of: 0) ~= key.database else { return }
+        databases[Int(key.database)].markBytes += Forecast.memory(of: key)
+    }
+
+    /// The memory of the marks of each running import.
+    package var marks: [(database: UInt8, bytes: Int)] {
+        (0..<UInt8(Database.selectable)).filter(isImporting).map {
+            ($0, databases[Int(Database.marks(of: $0))].markBytes)
         }
     }
 
@@ -157,8 +172,8 @@ extension Keyspace {
 }
 
 extension Call {
-    /// Returns the command that ends the import into the database of this call.
-    package var endingImport: Call? {
+    /// Returns the command that ends the import into a database.
+    package static func endingImport(into database: UInt8) -> Call? {
         var end = Call([ArraySlice("IMPORT.END".utf8)])
         end?.database = database
         return end

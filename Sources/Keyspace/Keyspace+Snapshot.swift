@@ -60,6 +60,7 @@ extension Keyspace {
             list(member: record, hash: hash, in: ValueLayout.owner(of: payload))
         } else {
             databases[Int(ValueLayout.database(of: payload))].index.insert(record, hash: hash)
+            countIfMark(key(of: record))
         }
     }
 

@@ -46,8 +46,13 @@ package enum Limits {
     static let throttledBytesPerTick = 256 * 1024
     /// At so many times that backlog, a write that is larger than a tick's share is refused.
     static let backlogLevelMax = 3
-    /// The marks of imports may exceed the limit by this part of it.
+    /// The marks of imports may exceed the limit by this part of it. At the limit, they may hold
+    /// this part of their group's memory.
     static let markShareDivisor = 8
+    /// They may also hold this part of the limit, so that a nearly empty group ends no import.
+    static let fewMarksDivisor = 1_024
+    /// Ticks for the end of an import to commit and free memory, before another is proposed.
+    static let importEndTicks = 20
 
     // MARK: Log entries
 

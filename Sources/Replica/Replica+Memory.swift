@@ -51,13 +51,14 @@ extension Replica {
     /// Queues the waiting writes for the next entries, or refuses them. Some may remain.
     mutating func priceWaitingWrites(_ effects: inout ReplicaEffects) {
         proposals.isPaused = false
-        guard proposals.hasWaiting else { return }
         let room = memoryLimit.map { limit in
             min(
                 limit.bytes - limit.usedByOthers - machine.memoryBytes,
                 limit.isReachedElsewhere ? 0 : .max
             )
         }
+        if let room, room <= 0 { endImportIfLarge(&effects) }
+        guard proposals.hasWaiting else { return }
         var reserved = room == nil ? 0 : reservedBytes
         var (bytes, weight) = (0, 0)
         let isThrottled = backlogLevel > 0
@@ -147,9 +148,30 @@ extension Replica {
     ) {
         guard let limit = memoryLimit, limit.bytes > 0,
             room < -limit.bytes / Limits.markShareDivisor,
-            let call = command.calls.first, let end = call.endingImport,
-            proposals.queue(own: .call(end))
+            let call = command.calls.first
         else { return }
-        effects.endedImports.append(call.database)
+        endImport(into: call.database, &effects)
+    }
+
+    /// At the limit, ends the import with most marks if the marks hold a real share of the memory.
+    /// This waits for no refusal, because the refused logins may belong to other groups.
+    private mutating func endImportIfLarge(_ effects: inout ReplicaEffects) {
+        guard ticks >= nextImportEndTick, proposalRefusal == nil, !raft.isTransferring,
+            let limit = memoryLimit, limit.bytes > 0
+        else { return }
+        let marks = machine.keyspace.marks
+        let bytes = marks.reduce(0) { $0 + $1.bytes }
+        guard let largest = marks.max(by: { $0.bytes < $1.bytes }),
+            bytes > machine.memoryBytes / Limits.markShareDivisor,
+            bytes > limit.bytes / Limits.fewMarksDivisor
+        else { return }
+        endImport(into: largest.database, &effects)
+    }
+
+    private mutating func endImport(into database: UInt8, _ effects: inout ReplicaEffects) {
+        guard let end = Call.endingImport(into: database), proposals.queue(own: .call(end))
+        else { return }
+        nextImportEndTick = ticks + Limits.importEndTicks
+        effects.endedImports.append(database)
     }
 }

@@ -48,6 +48,8 @@ package struct Replica: Sendable {
     var stepsBeforeTurn = 0
     /// The size of the recent writes, if they are being slowed down. Each tick takes some off.
     var throttledBytes = 0
+    /// The tick from which a full memory may end another import.
+    var nextImportEndTick = 0
     /// The entry after `applied`, if a turn has applied a part of it.
     var currentEntry: EntryInProgress?
 
