@@ -35,6 +35,13 @@ package enum Limits {
     static let reservedBytesMax = 8 * 1024 * 1024
     /// A write may reserve this part of the free memory beyond its expected price.
     static let roomShareDivisor = 64
+    /// Behind unapplied writes it reserves its worst price instead, or waits for them if the group
+    /// would hold more than this part of the free memory. Other groups need the rest.
+    static let worstShareDivisor = 4
+    /// No write waits for that reason if less than this is free, and less than this part of the
+    /// limit: ordinary writes would take one commit each.
+    static let nearlyFullBytes = 1024 * 1024
+    static let nearlyFullDivisor = 16
     /// The last write may exceed the limit by a large value. Otherwise the memory would never be
     /// full, and no alert would say why logins fail.
     static let overdraftBytes = 1024 * 1024 + 64 * 1024

@@ -102,6 +102,12 @@ struct ProposalQueue: Sendable {
     /// Returns the tick in which the oldest pending proposal of `term` was made.
     func oldestTick(in term: Term) -> Int? { pending.first { $0.position.term == term }?.tick }
 
+    /// Whether a write is queued, or pending from `term`.
+    func hasWrites(in term: Term) -> Bool {
+        !queued.isEmpty
+            || pending.contains { $0.position.term == term && !$0.waiters.writes.isEmpty }
+    }
+
     /// Adds a write. Returns `false` if too many are waiting.
     mutating func enqueue(_ command: Command, _ token: RequestToken) -> Bool {
         guard pendingWrites + waiting.count < Limits.pendingWritesMax,

@@ -48,15 +48,20 @@ extension Replica {
         proposals.reservedBytes(in: raft.term) + (currentEntry?.waiters.reservedBytes ?? 0)
     }
 
-    /// Queues the waiting writes for the next entries, or refuses them. Some may remain.
-    mutating func priceWaitingWrites(_ effects: inout ReplicaEffects) {
-        proposals.isPaused = false
-        let room = memoryLimit.map { limit in
+    /// The memory that is left, before this group's reservations; `nil` without a limit.
+    private var freeBytes: Int? {
+        memoryLimit.map { limit in
             min(
                 limit.bytes - limit.usedByOthers - machine.memoryBytes,
                 limit.isReachedElsewhere ? 0 : .max
             )
         }
+    }
+
+    /// Queues the waiting writes for the next entries, or refuses them. Some may remain.
+    mutating func priceWaitingWrites(_ effects: inout ReplicaEffects) {
+        proposals.isPaused = false
+        let room = freeBytes
         if let room, room <= 0 { endImportIfLarge(&effects) }
         guard proposals.hasWaiting else { return }
         var reserved = room == nil ? 0 : reservedBytes
@@ -74,6 +79,15 @@ extension Replica {
             guard throttledBytes < Limits.throttledBytesPerTick else {
                 return proposals.isPaused = true
             }
+            let worst = room == nil ? 0 : worstGrowth(of: first)
+            var isWorstReserved = false
+            // The applied state gives no price for a write that depends on an unapplied one.
+            if let room, worst > (room - reserved) / Limits.roomShareDivisor,
+                !isNearlyFull(room), hasUnappliedWrites
+            {
+                isWorstReserved = worst <= room / Limits.worstShareDivisor - reserved
+                guard isWorstReserved else { return proposals.isPaused = true }
+            }
             guard advanceQuote(of: first) else { return }
             let quoted = proposals.quote.take()?.writes
             var (command, token) = proposals.takeWaiting()
@@ -89,7 +103,11 @@ extension Replica {
                 proposals.queue(command, token, reserving: 0)
                 continue
             }
-            guard let added = fit(&command, quoted: quoted, into: room - reserved, &weight) else {
+            let added =
+                isWorstReserved
+                ? worst
+                : fit(&command, worst: worst, quoted: quoted, into: room - reserved, &weight)
+            guard let added else {
                 effects.answer(token, .noMemory)
                 continue
             }
@@ -109,6 +127,20 @@ extension Replica {
         }
     }
 
+    private var hasUnappliedWrites: Bool {
+        proposals.hasWrites(in: raft.term) || currentEntry?.waiters.writes.isEmpty == false
+    }
+
+    private func isNearlyFull(_ room: Int) -> Bool {
+        room <= min(Limits.nearlyFullBytes, (memoryLimit?.bytes ?? 0) / Limits.nearlyFullDivisor)
+    }
+
+    /// Returns the most that a command adds in any state; `max` if that takes too long to find.
+    private func worstGrowth(of command: Command) -> Int {
+        let isLarge = command.transaction?.pricingWeight ?? 0 > Limits.pricedWeightPerPass
+        return isLarge ? .max : max(0, StateMachine.worstPrice(of: command).added)
+    }
+
     /// Prices the next part of a large transaction. Returns `false` if more remains.
     private mutating func advanceQuote(of command: Command) -> Bool {
         guard let transaction = command.transaction,
@@ -122,10 +154,13 @@ extension Replica {
 
     /// Returns the bytes to reserve for a command, and limits it to them if it could take more.
     /// Returns `nil` if the command does not fit. Adds the work of pricing it to `weight`.
-    private func fit(_ command: inout Command, quoted: Price?, into room: Int, _ weight: inout Int)
-        -> Int?
-    {
-        let worst = quoted == nil ? max(0, StateMachine.worstPrice(of: command).added) : .max
+    private func fit(
+        _ command: inout Command,
+        worst: Int,
+        quoted: Price?,
+        into room: Int,
+        _ weight: inout Int
+    ) -> Int? {
         let share = max(0, room) / Limits.roomShareDivisor
         guard worst > share else { return worst }
         weight += machine.pricingWeight(of: command)

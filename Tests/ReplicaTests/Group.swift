@@ -68,6 +68,8 @@ struct Group {
     var chunkDamage = 0
     /// The most steps that any state machine has taken in one turn.
     var stepsPerTurnMax = 0
+    /// The most requests that any node has answered in one turn.
+    var answersPerTurnMax = 0
     var failure: String?
     let tuning: Tuning
     let configure: @Sendable (inout RaftConfiguration) -> Void
@@ -184,6 +186,7 @@ struct Group {
         let steps = members[index].replica.machine.steps
         members[index].replica.endTurn(wallTime: time, monotonicTime: clock, into: &effects)
         stepsPerTurnMax = max(stepsPerTurnMax, members[index].replica.machine.steps - steps)
+        answersPerTurnMax = max(answersPerTurnMax, effects.answers.count)
         members[index].isUnfinished = effects.isUnfinished
         if let command = effects.longCommand { members[index].work.append(.run(command)) }
         if effects.stop == nil { check(index, before: before.raft) }

@@ -131,6 +131,34 @@ struct MemoryTests {
         #expect(group.write(put, at: leader) == .reply(RESPValue(.importEnded)))
     }
 
+    @Test("a full memory ends an import only if its marks have a share", arguments: [1, 40])
+    mutating func marksAtLimit(count: Int) {
+        _ = burst([store("data", Self.value), redis("IMPORT.BEGIN")])
+        _ = burst((0..<count).map { redis("DEL", "\($0)" + Self.value.prefix(1_000)) })
+        // No write arrives here: the refused logins may belong to other groups.
+        limit(to: used)
+        group.settle()
+        #expect(burst([login(1)]) == [count == 1 ? .noMemory : .applied])
+        let isRunning = group.write(redis("IMPORT.END"), at: leader) == .reply(.integer(1))
+        #expect(isRunning == (count == 1))
+    }
+
+    @Test(
+        "a write that fits is not refused because it depends on a pending one",
+        arguments: [1, 4]
+    )
+    mutating func dependent(megabytes: Int) throws {
+        limit(to: megabytes * 1_000_000)
+        group.write(store("k", Self.value), at: leader)
+        for writes in [
+            [redis("COPY", "k", "a"), redis("COPY", "a", "b")],
+            [redis("DEL", "k"), store("k", Self.value)],
+            [redis("RENAME", "a", "c"), try transaction([redis("COPY", "c", "d")])],
+        ] {
+            #expect(burst(writes) == [.applied, .applied])
+        }
+    }
+
     @Test("a transaction beyond the budget is not logged", arguments: [0, 14_000])
     mutating func budget(afterReads count: Int) throws {
         let last = group[leader].raft.log.last
@@ -168,8 +196,44 @@ struct MemoryTests {
         group.settle()
         #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
         #expect(group[leader].machine.get(key("a"))?.count == 100_100)
+        #expect(group.answersPerTurnMax == 2)
+        // These are not priced in the state, so only their counted steps end a turn.
+        _ = burst(Array(repeating: store("b", String(Self.value.prefix(10_000))), count: 100))
         #expect(1_000_000..<1_200_000 ~= group.stepsPerTurnMax)
         expectEqualMachines(&group)
+    }
+
+    @Test("a turn counts what a write reads", arguments: ["SDIFFSTORE d a a", "SINTERSTORE d a b"])
+    mutating func reading(line: String) throws {
+        _ = burst(
+            (0..<100).flatMap { [redis("SADD", "a", "\($0)"), redis("SADD", "b", "b\($0)")] }
+        )
+        let write = Command.call(try #require(Call(bytes(line).split(separator: 0x20))))
+        for command in [write, try transaction([write])] {
+            group.answersPerTurnMax = 0
+            #expect(burst(Array(repeating: command, count: 20)).allSatisfy { $0 == .applied })
+            #expect(group.answersPerTurnMax <= 2)
+        }
+    }
+
+    @Test("a turn counts the pricing of a write that the state machine refuses")
+    mutating func pricedAndRefused() throws {
+        let call = try #require(Call((["SADD", "a"] + (0..<500).map { "\($0)" }).map(bytes)))
+        let answers = burst(Array(repeating: .limited(.call(call), 0), count: 20))
+        #expect(answers.allSatisfy { $0 == .noMemory })
+        #expect(group.answersPerTurnMax <= 2)
+    }
+
+    @Test("at the limit, a leader takes several turns to refuse writes that are hard to price")
+    mutating func refusals() {
+        _ = burst((0..<64).map { login(7 * $0) })
+        limit(to: 1)
+        var change = ChangeSubject(subject: bytes("user-0"))
+        change.fields = (0..<128).map { SessionField(name: bytes("\($0)"), value: []) }
+        group.answersPerTurnMax = 0
+        let answers = burst(Array(repeating: .changeSubject(change), count: 5))
+        #expect(answers.allSatisfy { $0 == .noMemory })
+        #expect(group.answersPerTurnMax <= 2)
     }
 
     @Test("a long command runs outside the turns, and the writes after it wait")
