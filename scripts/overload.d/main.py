@@ -58,6 +58,17 @@ def restore(line: Line) -> None:
     fill(changed)
 
 
+def try_pipelines(request: bytes, seconds: float) -> None:
+    """Sends ever longer pipelines to all nodes at once, until they take long. The request alone took `seconds`."""
+    with concurrent.futures.ThreadPoolExecutor(len(PORTS)) as pool:
+        for depth in (2, 8, 32, 128):
+            if seconds > 0.08 or depth * len(request) > 512 << 10:
+                return
+            start = time.monotonic()
+            list(pool.map(ask, PORTS, [DATABASE + request * depth] * len(PORTS)))
+            seconds = time.monotonic() - start
+
+
 def try_each(nodes: Nodes, lines: list[Line]) -> None:
     for number, line in enumerate(lines):
         port, secrets = PORTS[number % 3], log_in() if any(b"$" in word for word in line.words) else {}
@@ -70,8 +81,13 @@ def try_each(nodes: Nodes, lines: list[Line]) -> None:
         if line.words[0] in (b"MGET", b"DEL", b"EXISTS", b"UNLINK", b"TOUCH"):
             forms["in a spread database"] = alone
         for form, requests in forms.items():
+            start = time.monotonic()
             ask(port, requests)
+            seconds = time.monotonic() - start
             nodes.check(f"{line}, {form}")
+            if form == "alone":
+                try_pipelines(alone, seconds)
+                nodes.check(f"{line}, in pipelines")
             if is_write:
                 restore(line)
                 nodes.check(f"undoing {line}")
@@ -106,6 +122,8 @@ def try_crowds(nodes: Nodes) -> None:
     nodes.check("90,000 subscriptions")
     crowd(nodes, "large replies that are not read", 40, encode(b"HGETALL", b"hash") * 4)
     crowd(nodes, "old values that are not read", 40, encode(b"GETSET", b"big", value) + encode(b"MGET", *[b"big"] * 16))
+    slices = (encode(b"SETRANGE", b"big", b"0", b"y") + encode(b"GETRANGE", b"big", b"0", b"0")) * 15
+    crowd(nodes, "small parts of old values", 12, encode(b"MULTI") + slices + encode(b"EXEC"))
     crowd(nodes, "open transactions", 100, encode(b"MULTI") + encode(b"SET", b"k", value))
     crowd(nodes, "incomplete requests", 100, encode(b"MSET", b"a", value, b"b", value)[:-9])
     ask(PORTS[2], DATABASE + b"".join(encode(b"COPY", b"big", b"k%d" % number) for number in range(2000)))
