@@ -20,7 +20,7 @@ let packages: [(repository: String, from: Version, products: String)] = [
 
 /// The import graph: each module with all that it may import, which `scripts/tidy.py` checks. A
 /// module imports only those above it. Names in lower case are programs, and `Name?` depends on the
-/// trait of that name. The first eight have no clock, socket or disk.
+/// trait of that name. The first ten have no clock, socket or disk.
 let product = """
     Bytes: CChecksum
     RaftCore:
@@ -31,9 +31,11 @@ let product = """
     Replica: Bytes HoldfastWire Keyspace RaftCore StateMachine
     Routing: HoldfastWire RaftCore
 
+    Commands: Bytes HoldfastWire Keyspace StateMachine
+    Requests: Bytes Commands HoldfastWire Keyspace RaftCore Replica Routing StateMachine NIOCore
     Randomness:
-    Commands: Bytes HoldfastWire Keyspace Randomness StateMachine Crypto CryptoExtras
-    Scripting: CLua Commands HoldfastWire Keyspace StateMachine NIOCore
+    Secrets: Bytes Commands HoldfastWire Randomness StateMachine Crypto CryptoExtras
+    Scripting: CLua Commands HoldfastWire Keyspace Secrets StateMachine NIOCore
     SessionAPI: Bytes Commands HoldfastWire StateMachine
     NodeBasics: Bytes RaftCore
     Sealing: Bytes Randomness Crypto
@@ -45,15 +47,16 @@ let product = """
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
     ClusterStatus: Bytes ClusterConfig HoldfastWire NodeBasics RaftCore Transport NIOCore NIOPosix
     HoldfastServer: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
-        NodeBasics NodeData PeerWire RaftCore Replica Routing Scripting Sealing SessionAPI \
-        StateMachine Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
+        NodeBasics NodeData PeerWire RaftCore Replica Requests Routing Scripting Sealing Secrets \
+        SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix \
+        ServiceLifecycle
     holdfastd: CAllocator ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 
     HoldfastClient: Bytes HoldfastTLS HoldfastWire Configuration? Metrics? Tracing? \
         Logging NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL ServiceLifecycle
     HoldfastHummingbird: HoldfastClient HoldfastWire Hummingbird Logging NIOConcurrencyHelpers
-    HoldfastTesting: Bytes Commands HoldfastClient HoldfastWire Keyspace StateMachine \
+    HoldfastTesting: Bytes Commands HoldfastClient HoldfastWire Keyspace Secrets StateMachine \
         NIOConcurrencyHelpers NIOCore
     devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
     phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
@@ -62,7 +65,7 @@ let product = """
         LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing StateMachine Transport \
         Crypto NIOCore NIOPosix NIOSSL
     holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient HoldfastWire \
-        LogStore NodeBasics RaftCore Routing Sealing StateMachine Transport ArgumentParser \
+        LogStore NodeBasics RaftCore Routing Sealing Secrets StateMachine Transport ArgumentParser \
         Logging UnixSignals
     """
 
@@ -89,6 +92,7 @@ let tests = """
     ReplicaTests: Replica TestKit
     RoutingTests: Routing TestKit
     CommandsTests: Commands Scripting
+    RequestsTests: Requests TestKit
     SessionAPITests: HoldfastTesting SessionAPI TestKit
     SealingTests: Sealing TestKit
     LogStoreTests: LogStore TestKit

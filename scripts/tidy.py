@@ -23,8 +23,8 @@ FUNCTION_LINES_MAX = 70
 PLATFORM = {"Darwin", "FoundationEssentials", "Glibc", "Musl", "Synchronization"}
 # Apple's platforms have no FoundationEssentials, and Hummingbird's interface uses HTTPTypes.
 MORE_IMPORTS = {"HoldfastClient": {"Foundation"}, "HoldfastHummingbird": {"Foundation", "HTTPTypes"}}
-WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire"}
-PURE = {"Bytes", "RaftCore", "Keyspace", "StateMachine", "Replica", "Routing", "Checkers", "Simulation"}
+WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire", "Secrets"}
+PURE = {"Bytes", "RaftCore", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "Checkers", "Simulation"}
 # word -> what to use instead, in pure modules
 PURE_BANNED = {
     r"\bDate\(\)": "the time that the input carries",

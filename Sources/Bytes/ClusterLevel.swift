@@ -30,3 +30,16 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
 extension ClusterLevel: CustomStringConvertible {
     package var description: String { "\(rawValue)" }
 }
+
+// What a level permits. The codecs of formats compare the numbers instead.
+extension ClusterLevel {
+    /// Whether the log records administrative changes with their requesters, and refused attempts.
+    package var hasAuditEvents: Bool { self >= .second }
+    /// Whether the log takes any Redis command, transactions and scripts.
+    package var hasRedisCommands: Bool { self >= .third }
+    /// Whether a forwarded write can be repeated without taking effect twice.
+    package var hasReceipts: Bool { self >= .third }
+    package var hasFollowerReads: Bool { self >= .third }
+    /// Whether groups can be placed on chosen nodes.
+    package var hasPlacement: Bool { self >= .third }
+}

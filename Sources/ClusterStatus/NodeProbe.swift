@@ -39,8 +39,6 @@ package struct ProbeError: Error, CustomStringConvertible {
 }
 
 package enum NodeProbe {
-    /// The client name by which a node marks its probes, which are not requests of clients.
-    package static let clientName = "holdfast-probe"
 
     private static let connectTimeoutMax = TimeAmount.seconds(10)
 

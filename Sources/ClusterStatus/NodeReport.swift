@@ -3,6 +3,7 @@
 // does not send keep their defaults.
 
 package import ClusterConfig
+import HoldfastWire
 import RaftCore
 
 package struct NodeReport: Sendable {

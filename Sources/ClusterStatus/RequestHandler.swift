@@ -41,7 +41,7 @@ final class RequestHandler: ChannelDuplexHandler {
         step = .sent
         if awaitsHello {
             // Sent with the command, to save a round trip. The mark counts even if HELLO fails.
-            let hello = encode(["HELLO", "2", "SETNAME", NodeProbe.clientName], context)
+            let hello = encode(["HELLO", "2", "SETNAME", NodeNames.probe], context)
             context.write(wrapOutboundOut(hello), promise: nil)
         }
         context.write(wrapOutboundOut(encode(request.arguments, context)), promise: promise)

@@ -22,13 +22,27 @@ package enum Access: Sendable {
     case node
 
     /// Whether the command is accepted on the cluster port only.
-    package var requiresClusterPort: Bool { [.admin, .monitor, .node].contains(self) }
+    package var requiresClusterPort: Bool { self == .admin || self == .monitor || self == .node }
 }
 
 /// One row of the command table.
 package struct CommandRow: Sendable {
     typealias Parser = @Sendable (RequestReader) -> (RequestFrame) throws(ErrorReply) -> Operation
 
+    package struct Traits: OptionSet, Sendable {
+        package let rawValue: UInt8
+
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        /// The node must know where the client's database is.
+        static var usesKeys: Traits { Traits(rawValue: 1) }
+        /// A script may call it, although it is no command on keys.
+        static var runsInScripts: Traits { Traits(rawValue: 2) }
+        /// A subscriber gets its reply in the form of a message.
+        package static var pings: Traits { Traits(rawValue: 4) }
+    }
+
+    package private(set) var traits: Traits = []
     package let syntax: CommandSyntax
     package let summary: String
     package let access: Access
@@ -85,6 +99,13 @@ package struct CommandRow: Sendable {
             flags: flags.joined(separator: " ")
         )
         redis = command
+        traits = .usesKeys
+    }
+
+    func with(_ more: Traits) -> CommandRow {
+        var row = self
+        row.traits.formUnion(more)
+        return row
     }
 }
 
@@ -100,14 +121,17 @@ package final class CommandSpec: Sendable {
     let subcommandIndex: CommandIndex
     /// Whether the node must know where the client's database is.
     package let usesKeys: Bool
+    package let handling: RedisCommand.Handling
+    package let access: Access
 
     /// The last word of the name, in lower case.
     package var name: String { row.syntax.path[row.syntax.path.count - 1] }
-    package var access: Access { row.access }
 
     init(_ row: CommandRow, group: String, number: Int, subcommands: [CommandSpec] = []) {
         (self.row, self.group, self.number, self.subcommands) = (row, group, number, subcommands)
-        usesKeys = row.redis != nil || group == "transactions" || group == "scripting"
+        usesKeys = row.traits.contains(.usesKeys)
+        handling = row.redis?.handling ?? .plain
+        access = row.access
         subcommandIndex = CommandIndex(subcommands.map(\.name))
     }
 

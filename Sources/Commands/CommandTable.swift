@@ -8,7 +8,8 @@ package enum CommandTable {
     /// All rows, by their categories in Redis.
     private static let groups: [(name: String, rows: [CommandRow])] =
         RedisCommand.groups.map { ($0.name, $0.commands.map(CommandRow.init)) } + [
-            ("pubsub", subscriptions), ("transactions", transactions), ("scripting", scripts),
+            ("pubsub", subscriptions), ("transactions", transactions.map { $0.with(.usesKeys) }),
+            ("scripting", scripts.map { $0.with(.usesKeys) }),
             ("session", session), ("connection", connection), ("server", server + holdfast),
             ("cluster", cluster),
         ]

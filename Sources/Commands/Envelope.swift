@@ -7,7 +7,6 @@
 
 import Bytes
 package import HoldfastWire
-import Randomness
 package import StateMachine
 
 /// The identity of a forwarded write.
@@ -24,12 +23,12 @@ package struct Envelope: Sendable {
     package var hasSeed: Bool { !seed.isEmpty }
 
     /// Returns `nil` if the action cannot be repeated under an id.
-    package init?(for action: Action, _ id: ForwardID) {
+    package init?(for action: Action, _ id: ForwardID, _ secrets: any SessionSecrets) {
         self.id = id
         switch action {
         case .script, .write(.call, _), .write(.transaction, _): seed = []
         case .write(let command, _) where command.takesForwardID:
-            seed = SystemRandom.bytes(Self.seedBytes)
+            seed = secrets.mintBytes(Self.seedBytes)
         default: return nil
         }
     }
@@ -71,7 +70,7 @@ extension RequestReader {
         guard envelope.hasSeed || envelope.isRepeat else { return self }
         return RequestReader(
             self,
-            secrets: envelope.hasSeed ? SystemSecrets(seed: envelope.seed) : secrets,
+            secrets: envelope.hasSeed ? secrets.derived(from: envelope.seed) : secrets,
             readsRepeat: envelope.isRepeat
         )
     }

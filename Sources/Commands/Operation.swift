@@ -14,6 +14,7 @@
 //   - SESSION CREATE, ROTATE and REFRESH: the old and the new ids and tokens, for the reply.
 //   - AUTH and HELLO: the password.
 
+import Bytes
 package import HoldfastWire
 package import Keyspace
 package import StateMachine
@@ -31,11 +32,24 @@ package enum Operation: Sendable {
 
 /// A request for one group.
 package struct KeyedOperation: Sendable {
+    /// Who serves the request if another node leads its group.
+    package enum Reach: Equatable, Sendable {
+        /// That node. A client at the cluster port gets MOVED.
+        case bySlot
+        /// That node, through this one: no client could follow a MOVED.
+        case anyNode
+        /// Nobody, because the reply depends on the node, as for a backup or a count of keys.
+        case thisNode
+        /// The node with this id is asked, whatever it leads.
+        case node(UInt64)
+    }
+
+    package var reach = Reach.bySlot
     package var slot: UInt16
     package var action: Action
     /// The request to forward if another node leads the group; `nil` for the client's own.
     package var frame: RequestFrame?
-    /// Whether the slot does not follow from the request, so that no client could follow a MOVED.
+    /// Whether the slot does not follow from the request, and must be forwarded with it.
     package var isPinned = false
 
     package init(slot: UInt16, action: Action, frame: RequestFrame? = nil) {
@@ -79,6 +93,28 @@ package indirect enum Action: Sendable {
         switch self {
         case .write, .script: true
         case .readKeys, .readTransaction, .read, .validate, .backup: false
+        }
+    }
+}
+
+extension Action {
+    /// Whether this is a read of keys that may take too long for an event loop.
+    package func isLong(in keyspace: Keyspace) -> Bool {
+        switch self {
+        case .readKeys(let call): keyspace.isLong(reading: call)
+        case .readTransaction(let transaction): keyspace.exceeds(Steps.readInTurn, transaction)
+        default: false
+        }
+    }
+
+    /// Returns the reply to a read of keys.
+    package func read(_ keyspace: Keyspace, now: MachineTime) -> RESPValue {
+        switch self {
+        case .readKeys(let call): keyspace.read(call, now: now)
+        // Earlier levels have no versions, so WATCH would miss changes.
+        case .readTransaction(let transaction) where keyspace.isVersioned:
+            keyspace.read(transaction, now: now)
+        default: RESPValue(.oldLevel(needing: .third))
         }
     }
 }

@@ -12,7 +12,7 @@ import StateMachine
 
 /// Parses requests. It is a class, so that the closure that parses a command does not copy it.
 package final class RequestReader: Sendable {
-    let secrets: any SessionSecrets
+    package let secrets: any SessionSecrets
     let bounds: RequestBounds
     /// Whether an earlier attempt of the request may have run, so that no setting may refuse it.
     let readsRepeat: Bool
@@ -85,6 +85,16 @@ package final class RequestReader: Sendable {
     {
         try read(frame, of: try command(frame), in: scope)
     }
+
+    /// Parses a command for one group that a plan has made; `nil` if it is none.
+    func step(_ frame: RequestFrame, in scope: KeyScope = KeyScope()) -> KeyedOperation? {
+        guard case .keyed(var step)? = try? read(frame, in: scope) else { return nil }
+        step.frame = frame
+        return step
+    }
+
+    /// Whether the table has the request's first word.
+    func knows(_ frame: RequestFrame) -> Bool { index.position(in: frame, 0) != nil }
 
     /// Returns the command and subcommand names before `index`, in lower case.
     private static func path(

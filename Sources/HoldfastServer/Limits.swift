@@ -33,8 +33,6 @@ enum Limits {
     /// Maximum nanoseconds for the steps of one `servingShare`. The last step may overrun.
     static let servingShareTime: UInt64 = 200_000
 
-    /// Maximum parts of a request for several groups that one step submits.
-    static let partsPerStep = 128
     /// Maximum subscriptions of a connection that end in the event loop, not on another thread.
     static let topicsPerStep = 64
     /// Maximum long reads that wait at a reactor.
@@ -72,9 +70,6 @@ enum Limits {
 
     // MARK: Client connections
 
-    /// Maximum concurrent requests per connection. Bounds the replies that can pile up while the
-    /// client is not reading.
-    static let runningMax = 128
     /// Maximum unparsed bytes that a connection reads ahead while it waits to be served.
     static let readAheadMax = 4 * 1024
     /// Maximum bytes of an incomplete request, and of unsent replies, before a client has logged
@@ -87,17 +82,8 @@ enum Limits {
     static let unknownUserChecksMax = 4
     /// Maximum refused logins that a node remembers: one outdated password for each user.
     static let refusedLoginsKept = 1_024
-    /// Maximum connections per reactor that nodes and operators may open beyond the client limit.
-    /// Sized for 31 other nodes with three per reactor, plus one per operator command.
-    static let reservedConnections = 128
-    /// Maximum connections per reactor that are on trial: beyond the client limit, and not yet
-    /// identified as a node or an operator.
-    static let trialsMax = 32
     /// Maximum ticks that a connection may stay on trial.
     static let trialTicks = 20
-    /// Maximum bytes of requests that a connection buffers before it stops reading: enough for the
-    /// largest valid request, and one more.
-    static let bufferedRequestBytesMax = 64 * 1024 * 1024
     /// Maximum bytes of unsent replies per connection; beyond this, no further request starts. The
     /// socket has the same limit.
     static let unsentReplyBytesMax = 1024 * 1024
@@ -138,9 +124,6 @@ enum Limits {
     static let listenMilliseconds: UInt64 = 20
     /// What a connection reads ahead to find the end of its input: more than two kernels buffer.
     static let listenedBytesMax = 16 * 1024 * 1024
-    /// The network cannot have held the request of a younger connection for long. Far below any
-    /// useful grace period.
-    static let newConnectionMilliseconds: UInt64 = 1_000
     /// The Sentinel port needs no login, so it takes only small requests.
     static let sentinelRequests = RequestLimits(
         argumentBytesMax: 1_024,
@@ -150,11 +133,11 @@ enum Limits {
     )
     /// Maximum subscriptions at the Sentinel port: more than Redis has channels there.
     static let sentinelSubscriptionsMax = 64
+    /// Maximum patterns among them, and their length together. Clients use one, `*`.
+    static let sentinelPatternsMax = 8
+    static let sentinelPatternBytesMax = 256
     /// Requests of one such connection that are answered in a row.
     static let sentinelShare = 8
-    /// Maximum forwarded requests in flight per connection: as many as the peer runs at once. More
-    /// would wait at the peer, where another client's request cannot overtake them.
-    static let forwardsInFlightMax = runningMax
     /// Maximum bytes of requests queued for forwarding. Beyond this, new requests are returned to
     /// the caller unsent.
     static let forwardedBytesMax = 16 * 1024 * 1024
@@ -294,6 +277,10 @@ enum Limits {
     /// Maximum further bytes of the unfinished requests of all connections together, including the
     /// large requests that are not answered yet.
     static let httpLargeRequestsBytesMax = 32 * 1024 * 1024
+    /// The memory of the large HTTP replies that are not sent yet, above which large reads are
+    /// refused.
+    static let httpLargeRepliesBytesMax = 64 * 1024 * 1024
+
     /// The timeout for connecting to a node, and again for its reply, so that the HTTP port answers
     /// within a second.
     static let probeTimeout = Duration.milliseconds(450)

@@ -6,6 +6,7 @@ import Bytes
 import Commands
 import HoldfastWire
 import Keyspace
+import Secrets
 import StateMachine
 
 struct InMemoryGroup {
@@ -34,37 +35,36 @@ struct InMemoryGroup {
         do {
             switch try reader.read(frame) {
             case .keyed(let keyed):
-                let reply = execute(keyed.action)
-                return reply.asError == .unconfirmed ? handle(frame.adding("CONFIRMED")) : reply
+                let result = execute(keyed.action)
+                guard result == .needsConfirmation,
+                    let again = reader.repeating(frame, isConfirmed: true)
+                else { return result.reply }
+                return execute(again.action).reply
             case .local(.reply(let reply)): return reply
             case .local: return .error("ERR an in-memory store has no nodes to ask about")
             case .multiGroup(let operation):
                 let groups = Join.Groups(count: 1, served: [0], allowsManySlots: true, cluster: 0)
                 // The clock may stand still, so the entry's index orders the changes of a policy.
                 let revision = MachineTime(millisecondsSince1970: index + 1)
-                var join = try Join(operation, frame, in: groups, now: revision)
-                var part = 0
-                while part < join.parts.count {
-                    join.record(execute(join.parts[part].action), ofPart: part)
-                    part += 1
-                }
-                return join.reply ?? .null
+                let join = try Join(operation, frame, in: groups, now: revision)
+                return JoinPlan(join).run { execute($0.action).reply }
             }
         } catch {
             return RESPValue(error)
         }
     }
 
-    private mutating func execute(_ action: Action) -> RESPValue {
+    private mutating func execute(_ action: Action) -> StepResult {
         index += 1
         machine.beginEntry(at: now, commandCount: 1, index: index)
         switch action {
-        case .backup: return .error("ERR an in-memory store has no backup")
-        case .write(let command, let reply): return reply(machine.apply(command))
-        case .readKeys(let call): return machine.keyspace.read(call, now: now)
-        case .readTransaction(let transaction): return machine.keyspace.read(transaction, now: now)
-        case .script: return .error("ERR an in-memory store runs no scripts")
-        case .read(let read, _): return read(machine)
+        case .backup: return .value(.error("ERR an in-memory store has no backup"))
+        case .write(let command, let reply):
+            let outcome = machine.apply(command)
+            return StepResult(outcome, reply: reply(outcome))
+        case .readKeys, .readTransaction: return .value(action.read(machine.keyspace, now: now))
+        case .script: return .value(.error("ERR an in-memory store runs no scripts"))
+        case .read(let read, _): return .value(read(machine))
         case .validate(let request, let reply):
             // As on a leader: apply the entry that the validation requires, such as a restart of
             // the idle timeout, then validate again for the reply.
@@ -74,7 +74,8 @@ struct InMemoryGroup {
             case .logFirstUse: _ = machine.apply(.firstUse([FirstUse(request)]))
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))
             }
-            return reply(machine.validate(request.withoutCountingUse, now: now), now)
+            let validation = machine.validate(request.withoutCountingUse, now: now)
+            return validation.isUnconfirmed ? .needsConfirmation : .value(reply(validation, now))
         }
     }
 }

@@ -32,8 +32,12 @@ enum Keys {
             price: .lookup,
             read: type
         ),
-        expire("EXPIRE key seconds", "after a number of seconds"),
-        expire("PEXPIRE key milliseconds", "after a number of milliseconds"),
+        expire("EXPIRE key seconds", "after a number of seconds", .timeout(milliseconds: 1_000)),
+        expire(
+            "PEXPIRE key milliseconds",
+            "after a number of milliseconds",
+            .timeout(milliseconds: 1)
+        ),
         expire("EXPIREAT key unix-seconds", "at a Unix time given in seconds"),
         expire("PEXPIREAT key unix-milliseconds", "at a Unix time given in milliseconds"),
         .init(
@@ -103,6 +107,7 @@ enum Keys {
             "SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]",
             "Returns a page of keys and the cursor for the next page.",
             [.wholeDatabase],
+            handling: .page,
             differs: """
                 A page is from one shard group. COUNT is capped at \(KeyspaceLimits.scanKeys), \
                 and a pattern has at most \(KeyspaceLimits.patternBytes) bytes. No key is \
@@ -115,6 +120,7 @@ enum Keys {
             "KEYS pattern",
             "Returns all keys that match a pattern.",
             [.wholeDatabase],
+            handling: .allPages,
             differs:
                 "It is a whole SCAN, so it blocks no other client, and may miss a key that is "
                 + "renamed meanwhile.",
@@ -133,6 +139,7 @@ enum Keys {
             "DBSIZE",
             "Returns the number of keys, not counting sessions.",
             [.fast, .wholeDatabase],
+            handling: .count,
             price: .lookup,
             read: { keyspace, call, _ in .number(keyspace.databases[Int(call.database)].index.count)
             }
@@ -148,16 +155,22 @@ enum Keys {
             "FLUSHALL [ASYNC|SYNC]",
             "Deletes all keys of all databases, and no session.",
             [.wholeDatabase],
+            handling: .allDatabases,
             price: .flush,
             write: flush
         ),
     ]
 
-    private static func expire(_ syntax: String, _ when: String) -> RedisCommand {
+    private static func expire(
+        _ syntax: String,
+        _ when: String,
+        _ handling: RedisCommand.Handling = .plain
+    ) -> RedisCommand {
         .init(
             "\(syntax) [NX|XX|GT|LT]",
             "Sets a key to expire \(when).",
             [.fast],
+            handling: handling,
             price: .expiry,
             write: expire
         )
@@ -293,7 +306,7 @@ enum Keys {
                 || call.count == 2 && (call.equals(1, "ASYNC") || call.equals(1, "SYNC"))
         else { throw .syntax }
         let all = Array(0..<UInt8(Database.selectable))
-        for database in call.command.name == "flushall" ? all : [call.database] {
+        for database in call.command.handling == .allDatabases ? all : [call.database] {
             keyspace.flush(database)
             // A repeat of the import would bring the keys back.
             keyspace.endImport(database)

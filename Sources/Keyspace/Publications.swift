@@ -20,6 +20,7 @@ enum Publications {
             "PUBLISH channel message",
             "Sends a message to the subscribers at all nodes.",
             [.fast],
+            handling: .message,
             differs: """
                 The message is logged like a write. The reply counts the subscribers of the \
                 client's node; in a transaction or a script it is 0.

@@ -37,7 +37,21 @@ package final class RedisCommand: Sendable {
         package static var scans: Flags { Flags(rawValue: 512) }
     }
 
+    /// What the client's node does, if the command is more than one step with the group's reply.
+    package enum Handling: Equatable, Sendable {
+        case plain
+        /// Waits for the earlier writes of its connection, and counts this node's subscribers.
+        case message
+        /// May need no write (`LazyExpire`). Its argument has this unit.
+        case timeout(milliseconds: Int64)
+        /// Is logged as `SET … NX` below level 3, whose reply differs.
+        case setIfAbsent
+        /// The kinds of `wholeDatabase` commands that `Join` tells apart.
+        case page, allPages, count, allDatabases
+    }
+
     package let syntax: CommandSyntax
+    package let handling: Handling
     package let summary: String
     /// How the command differs from that of Redis 7.0; empty if it does not.
     package let differs: String
@@ -55,6 +69,7 @@ package final class RedisCommand: Sendable {
         _ syntax: String,
         _ summary: String,
         _ flags: Flags = [],
+        handling: Handling = .plain,
         level: ClusterLevel = .third,
         differs: String = "",
         price: Tariff,
@@ -67,6 +82,7 @@ package final class RedisCommand: Sendable {
         (self.summary, self.flags, self.differs) = (summary, flags, differs)
         (self.read, self.write) = (read, write)
         tariff = price
+        self.handling = handling
     }
 
     /// All commands, by their categories in Redis.

@@ -44,6 +44,7 @@ enum Strings {
             "SETNX key value",
             "Sets the value of a key if the key does not exist.",
             [.grows, .fast],
+            handling: .setIfAbsent,
             price: .store(),
             write: setnx
         ),

@@ -96,7 +96,7 @@ extension Replica {
             if let refusal = quoted.map(\.refusal)
                 ?? command.transaction.flatMap(machine.keyspace.refusal)
             {
-                effects.answer(token, .applied(.reply(RESPValue(refusal))))
+                effects.answer(token, .refused(refusal))
                 continue
             }
             guard let room else {

@@ -2,6 +2,7 @@
 // the replica never interprets it.
 
 package import Bytes
+package import HoldfastWire
 package import RaftCore
 package import StateMachine
 
@@ -42,6 +43,8 @@ package enum Answer: Sendable {
     /// The result of a validation; everything that must be logged first is in the log. `validUntil`
     /// as above: the state machine was read, but the clock must still be checked.
     indirect case validated(Validation, validUntil: Instant?)
+    /// The leader has refused the write without logging it.
+    case refused(ErrorReply)
     /// Another node leads; nothing was done here.
     case redirect(NodeID)
     /// No leader was found or confirmed within the timeout, or the entry was refused or replaced

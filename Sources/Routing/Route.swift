@@ -5,8 +5,6 @@ package import RaftCore
 
 /// The next step of a request. Nothing has been executed yet.
 package enum Route: Equatable, Sendable {
-    /// To the replica on this reactor.
-    case here
     /// To the reactor that runs the replica, which routes the request again.
     case reactor(Int)
     /// To another node, on the client's behalf.
@@ -26,11 +24,8 @@ package enum Route: Equatable, Sendable {
         case refuse
     }
 
-    /// What the replica on the routing reactor would do with a request.
+    /// Why the replica on the routing reactor does not serve a request.
     package enum LocalReplica: Sendable {
-        /// It must see the request: it leads, waits for a leader, or has earlier requests to
-        /// answer.
-        case decides
         case follows(NodeID)
         /// It was removed from its group, or belongs to another reactor.
         case absent
@@ -51,7 +46,6 @@ extension GroupDirectory {
         guard owner == reactor else { return .reactor(owner) }
         let node: NodeID
         switch replica {
-        case .decides: return .here
         case .follows(let leader): node = leader
         case .absent:
             // Any member finds the leader. A retry asks another one, in case this one is down.

@@ -6,6 +6,7 @@ import Glibc
 package import HoldfastWire
 import Keyspace
 import NIOCore
+import Secrets
 
 /// The limits of one run.
 package struct ScriptLimits: Sendable {
@@ -66,7 +67,7 @@ package final class Lua {
                 memory_max: limits.bytes,
                 context: Unmanaged.passUnretained(self).toOpaque(),
                 call: { Lua.of($0).call(UnsafeBufferPointer(start: $1, count: $2)) },
-                sha1: { Lua.of($0).keep(Array(Script.sum(of: $1.array).utf8)) }
+                sha1: { Lua.of($0).keep(Array(SystemSecrets().sum(ofScript: $1.array).utf8)) }
             )
             return script_run(&request)
         }

@@ -6,6 +6,7 @@ import ClusterStatus
 import Commands
 import HoldfastAdmin
 import NodeBasics
+import Secrets
 package import StateMachine
 
 struct UsersCommand: AsyncParsableCommand {

@@ -6,9 +6,18 @@ import Testing
 
 @Suite("An EXPIRE with slack")
 struct LazyExpireTests {
-    private func lazy(_ text: String) -> LazyExpire? {
+    private let reader = RequestReader(secrets: PlainSecrets(), bounds: .init(valueBytesMax: 100))
+
+    private func lazy(_ text: String) throws -> LazyExpire? {
         let words = text.split(separator: " ").map { Array($0.utf8) }
-        return LazyExpire(RequestFrame(arguments: words), slackMax: 60_000)
+        let frame = RequestFrame(arguments: words)
+        return LazyExpire(
+            frame,
+            of: try reader.command(frame),
+            in: KeyScope(),
+            reader,
+            slackMax: 60_000
+        )
     }
 
     @Test(
@@ -18,7 +27,7 @@ struct LazyExpireTests {
             "EXPIREAT k 2000000000", "EXPIRE k 9223372036854775807", "SET k 100",
         ]
     )
-    func plain(text: String) { #expect(lazy(text) == nil) }
+    func plain(text: String) throws { #expect(try lazy(text) == nil) }
 
     @Test(
         "the key lives as long as requested, and at most a sixteenth or the setting longer",
@@ -27,12 +36,15 @@ struct LazyExpireTests {
         ] as [(String, Int64, Int64)]
     )
     func window(text: String, least: Int64, most: Int64) throws {
-        let expire = try #require(lazy(text))
-        #expect(expire.write.integer(2) == most)
-        let replies = [-2, -1, least - 1, least, most, most + 1].map {
-            expire.reply(after: .integer($0))
+        let expire = try #require(try lazy(text))
+        // A write replies with the timeout that it sets.
+        func reply(after timeToLive: RESPValue) -> RESPValue {
+            expire.run { $0.isWrite ? .integer($0.frame?.integer(2) ?? 0) : timeToLive }
         }
-        #expect(replies == [.integer(0), nil, nil, .integer(1), .integer(1), nil])
-        #expect(expire.reply(after: .error("UNAVAILABLE x")) == .error("UNAVAILABLE x"))
+        let replies = [-2, -1, least - 1, least, most, most + 1].map {
+            reply(after: .integer($0))
+        }
+        #expect(replies == [0, most, most, 1, 1, most].map(RESPValue.integer))
+        #expect(reply(after: .error("UNAVAILABLE x")) == .error("UNAVAILABLE x"))
     }
 }

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Commands
+@testable import Secrets
 
 @Suite("Password verifiers")
 struct PasswordVerifierTests {

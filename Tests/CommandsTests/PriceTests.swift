@@ -5,6 +5,7 @@ import Bytes
 import Commands
 import HoldfastWire
 import Keyspace
+import Secrets
 import StateMachine
 import Testing
 

@@ -4,10 +4,11 @@ import Bytes
 import Commands
 import HoldfastWire
 import Keyspace
+import Secrets
 import StateMachine
 import Testing
 
-/// Ids are a counter and digests the first bytes, so that the tests need no cryptography.
+/// Ids are a counter and digests the first bytes, so that the tests know them.
 struct PlainSecrets: SessionSecrets {
     private let minted: UInt8 = 1
 
@@ -19,6 +20,14 @@ struct PlainSecrets: SessionSecrets {
         let bytes = [UInt8](repeating: minted, count: SessionID.randomByteCount)
         return SessionID.mint(randomBytes: bytes, slot: slot)
     }
+
+    func longDigest(of bytes: [UInt8]) -> [UInt8] { SystemSecrets().longDigest(of: bytes) }
+
+    func sum(ofScript source: [UInt8]) -> String { SystemSecrets().sum(ofScript: source) }
+
+    func mintBytes(_ count: Int) -> [UInt8] { SystemSecrets().mintBytes(count) }
+
+    func derived(from seed: [UInt8]) -> any SessionSecrets { SystemSecrets().derived(from: seed) }
 
     func mintSeed() -> Seed { Seed(high: 0, low: UInt64(minted)) }
 

@@ -5,6 +5,7 @@ import Commands
 import HoldfastWire
 import Keyspace
 import Scripting
+import Secrets
 import StateMachine
 import Testing
 

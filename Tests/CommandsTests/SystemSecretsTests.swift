@@ -3,6 +3,7 @@
 import Commands
 import Crypto
 import HoldfastWire
+import Secrets
 import Testing
 
 @Suite("Secrets of sessions")

@@ -9,6 +9,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 /// A socket whose other end does not read: no write completes until the test says so.
 private final class FullSocket: ChannelOutboundHandler {
@@ -38,7 +39,7 @@ struct BeforeLoginTests {
         arguments: [LoginRule.needed, .neededUnlessLocal, .removed]
     )
     func largeRequest(rule: LoginRule) throws {
-        bench.reactor.loginRule = rule
+        bench.reactor.view.loginRule = rule
         let empties = String(repeating: "$0\r\n\r\n", count: 10_000)
         for parts in [
             [start + value, value, "\r\n"], ["*20001\r\n" + empties, empties, "$0\r\n\r\n"],
@@ -54,14 +55,18 @@ struct BeforeLoginTests {
     }
 
     @Test("a large request may follow a login that is still being checked")
-    func pipelinedLogin() {
-        bench.reactor.loginRule = .needed
-        bench.connection.isLoggingIn = true
+    func pipelinedLogin() throws {
+        let user = User(name: [97], role: .app, verifier: [])
+        bench.reactor.view.loginRule = .unknown
+        bench.receive("AUTH a b\r\n")
+        // The login starts, but the test takes the place of its check.
+        bench.reactor.view.loginRule = .needed
+        _ = bench.connection.dispatcher.advance(unsentBytes: 0)
         bench.receive(start + value)
-        bench.connection.identity = .user(User(name: [97], role: .app, verifier: []))
-        bench.connection.isLoggingIn = false
+        bench.connection.state.identity = .user(user)
+        bench.complete(bench.target(0), with: .ok)
         bench.receive(value + "\r\n")
-        #expect(bench.connection.pipeline.running(0)?.frame.byteCount(2) == 100_000)
+        #expect(bench.connection.pipeline.running(1)?.frame.byteCount(2) == 100_000)
     }
 
     @Test(
@@ -71,26 +76,28 @@ struct BeforeLoginTests {
     func unknownUsers(isInTime: Bool) throws {
         let socket = FullSocket()
         try bench.channel.pipeline.syncOperations.addHandler(socket)
-        bench.reactor.loginRule = .unknown
+        bench.reactor.view.loginRule = .unknown
         bench.receive(start + value)
         #expect(socket.reads == 0)
         if isInTime {
-            bench.reactor.loginRule = .notNeeded
+            bench.reactor.view.loginRule = .notNeeded
         } else {
-            bench.reactor.ticks += bench.node.configuration.timing.parkingTicks + 1
+            bench.reactor.view.ticks += bench.node.configuration.timing.parkingTicks + 1
         }
         bench.receive("")
         #expect(socket.reads == 1)
         bench.receive(value + "\r\n")
         #expect((bench.connection.pipeline.running(0) != nil) == isInTime)
-        #expect(String(buffer: bench.connection.writer.buffer).hasPrefix("-UNAVAIL") != isInTime)
+        #expect(
+            String(buffer: bench.connection.output.writer.buffer).hasPrefix("-UNAVAIL") != isInTime
+        )
     }
 
     @Test("replies that the client does not read stop its requests")
     func unreadReplies() throws {
         let socket = FullSocket()
         try bench.channel.pipeline.syncOperations.addHandler(socket)
-        bench.reactor.loginRule = .needed
+        bench.reactor.view.loginRule = .needed
         bench.receive(String(repeating: "x\nGET a\n", count: 1_000))
         var replies = 0
         for _ in 0..<100 where replies < 2_000 {

@@ -16,6 +16,7 @@ import Testing
 import Transport
 
 @testable import HoldfastServer
+@testable import Requests
 
 final class Bench {
     let directory: String
@@ -60,15 +61,11 @@ final class Bench {
         )
         for reactor in reactors {
             reactor.reactors = reactors
-            (reactor.loginRule, reactor.isTogether) = (.notNeeded, false)
+            reactor.view.loginRule = .notNeeded
+            reactor.view.isTogether = false
             if !isBootstrapping { reactor.isBootstrapping = false }
         }
-        connection = ClientConnection(
-            id: 1,
-            port: .cluster,
-            reactor: reactors[0],
-            channel: channel
-        )
+        connection = ClientConnection(channel, .cluster, reactors[0])
         reactors[0].connections[1] = connection
     }
 
@@ -105,6 +102,31 @@ final class Bench {
 
     func target(_ sequence: UInt64) -> ReplyTarget {
         ReplyTarget(reactor: 0, connection: 1, sequence: sequence)
+    }
+
+    /// Answers a request as its group would.
+    func complete(_ target: ReplyTarget, with reply: RESPValue) { reactor.send(reply, to: target) }
+
+    /// The requests that the replicas have got, if none is answered yet.
+    var submitted: [GroupRequest] {
+        reactor.groups.compactMap { $0?.requests.table }.flatMap { table in
+            (0..<UInt64(table.count)).compactMap { table[RequestToken(rawValue: $0)] }
+        }
+    }
+
+    /// Ends a turn of a group in which its replica gives this answer.
+    func queue(_ answer: Answer, to token: UInt64 = 0, in id: GroupID) {
+        let group = reactor.localGroup(id)
+        var effects = ReplicaEffects()
+        effects.redirect = group.requests.redirectTarget
+        effects.answers = [(RequestToken(rawValue: token), answer)]
+        group.requests.endTurn(of: &group.replica, &effects)
+    }
+
+    /// Does the same, and passes the answer on.
+    func answer(_ answer: Answer, to token: UInt64 = 0, in id: GroupID) {
+        queue(answer, to: token, in: id)
+        while reactor.answerNext(of: reactor.localGroup(id), at: WallClock.now()) {}
     }
 
     /// Returns what was written to the socket.

@@ -10,6 +10,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("A busy leader")
 struct BusyLeaderTests {
@@ -27,11 +28,11 @@ struct BusyLeaderTests {
     )
     func behindLaterWrite(isBusy: Bool, error: String) throws {
         bench.receive("SET a 1\r\nSET a 2\r\n")
-        bench.connection.forwarded(bench.target(0), isBusy ? .busy : .notDone)
+        bench.connection.dispatcher.forwarded(bench.target(0), isBusy ? .busy : .notDone)
         for _ in 0...parking {
             #expect(try bench.written() == "")
-            bench.reactor.ticks += 1
-            bench.connection.tick()
+            bench.reactor.view.ticks += 1
+            bench.connection.dispatcher.tick()
         }
         #expect(try bench.written().hasPrefix(error))
     }
@@ -42,9 +43,9 @@ struct BusyLeaderTests {
     )
     func overtaken(isBusy: Bool, error: String) throws {
         bench.receive("SET a 1\r\nSET a 2\r\n")
-        bench.connection.forwarded(bench.target(0), isBusy ? .busy : .notDone)
-        bench.connection.forwarded(bench.target(1), .reply(.status("OK")))
-        bench.connection.tick()
+        bench.connection.dispatcher.forwarded(bench.target(0), isBusy ? .busy : .notDone)
+        bench.connection.dispatcher.forwarded(bench.target(1), .reply(.status("OK")))
+        bench.connection.dispatcher.tick()
         #expect(try bench.written().hasPrefix(error))
     }
 
@@ -54,9 +55,9 @@ struct BusyLeaderTests {
     )
     func lateRedirect(hasFailedBefore: Bool, error: String) throws {
         bench.receive("SET a 1\r\n")
-        if hasFailedBefore { bench.connection.forwarded(bench.target(0), .notDone) }
-        bench.reactor.ticks += parking + 1
-        bench.connection.forwarded(bench.target(0), .reply(.error("MOVED 15495 h:1")))
+        if hasFailedBefore { bench.connection.dispatcher.forwarded(bench.target(0), .notDone) }
+        bench.reactor.view.ticks += parking + 1
+        bench.connection.dispatcher.forwarded(bench.target(0), .reply(.error("MOVED 15495 h:1")))
         #expect(try bench.written().hasPrefix(error))
     }
 
@@ -69,13 +70,12 @@ struct BusyLeaderTests {
     )
     func shortGap(hasWaited: Bool, wasLedRecently: Bool, error: String) throws {
         bench.receive("SET a 1\r\n")
-        let taken = bench.reactor.requests.take(RequestToken(rawValue: 0))
-        var request = try #require(taken)
+        var request = try #require(bench.submitted.first)
         let group = bench.reactor.localGroup(request.group)
-        bench.reactor.ticks = parking + 1
+        bench.reactor.view.ticks = parking + 1
         request.ticksWaited = hasWaited ? parking : 0
-        group.lastLedTick = wasLedRecently ? parking : 0
-        bench.reactor.reply(with: .noLeader, to: request, group, WallClock.now())
+        group.requests.lastLedTick = wasLedRecently ? parking : 0
+        bench.reactor.fail(request, with: .noLeader, group)
         #expect(try bench.written().hasPrefix(error))
     }
 }

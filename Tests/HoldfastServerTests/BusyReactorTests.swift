@@ -11,6 +11,7 @@ import Routing
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("A busy reactor", .serialized)
 struct BusyReactorTests {
@@ -38,14 +39,16 @@ struct BusyReactorTests {
         reactor.turn()
         let most = try #require(connections.map(\.served).max())
         let least = try #require(connections.map(\.served).min())
-        #expect(most <= least + Limits.servingShare)
+        #expect(most <= least + HoldfastServer.Limits.servingShare)
         #expect(least < count)
         #expect(reactor.isTurnScheduled, "the rest would be forgotten")
 
         var bytes = ByteBuffer(string: "PING\r\n")
         bench.connection.received(&bytes)
         while try Self.pongs(bench.channel) == 0 { reactor.turn() }
-        #expect(try #require(connections.map(\.served).max()) <= 2 * Limits.servingShare)
+        #expect(
+            try #require(connections.map(\.served).max()) <= 2 * HoldfastServer.Limits.servingShare
+        )
 
         reactor.serveConnections(until: .distantFuture)
         reactor.turn()
@@ -103,26 +106,21 @@ struct ForwarderTests {
             var node = bench.node.configuration.nodes[1]
             node.clusterPort = server.port
             let forwarded = try await loop.submit { [node] in
-                reactor.members[Self.leader] = node
-                let connection = ClientConnection(
-                    id: 1,
-                    port: .standalone,
-                    reactor: reactor,
-                    channel: client
-                )
+                reactor.peers.members[Self.leader] = node
+                let connection = ClientConnection(client, .standalone, reactor)
                 reactor.connections[1] = connection
                 var bytes = ByteBuffer(string: "GET k\r\n")
                 connection.received(&bytes)
-                _ = connection.serve(steps: 2, until: .distantFuture)
-                let target = connection.target(of: 0)
-                connection.follow(.forward(Self.leader), for: target)
+                _ = connection.serve(at: MonotonicClock.now())
+                let target = ReplyTarget(reactor: 1, connection: 1, sequence: 0)
+                connection.dispatcher.follow(.forward(Self.leader), for: target)
                 return target
             }.get()
             try await server.received.get()
             let given = try await Self.wait(on: loop) {
-                reactor.ticks += limit
-                for forwarder in reactor.forwarders.values { forwarder.tick() }
-                return reactor.connections[1]?.pipeline.takePostponed().map(\.target) ?? []
+                reactor.view.ticks += limit
+                for forwarder in reactor.peers.forwarders.values { forwarder.tick() }
+                return reactor.connections[1]?.dispatcher.postponed.map(\.target) ?? []
             }
             #expect(given == [forwarded])
             try await client.close()
@@ -142,4 +140,9 @@ struct ForwarderTests {
         }
         return []
     }
+}
+
+extension ClientConnection {
+    /// The number of requests that were read.
+    fileprivate var served: Int { Int(pipeline.front) + pipeline.count }
 }

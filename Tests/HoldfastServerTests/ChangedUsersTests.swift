@@ -10,6 +10,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("Connections after a change of the users")
 struct ChangedUsersTests {
@@ -21,10 +22,10 @@ struct ChangedUsersTests {
     private func changeUsersDuringWrite() throws -> String {
         bench.receive("SET a 1\r\nGET a\r\n")
         let write = bench.target(bench.connection.pipeline.front)
-        bench.reactor.loginRule = .needed
-        bench.connection.usersChanged()
+        bench.reactor.view.loginRule = .needed
+        Authentication(bench.connection).usersChanged()
         #expect(try bench.written() == "")
-        bench.connection.complete(write, with: .status("OK"))
+        bench.complete(write, with: .status("OK"))
         bench.reactor.serveConnections(until: .distantFuture)
         return try bench.written()
     }
@@ -50,7 +51,7 @@ struct ChangedUsersTests {
 
     @Test("a removed user gets the reply, and is disconnected")
     func removedUser() throws {
-        bench.connection.identity = .user(User(name: [97], role: .app, verifier: []))
+        bench.connection.state.identity = .user(User(name: [97], role: .app, verifier: []))
         #expect(try changeUsersDuringWrite() == "+OK\r\n")
         #expect(isClosed)
     }

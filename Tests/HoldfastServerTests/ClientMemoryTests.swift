@@ -8,6 +8,7 @@ import RaftCore
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("The memory of clients")
 struct ClientMemoryTests {
@@ -35,12 +36,16 @@ struct ClientMemoryTests {
         check(gate.leave(2), [])
         check(gate.leave(1), [2])
         check(gate.enter(2, at: 0), true)
-        check(gate.enter(3, at: Limits.largeRequestTicks), true)
-        let passed = (Limits.largeRequestTicks...200).first { tick in
+        check(gate.enter(3, at: HoldfastServer.Limits.largeRequestTicks), true)
+        let passed = (HoldfastServer.Limits.largeRequestTicks...200).first { tick in
             gate.extendTurn(of: 3, at: tick)
             return gate.enter(4, at: tick)
         }
-        check(passed, 2 * Limits.largeRequestTicks + Limits.busyLargeRequestTicks - 1)
+        check(
+            passed,
+            2 * HoldfastServer.Limits.largeRequestTicks
+                + HoldfastServer.Limits.busyLargeRequestTicks - 1
+        )
     }
 
     @Test("large and small replies keep their order, and go out in slices")
@@ -51,7 +56,7 @@ struct ClientMemoryTests {
             .integer(1), .bulk(Self.value), .integer(2), .array([.bulk(Self.value), .null]),
         ]
         for number in [3, 1, 2, 0] {
-            bench.connection.complete(bench.target(UInt64(number)), with: replies[number])
+            bench.complete(bench.target(UInt64(number)), with: replies[number])
         }
         var (expected, written) = (ReplyWriter(buffer: ByteBuffer(), version: .two), "")
         for reply in replies { expected.value(reply) }
@@ -69,14 +74,14 @@ struct ClientMemoryTests {
         let bench = try Bench()
         bench.reactor.limits.memoryBytesMax = 1
         bench.receive("GET a\r\n")
-        bench.connection.complete(
+        bench.complete(
             bench.target(0),
             with: .array(Array(repeating: .bulk(Self.value), count: 200))
         )
-        bench.connection.tick()
+        bench.connection.dispatcher.tick()
         #expect(bench.node.clientMemory.withLockedValue(\.evictedCount) == 0)
-        bench.reactor.ticks += Limits.sharedReplyTicks + 1
-        bench.connection.tick()
+        bench.reactor.view.ticks += HoldfastServer.Limits.sharedReplyTicks + 1
+        bench.connection.dispatcher.tick()
         #expect(bench.node.clientMemory.withLockedValue(\.evictedCount) == 1)
     }
 
@@ -85,12 +90,13 @@ struct ClientMemoryTests {
         let bench = try Bench()
         bench.receive("GET a\r\n")
         let reply = RESPValue.array(Array(repeating: .bulk(Self.value), count: 200))
-        bench.connection.complete(bench.target(0), with: reply)
-        let counted = stride(from: 0, through: Limits.slowReplyTicks + 10, by: 10).filter { tick in
-            _ = bench.connection.backlog.takeSlice(bytesMax: 100, at: tick)
-            return bench.connection.backlog.heldBytes(at: tick) > Self.value.count
-        }
-        #expect(counted == [Limits.slowReplyTicks + 10])
+        bench.complete(bench.target(0), with: reply)
+        let counted = stride(from: 0, through: HoldfastServer.Limits.slowReplyTicks + 10, by: 10)
+            .filter { tick in
+                _ = bench.connection.output.backlog.takeSlice(bytesMax: 100, at: tick)
+                return bench.connection.output.backlog.heldBytes(at: tick) > Self.value.count
+            }
+        #expect(counted == [HoldfastServer.Limits.slowReplyTicks + 10])
     }
 
     @Test("subscribers share a message, and its delivery can pause after each of them")
@@ -98,12 +104,7 @@ struct ClientMemoryTests {
         let bench = try Bench()
         let subscribers = (2...101 as ClosedRange<UInt64>).map { id in
             let channel = EmbeddedChannel(loop: bench.loop)
-            let connection = ClientConnection(
-                id: id,
-                port: .cluster,
-                reactor: bench.reactor,
-                channel: channel
-            )
+            let connection = ClientConnection(channel, .cluster, bench.reactor)
             bench.reactor.connections[id] = connection
             var request = ByteBuffer(string: "SUBSCRIBE news\r\n")
             connection.received(&request)
@@ -119,8 +120,8 @@ struct ClientMemoryTests {
             calls += 1
         }
         #expect(calls >= 100)
-        #expect(subscribers.allSatisfy { $0.unsentBytes > Self.value.count })
-        let held = subscribers.map { $0.backlog.heldBytes(at: .max) }.reduce(0, +)
+        #expect(subscribers.allSatisfy { $0.output.unsentBytes > Self.value.count })
+        let held = subscribers.map { $0.output.backlog.heldBytes(at: .max) }.reduce(0, +)
         #expect(held < Self.value.count + 100 * 256)
     }
 }

@@ -7,13 +7,14 @@ import Testing
 
 @testable import ClusterStatus
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("Labels of errors")
 struct ErrorLabelTests {
     /// Sends requests, answers the last one as its group would, and returns the output.
     private func run(_ requests: String, answer: RESPValue, _ bench: Bench) throws -> String {
         bench.receive(requests)
-        bench.connection.complete(bench.target(bench.connection.pipeline.front), with: answer)
+        bench.complete(bench.target(bench.connection.pipeline.front), with: answer)
         return try bench.written()
     }
 

@@ -9,20 +9,21 @@ import Testing
 
 @testable import ClusterStatus
 @testable import HoldfastServer
+@testable import Requests
 @testable import Transport
 
 @Suite("A node's figures")
 struct FiguresTests {
     @Test(
         "requests and errors count for clients, but not for other nodes",
-        arguments: ["app", Forwarder.clientName, NodeProbe.clientName]
+        arguments: ["app", NodeNames.forwarder, NodeNames.probe]
     )
     func counted(name: String) throws {
         let count: UInt64 = name == "app" ? 1 : 0
         let errors: [String: UInt64] = name == "app" ? ["ERR": 1, "OVERLOADED": 1] : [:]
         let bench = try Bench(peers: [5, 6])
         bench.receive("HOLDFAST NONCE\r\nHELLO 2 SETNAME \(name)\r\nnonsense\r\nGET a\r\n")
-        bench.connection.complete(bench.target(3), with: .error("OVERLOADED"))
+        bench.complete(bench.target(3), with: .error("OVERLOADED"))
         #expect(try bench.written().hasSuffix("-OVERLOADED\r\n"))
         let report = bench.node.report()
         #expect(report.reads.count == count)
@@ -34,9 +35,9 @@ struct FiguresTests {
     @Test("a probe that must log in counts no error, but a wrong password does")
     func beforeLogin() throws {
         let bench = try Bench()
-        bench.reactor.loginRule = .needed
-        bench.receive("HELLO 2 SETNAME \(NodeProbe.clientName)\r\nINFO\r\n")
-        bench.receive("AUTH \(Login.clusterUser) wrong\r\n")
+        bench.reactor.view.loginRule = .needed
+        bench.receive("HELLO 2 SETNAME \(NodeNames.probe)\r\nINFO\r\n")
+        bench.receive("AUTH \(NodeNames.user) wrong\r\n")
         #expect(try bench.written().contains("-NOAUTH Authentication"))
         #expect(bench.node.report().errors == ["WRONGPASS": 1])
     }
@@ -47,7 +48,7 @@ struct FiguresTests {
         let reply = channel.eventLoop.makePromise(of: RESPValue.self)
         try channel.writeOutbound(Request(["PING"], reply))
         let first = try #require(try channel.readOutbound(as: ByteBuffer.self))
-        #expect(String(buffer: first).contains(NodeProbe.clientName))
+        #expect(String(buffer: first).contains(NodeNames.probe))
         var replies = ByteBuffer(string: "-NOAUTH HELLO\r\n+PONG\r\n")
         while replies.readableBytes > 0 {
             let piece = replies.readSlice(length: min(pieceSize, replies.readableBytes))

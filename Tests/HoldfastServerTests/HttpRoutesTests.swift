@@ -8,6 +8,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("HTTP routes")
 struct HttpRoutesTests {

@@ -12,6 +12,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("Late replies", .serialized)
 struct LateReplyTests {
@@ -20,31 +21,35 @@ struct LateReplyTests {
         let bench = try Bench()
         bench.receive("GET a\r\nGET b\r\nGET c\r\n")
         for (sequence, text) in [(0 as UInt64, "A"), (2, "C"), (0, "again"), (2, "again")] {
-            bench.connection.complete(bench.target(sequence), with: .text(text))
+            bench.complete(bench.target(sequence), with: .text(text))
         }
         #expect(try bench.written() == "$1\r\nA\r\n")
-        bench.connection.complete(bench.target(1), with: .text("B"))
+        bench.complete(bench.target(1), with: .text("B"))
         #expect(try bench.written() == "$1\r\nB\r\n$1\r\nC\r\n")
     }
+
+    /// The token of a request that takes the cell of the first again.
+    private let repeatToken: UInt64 = 1 << 32
 
     @Test("the reactor keeps a read whose lease has ended, and submits it again")
     func reactor() throws {
         let bench = try Bench()
         bench.receive("GET k\r\n")
-        let taken = bench.reactor.requests.take(RequestToken(rawValue: 0))
-        let read = try #require(taken)
-        let group = bench.reactor.localGroup(read.group)
-        let now = WallClock.now()
-        bench.reactor.reply(with: .readable(validUntil: .zero), to: read, group, now)
-        #expect(group.lateReads.count == 1)
+        let group = try #require(bench.submitted.first).group
+        bench.answer(.readable(validUntil: .zero), in: group)
         #expect(try bench.written() == "")
-        let before = bench.reactor.requests.count
-        bench.reactor.resubmitLateReads(of: group)
-        #expect(group.lateReads.isEmpty)
-        #expect(bench.reactor.requests.count == before + 1)
-        bench.reactor.reply(with: .readable(validUntil: .distantFuture), to: read, group, now)
-        #expect(group.lateReads.isEmpty)
+        bench.answer(.readable(validUntil: .distantFuture), to: repeatToken, in: group)
         #expect(try bench.written() == "$-1\r\n")
+    }
+
+    @Test("the reads of a turn share an answer, and a later read does not")
+    func shared() throws {
+        let bench = try Bench()
+        bench.receive("GET a\r\nGET a\r\n")
+        bench.queue(.noLeader, to: 99, in: GroupID(1))
+        bench.receive("GET a\r\n")
+        bench.answer(.readable(validUntil: nil), in: GroupID(1))
+        #expect(try bench.written() == "$-1\r\n$-1\r\n")
     }
 
     @Test(
@@ -56,8 +61,7 @@ struct LateReplyTests {
         let bytes = [UInt8](repeating: 7, count: SessionID.randomByteCount)
         let id = SessionID.mint(randomBytes: bytes, slot: 0).text
         bench.receive("SESSION \(command) \(id)\(options)\r\n")
-        let taken = bench.reactor.requests.take(RequestToken(rawValue: 0))
-        let request = try #require(taken)
+        let request = try #require(bench.submitted.first)
         guard case .validate(let validate, _) = request.action else {
             Issue.record("the request is no validate")
             return
@@ -65,17 +69,11 @@ struct LateReplyTests {
         let group = bench.reactor.localGroup(request.group)
         let now = WallClock.now()
         let validation = group.replica.machine.validate(validate, now: now)
-        bench.reactor.reply(
-            with: .validated(validation, validUntil: .zero),
-            to: request,
-            group,
-            now
-        )
-        #expect(group.lateReads.count == 1)
+        bench.answer(.validated(validation, validUntil: .zero), in: group.id)
         #expect(try bench.written() == "")
         #expect(bench.reactor.node.guesses.report(at: MonotonicClock.now()).total == 0)
         let answer = Answer.validated(validation, validUntil: .distantFuture)
-        bench.reactor.reply(with: answer, to: request, group, now)
+        bench.answer(answer, to: repeatToken, in: group.id)
         let unknown = command == "GET" ? "$-1\r\n" : "*2\r\n$6\r\nstatus\r\n$7\r\nunknown\r\n"
         #expect(try bench.written() == unknown)
         #expect(bench.reactor.node.guesses.report(at: MonotonicClock.now()).total == 1)
@@ -89,8 +87,8 @@ struct PartReplyTests {
         let bench = try Bench(peers: [5, 6])
         bench.receive("HOLDFAST POLICY SET web IDLE 60\r\n")
         let refusal = RESPValue(.notDone("TRYAGAIN busy"))
-        bench.connection.complete(part: 0, with: .ok)
-        bench.connection.complete(part: 1, with: refusal)
+        bench.complete(bench.submitted[0].target, with: .ok)
+        bench.complete(bench.submitted[1].target, with: refusal)
         let expected =
             "-UNAVAILABLE not all groups have answered; the outcome is unknown "
             + "(one group replied: TRYAGAIN busy)\r\n"

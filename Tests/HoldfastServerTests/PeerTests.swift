@@ -17,6 +17,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 private let peer = NodeID(2)
 
@@ -88,7 +89,7 @@ struct PeerTests {
     func versions() throws {
         let second = EmbeddedEventLoop()
         let bench = try Bench(peers: [23], loops: [second])
-        let link = try #require(bench.reactors[1].link(to: peer))
+        let link = try #require(bench.reactors[1].peers.link(to: peer))
         #expect(link.version == .v1)
         _ = try bench.connect(peer)
         second.run()
@@ -198,16 +199,16 @@ struct PeerTests {
         let later = bench.node.members.update(GroupID(1), Membership(bootstrap: all))
         #expect(later == .changed)
         second.run()
-        #expect(bench.reactors[1].members == bench.node.members.byID)
-        #expect(bench.reactors[1].members.count == 3)
-        #expect(bench.reactors[1].peers.keys.sorted() == [NodeID(2), NodeID(3)])
+        #expect(bench.reactors[1].peers.members == bench.node.members.byID)
+        #expect(bench.reactors[1].peers.members.count == 3)
+        #expect(bench.reactors[1].peers.links.keys.sorted() == [NodeID(2), NodeID(3)])
     }
 
     @Test("all reactors learn that a peer's disk is full, and only from the peer itself")
     func condition() throws {
         let second = EmbeddedEventLoop()
         let bench = try Bench(peers: [23, 33], loops: [second])
-        let links = try bench.reactors.map { try #require($0.link(to: peer)) }
+        let links = try bench.reactors.map { try #require($0.peers.link(to: peer)) }
         let socket = try bench.connect(peer)
         var encoder = FrameEncoder(cluster: bench.node.configuration.cluster, version: .latest)
         for isShort in [true, false, true] {
@@ -281,7 +282,7 @@ struct PeerTests {
         #expect(!admissions.shouldLog(.refusal, of: peer, at: start))
         #expect(admissions.shouldLog(.unsupportedByPeer, of: peer, at: start))
         #expect(admissions.shouldLog(.refusal, of: nil, at: start))
-        let end = start.advanced(by: Limits.reportInterval)
+        let end = start.advanced(by: HoldfastServer.Limits.reportInterval)
         #expect(!admissions.shouldLog(.refusal, of: peer, at: Instant(end.rawValue - 1)))
         #expect(admissions.shouldLog(.refusal, of: peer, at: end))
     }
@@ -290,17 +291,17 @@ struct PeerTests {
     func stranger() throws {
         let bench = try Bench(peers: [23])
         let nine = NodeID(9)
-        #expect(bench.reactor.link(to: nine) == nil)
+        #expect(bench.reactor.peers.link(to: nine) == nil)
         let answers = [
             Message.Body.preVoteResponse(PreVoteResponse(proposedTerm: Term(4), granted: true)),
             .heartbeatResponse(HeartbeatResponse(round: ReadRound(rawValue: 1))),
         ].map { Message(from: bench.node.id, to: nine, term: Term(3), body: $0) }
         // It has no connection yet.
-        bench.reactor.post(answers[0], GroupID(0))
+        bench.reactor.peers.post(answers[0], GroupID(0))
         let first = try bench.connect(nine)
         let second = try bench.connect(nine)
         for answer in answers {
-            bench.reactor.post(answer, GroupID(1))
+            bench.reactor.peers.post(answer, GroupID(1))
             second.embeddedEventLoop.run()
         }
         #expect(try first.readOutbound(as: ByteBuffer.self) == nil)
@@ -314,14 +315,14 @@ struct PeerTests {
             Message(from: nine, to: bench.node.id, term: Term(3), body: .preVoteRequest(question)),
             over: first
         )
-        bench.reactor.post(answers[0], GroupID(1))
+        bench.reactor.peers.post(answers[0], GroupID(1))
         first.embeddedEventLoop.run()
         #expect(
             try bench.frames(from: first)
                 == [.hello(bench.node.hello), .message(GroupID(1), answers[0])]
         )
         try first.close().wait()
-        bench.reactor.post(answers[0], GroupID(1))
+        bench.reactor.peers.post(answers[0], GroupID(1))
         first.embeddedEventLoop.run()
         #expect(try first.readOutbound(as: ByteBuffer.self) == nil)
     }
@@ -331,7 +332,7 @@ struct PeerTests {
     )
     func answerOnLink() throws {
         let bench = try Bench(peers: [23])
-        let link = try #require(bench.reactor.link(to: peer))
+        let link = try #require(bench.reactor.peers.link(to: peer))
         let vote = Message.Body.voteResponse(VoteResponse(granted: true))
         let answer = Message(from: peer, to: bench.node.id, term: Term(1), body: vote)
         let silent = try bench.connect(nil, openedBy: .node)
@@ -358,7 +359,7 @@ struct PeerTests {
         try await SilentServer.with(on: loops.next()) { server in
             let bench = try Bench(peers: [server.port], loops: [loops.next()])
             let reactor = bench.reactors[1]
-            try await reactor.loop.submit { reactor.link(to: peer)?.tick() }.get()
+            try await reactor.loop.submit { reactor.peers.link(to: peer)?.tick() }.get()
             try await server.received.get()
             let chunk = SnapshotChunk(
                 mark: SnapshotMark(position: .origin, membership: .none),
@@ -373,7 +374,7 @@ struct PeerTests {
                 body: .snapshotChunk(chunk)
             )
             try await reactor.loop.submit {
-                reactor.link(to: peer)?.send(message, group: GroupID(1))
+                reactor.peers.link(to: peer)?.send(message, group: GroupID(1))
             }.get()
             // The peer has not named its version yet.
             #expect(bench.words.all(with: "does not support").isEmpty)
@@ -381,8 +382,8 @@ struct PeerTests {
             old.version = .v1
             bench.node.admissions.opened(by: old)
             try await reactor.loop.submit {
-                for _ in 0..<3 { reactor.link(to: peer)?.send(message, group: GroupID(1)) }
-                reactor.link(to: peer)?.close()
+                for _ in 0..<3 { reactor.peers.link(to: peer)?.send(message, group: GroupID(1)) }
+                reactor.peers.link(to: peer)?.close()
             }.get()
             let reports = bench.words.all(with: "does not support")
             #expect(reports.count == 1)

@@ -9,6 +9,7 @@ import Replica
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("Redirects of a follower")
 struct RedirectTests {
@@ -16,7 +17,7 @@ struct RedirectTests {
 
     init() throws {
         bench = try Bench(peers: [5, 6])
-        for case let group? in bench.reactor.groups { group.redirectTarget = NodeID(2) }
+        for case let group? in bench.reactor.groups { group.requests.redirectTarget = NodeID(2) }
     }
 
     @Test("a request is redirected at once")
@@ -34,23 +35,19 @@ struct RedirectTests {
 
     @Test("a request does not overtake a redirect that is not delivered yet")
     func behindAnswer() throws {
-        let group = bench.reactor.localGroup(GroupID(1))
-        let token = RequestToken(rawValue: 99)
-        bench.reactor.answers.append(
-            PendingAnswer(group: group, token: token, answer: .redirect(NodeID(2)))
-        )
+        bench.queue(.redirect(NodeID(2)), to: 99, in: GroupID(1))
         try expectWaiting()
     }
 
     @Test("a request is not redirected to a node whose connection broke")
     func afterLostContact() throws {
-        bench.reactor.lostContact(with: NodeID(2))
+        bench.reactor.peers.lostContact(with: NodeID(2))
         try expectWaiting()
     }
 
     private func expectWaiting() throws {
         bench.receive("SET a 1\r\n")
         #expect(try bench.written() == "")
-        #expect(bench.reactor.requests.count == 1)
+        #expect(bench.submitted.count == 1)
     }
 }

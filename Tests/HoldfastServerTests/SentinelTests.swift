@@ -2,6 +2,7 @@
 
 import Commands
 import HoldfastWire
+import Secrets
 import Testing
 
 @testable import HoldfastServer

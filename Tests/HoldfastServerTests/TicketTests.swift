@@ -10,6 +10,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import Requests
 
 @Suite("Tickets of forwarded writes")
 struct TicketTests {
@@ -19,7 +20,7 @@ struct TicketTests {
     init() throws {
         bench = try Bench(peers: [5, 6])
         for group: UInt16 in 0...1 {
-            bench.reactor.forwardNumbers[GroupID(group)] = ForwardNumbers()
+            bench.reactor.view.forwardNumbers[GroupID(group)] = ForwardNumbers(sender: 7)
         }
     }
 
@@ -27,20 +28,18 @@ struct TicketTests {
     @discardableResult
     private func forward(_ sequence: UInt64) throws -> Envelope {
         let request = try #require(connection.pipeline.running(sequence))
-        guard case .keyed(let part) = request.operation else { throw ErrorReply.syntax }
-        return try #require(
-            connection.ticket(for: part, request.frame, bench.target(sequence), of: request)
-        )
-        .nextEnvelope()
+        let step = try #require(request.step)
+        step.ticket =
+            step.ticket ?? connection.dispatcher.ticket(for: step.operation, request.frame)
+        return try #require(step.ticket).nextEnvelope()
     }
 
     /// Returns the commands that the next tick submits again.
     private func resubmitted() -> [Command] {
-        let before = bench.reactor.requests.count
-        connection.tick()
-        return (before..<bench.reactor.requests.count).compactMap {
-            let action = bench.reactor.requests.action(of: .init(rawValue: UInt64($0)))
-            return if case .write(let command, _)? = action { command } else { nil }
+        let before = bench.submitted.count
+        connection.dispatcher.tick()
+        return bench.submitted[before...].compactMap {
+            if case .write(let command, _) = $0.action { command } else { nil }
         }
     }
 
@@ -53,10 +52,12 @@ struct TicketTests {
         parser.feed(&bytes)
         guard case .request(var received)? = parser.next(),
             let opened = try Envelope(opening: &received),
-            case .keyed(let atLeader) = try bench.reactor.reader.reader(for: opened).read(received),
+            case .keyed(let atLeader) = try bench.reactor.view.reader.reader(for: opened).read(
+                received
+            ),
             case .write(let command, _) = atLeader.action
         else { throw ErrorReply.syntax }
-        connection.forwarded(bench.target(0), .lost)
+        connection.dispatcher.forwarded(bench.target(0), .lost)
         #expect(resubmitted() == [.forwarded(command, opened.id)])
         #expect(try bench.written() == "")
     }
@@ -65,10 +66,12 @@ struct TicketTests {
     func refusals() throws {
         bench.receive(String(repeating: "INCRBY a 1\r\n", count: 3))
         for sequence: UInt64 in 0...2 { try forward(sequence) }
-        for sequence: UInt64 in 0...1 { connection.forwarded(bench.target(sequence), .lost) }
+        for sequence: UInt64 in 0...1 {
+            connection.dispatcher.forwarded(bench.target(sequence), .lost)
+        }
         let full = RESPValue(.notDone("OOM full"))
         for (sequence, reply) in [full, RESPValue(.notInteger), full].enumerated() {
-            connection.complete(bench.target(UInt64(sequence)), with: reply)
+            connection.dispatcher.forwarded(bench.target(UInt64(sequence)), .reply(reply))
         }
         let lines = try bench.written().split(separator: "\r\n")
         #expect(lines[0].hasSuffix("the outcome is unknown (OOM full)"))
@@ -79,11 +82,11 @@ struct TicketTests {
     func numbers() throws {
         bench.receive(String(repeating: "SET a 1\r\n", count: 3))
         for sequence: UInt64 in 0...2 { try forward(sequence) }
-        connection.forwarded(bench.target(1), .reply(.ok))
+        connection.dispatcher.forwarded(bench.target(1), .reply(.ok))
         #expect(try forward(2).id.oldest == 0)
-        connection.forwarded(bench.target(0), .reply(.ok))
+        connection.dispatcher.forwarded(bench.target(0), .reply(.ok))
         #expect(try forward(2).id.oldest == 2)
-        connection.forwarded(bench.target(2), .notDone)
+        connection.dispatcher.forwarded(bench.target(2), .notDone)
         let id = try forward(2).id
         #expect(id.number == 3 && id.oldest == 3)
     }
@@ -92,25 +95,22 @@ struct TicketTests {
     func order() throws {
         bench.receive("SET a 1\r\nSET a 2\r\n")
         try forward(1)
-        connection.forwarded(bench.target(0), .notDone)
-        connection.forwarded(bench.target(1), .lost)
+        connection.dispatcher.forwarded(bench.target(0), .notDone)
+        connection.dispatcher.forwarded(bench.target(1), .lost)
         #expect(resubmitted().count == 1)
         #expect(try bench.written().hasPrefix("-UNAVAILABLE a later write was executed first"))
     }
 
     @Test("a write waits for a leader outside the replica if an earlier one may need a repeat")
     func held() throws {
-        let client = ClientConnection(
-            id: 2,
-            port: .standalone,
-            reactor: bench.reactor,
-            channel: bench.channel
-        )
+        let client = ClientConnection(bench.channel, .standalone, bench.reactor)
         bench.reactor.connections[2] = client
         var bytes = ByteBuffer(string: "SET a 1\r\nSET b 1\r\nSET a 2\r\n")
         client.received(&bytes)
         bench.reactor.serveConnections(until: .distantFuture)
-        #expect((0...2).map { client.pipeline.running($0)?.place } == [.here, .here, .postponed])
+        #expect(
+            (0...2).map { client.pipeline.running($0)?.step?.place } == [.here, .here, .postponed]
+        )
     }
 
     @Test("only a node may send an envelope")

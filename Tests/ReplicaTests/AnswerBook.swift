@@ -18,7 +18,7 @@ struct Given {
 /// An answer without its associated values, for comparisons.
 enum AnswerWord: Hashable {
     case applied, readable, validated, redirect, noLeader, overloaded, noSpace, noMemory
-    case levelTooLow, levelUnsupported, unknown
+    case levelTooLow, levelUnsupported, refused, unknown
 }
 
 struct AnswerBook {
@@ -91,9 +91,9 @@ struct AnswerBook {
         // use.
         case (.unknown, .read): false
         case (.redirect, _), (.noLeader, _), (.overloaded, _), (.noSpace, _), (.noMemory, _),
-            (.levelTooLow, .write), (.levelUnsupported, .write), (.unknown, _):
+            (.levelTooLow, .write), (.levelUnsupported, .write), (.refused, .write), (.unknown, _):
             true
-        case (.levelTooLow, _), (.levelUnsupported, _): false
+        case (.levelTooLow, _), (.levelUnsupported, _), (.refused, _): false
         }
     }
 
@@ -115,6 +115,7 @@ extension Answer {
         case .noMemory: .noMemory
         case .levelTooLow: .levelTooLow
         case .levelUnsupported: .levelUnsupported
+        case .refused: .refused
         case .unknown: .unknown
         }
     }

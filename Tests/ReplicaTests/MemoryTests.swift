@@ -166,10 +166,12 @@ struct MemoryTests {
             (0..<count).map { _ in redis("EXISTS", "a", "b", "c", "d") }
                 + (0..<2_000).map { redis("SETRANGE", "\($0)", "1048575", "x") }
         )
-        guard case .reply(let reply)? = group.write(creates, at: leader) else {
+        let token = group.submit(.write(creates), at: leader)
+        group.settle()
+        guard case .refused(let error)? = group.answers[token]?.answer else {
             throw ErrorReply.syntax
         }
-        #expect(reply.asError?.code == "EXECABORT")
+        #expect(error.code == "EXECABORT")
         #expect(group[leader].raft.log.last == last)
     }
 

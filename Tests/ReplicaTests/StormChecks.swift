@@ -19,7 +19,7 @@ extension StormClient {
             case .applied(let outcome): wasDone(asked, outcome)
             case .readable, .validated: hasRead(asked, given, now: group.now)
             case .redirect, .noLeader, .overloaded, .noSpace, .noMemory, .levelTooLow,
-                .levelUnsupported:
+                .levelUnsupported, .refused:
                 wasNot(asked)
             case .unknown: tally.unknown += 1
             }

@@ -38,8 +38,6 @@ struct RoutingTests {
 
     @Test("a request goes to the reactor of its group, whose replica decides")
     func local() {
-        #expect(route(0, .decides, .forward) == .here)
-        #expect(route(2, .decides, .redirect) == .here)
         #expect(route(1, .absent, .forward) == .reactor(1))
     }
 

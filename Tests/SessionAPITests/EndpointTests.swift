@@ -4,6 +4,7 @@ import Commands
 import Foundation
 import HoldfastWire
 import Keyspace
+import Secrets
 import Testing
 
 @testable import HoldfastTesting

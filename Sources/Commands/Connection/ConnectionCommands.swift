@@ -5,22 +5,22 @@ import Keyspace
 
 extension CommandTable {
     static let connection: [CommandRow] = [
-        .init(
+        CommandRow(
             "PING [message]",
             "Returns PONG, or the given message.",
             .user,
             .arguments,
             RequestReader.ping,
             flags: "fast"
-        ),
-        .init(
+        ).with([.runsInScripts, .pings]),
+        CommandRow(
             "ECHO message",
             "Returns the given message.",
             .user,
             .arguments,
             RequestReader.echo,
             flags: "fast"
-        ),
+        ).with(.runsInScripts),
         .init(
             "HELLO [version [AUTH user password] [SETNAME name]]",
             "Describes the server, and optionally selects the protocol and logs in.",
@@ -29,14 +29,14 @@ extension CommandTable {
             RequestReader.hello,
             flags: "fast"
         ),
-        .init(
+        CommandRow(
             "SELECT database",
             "Selects one of the databases 0 to 15.",
             .user,
             .arguments,
             RequestReader.select,
             flags: "fast"
-        ),
+        ).with(.runsInScripts),
         .init(
             "AUTH [user] password",
             "Logs the connection in as a user.",
@@ -245,14 +245,14 @@ extension CommandTable {
             local: .reply(.array([.text("master"), .integer(0), .array([])])),
             flags: "fast"
         ),
-        .init(
+        CommandRow(
             "TIME",
             "Returns this node's Unix time in seconds and microseconds.",
             .user,
             .arguments,
             local: .time,
             flags: "fast"
-        ),
+        ).with(.runsInScripts),
     ]
 
     static let cluster: [CommandRow] = [

@@ -33,6 +33,7 @@ extension KeyedOperation {
     static func pinned(to slot: UInt16, _ action: Action) -> KeyedOperation {
         var operation = KeyedOperation(slot: slot, action: action)
         operation.isPinned = true
+        operation.reach = .anyNode
         return operation
     }
 
@@ -85,7 +86,7 @@ extension RequestReader {
             try transaction.limitValues(to: limit)
             action = Action(transaction)
         case .program:
-            guard var program = try? Program(from: &reader) else { throw .syntax }
+            guard var program = try? Program(from: &reader, secrets) else { throw .syntax }
             try program.transaction.limitValues(to: limit)
             action = .script(program, nil)
         case nil: throw .syntax

@@ -88,7 +88,7 @@ package struct Program: Sendable {
         }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader, _ secrets: any SessionSecrets) throws(DecodeError) {
         isTransaction = try reader.readFlag()
         database = UInt8(try reader.readCount(limit: Database.selectable - 1))
         isSpread = try reader.readFlag()
@@ -99,7 +99,11 @@ package struct Program: Sendable {
                 try reader.readCount(limit: transaction.calls.count), try reader.readFlag()
             )
             let source = Array(try reader.readLengthPrefixed(limit: Script.bytesMax))
-            var script = Script(sum: Script.sum(of: source), source: source, isReadOnly: isReadOnly)
+            var script = Script(
+                sum: secrets.sum(ofScript: source),
+                source: source,
+                isReadOnly: isReadOnly
+            )
             let count = try reader.readCount(limit: KeyspaceLimits.keysPerCall)
             script.keyCount = try reader.readCount(limit: count)
             for _ in 0..<count {
@@ -138,12 +142,12 @@ extension RequestReader {
             spec = try command(frame)
         } catch {
             throw ErrorReply(
-                error.isUnknownCommand
+                !knows(frame)
                     ? "ERR Unknown Redis command called from script"
                     : "ERR Wrong number of args calling Redis command from script"
             )
         }
-        guard spec.row.redis != nil || ["ping", "echo", "time", "select"].contains(spec.name) else {
+        guard spec.row.redis != nil || spec.row.traits.contains(.runsInScripts) else {
             throw forbidden
         }
         let operation = try read(

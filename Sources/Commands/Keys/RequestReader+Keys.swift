@@ -56,7 +56,7 @@ extension RequestReader {
         }
         guard call.reduce(0, { $0 + $1.count }) > KeyspaceLimits.argumentBytes else { return }
         // No valid options are this long.
-        guard call.command.syntax.text.hasSuffix("...") else { throw .syntax }
+        guard call.command.syntax.arguments.last?.isRepeated == true else { throw .syntax }
         throw ErrorReply(
             "ERR the arguments have more than \(KeyspaceLimits.valueBytes) bytes together; send "
                 + "several commands"
@@ -91,7 +91,7 @@ extension Action {
     init(_ call: Call) {
         if !call.command.isWrite {
             self = .readKeys(call)
-        } else if call.command.name == "setnx" {
+        } else if call.command.handling == .setIfAbsent {
             self = .write(.call(call)) { OldCall.setnxReply($0.reply) }
         } else {
             self = .write(.call(call)) { $0.reply }
@@ -101,16 +101,16 @@ extension Action {
 
 extension MultiGroupOperation {
     fileprivate init(_ call: Call, in scope: KeyScope) throws(ErrorReply) {
-        switch call.command.name {
-        case "scan":
+        switch call.command.handling {
+        case .page:
             guard let cursor = ScanCursor(String(decoding: call[1], as: UTF8.self)) else {
                 throw ScanCursor.invalid
             }
             self = .scan(cursor, call)
-        case "keys":
+        case .allPages:
             guard call[1].count <= KeyspaceLimits.patternBytes else { throw .longPattern }
             self = .list(call)
-        case "dbsize" where scope.homeSlot == nil: self = .count(call)
+        case .count where scope.homeSlot == nil: self = .count(call)
         default: self = .database(call)
         }
     }

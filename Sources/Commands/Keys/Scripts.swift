@@ -3,7 +3,6 @@
 // and the call reach different nodes.
 
 import Bytes
-import Crypto
 package import HoldfastWire
 import Keyspace
 
@@ -33,10 +32,6 @@ package struct Script: Sendable {
     static let bytesMax = 64 * 1024
 
     package var keys: ArraySlice<ArraySlice<UInt8>> { values.prefix(keyCount) }
-
-    package static func sum(of source: [UInt8]) -> String {
-        Insecure.SHA1.hash(data: source).map(\.hexadecimal).joined()
-    }
 
     /// Returns the read of these scripts from group 0. Its reply has a text or a null for each.
     package static func lookup(_ sums: [String]) -> KeyedOperation { atGroupZero(["MGET"] + sums) }
@@ -201,7 +196,7 @@ extension RequestReader {
             throw ErrorReply("ERR the script is longer than \(Script.bytesMax) bytes")
         }
         let source = frame.bytes(index)
-        return Script(sum: Script.sum(of: source), source: source)
+        return Script(sum: secrets.sum(ofScript: source), source: source)
     }
 
     /// One byte more than a sum has, so that a longer text matches none.

@@ -55,10 +55,7 @@ package struct GuestLogin: Sendable {
         } else {
             return nil
         }
-        let frame = RequestFrame(arguments: arguments)
-        guard case .keyed(var step)? = try? reader.read(frame) else { return nil }
-        step.frame = frame
-        return step
+        return reader.step(RequestFrame(arguments: arguments))
     }
 
     /// Returns the reply to the whole login: that of CREATE, with what has become of the guest.

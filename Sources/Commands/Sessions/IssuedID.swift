@@ -48,8 +48,8 @@ extension RequestReader {
             let id = id ?? secrets.mint(slot: slot)
             return IssuedID(id: id, digest: secrets.digest(ofSecret: id.secret))
         }
-        let handle = key.map { Derivation.handle(key: $0, scope: scope, slot: slot) }
-        let (derivation, seed) = (Derivation(frame), secrets.mintSeed())
+        let handle = key.map { secrets.handle(key: $0, scope: scope, slot: slot) }
+        let (derivation, seed) = (Derivation(frame, secrets), secrets.mintSeed())
         let (id, token) = derivation.first(
             handle ?? secrets.mint(slot: slot).handle,
             seed,

@@ -29,7 +29,7 @@ extension RequestReader {
             throw ErrorReply("ERR this is a session's id; REFRESH needs its refresh token")
         }
         let seed = secrets.mintSeed()
-        let (id, next) = Derivation.pair(after: token, seed)
+        let (id, next) = secrets.pair(after: token, seed)
         var refresh = RefreshSession(
             handle: token.handle,
             family: shortDigest(token.family),
@@ -64,12 +64,12 @@ extension RequestReader {
             }
             index += 2
         }
-        let action = Action.write(.refresh(refresh)) { outcome in
+        let action = Action.write(.refresh(refresh)) { [secrets] outcome in
             guard case .refreshed(let session) = outcome else { return outcome.replyOrStatus }
             guard let first = session.origin?.seed, first != seed else {
                 return session.reply(id: id, token: next)
             }
-            let (id, next) = Derivation.pair(after: token, first)
+            let (id, next) = secrets.pair(after: token, first)
             return session.reply(id: id, token: next)
         }
         return .keyed(slot: token.handle.slot, action: action)
@@ -89,9 +89,13 @@ extension ErrorReply {
     )
 }
 
-extension RequestFrame {
-    /// Returns a session command with one more option, directly after its id or token.
-    package func adding(_ option: String) -> RequestFrame {
-        RequestFrame(arguments: (0..<3).map(bytes) + [Array(option.utf8)] + (3..<count).map(bytes))
+extension RequestReader {
+    /// Returns the step that repeats a refresh or a validation after `needsConfirmation`. Without
+    /// `isConfirmed`, a validation only reports the status, and a refresh has no such step.
+    package func repeating(_ request: RequestFrame, isConfirmed: Bool) -> KeyedOperation? {
+        guard request.count > 2 else { return nil }
+        var arguments = (0..<request.count).map(request.bytes)
+        arguments.insert(Array((isConfirmed ? "CONFIRMED" : "NOTOUCH").utf8), at: 3)
+        return step(RequestFrame(arguments: arguments))
     }
 }

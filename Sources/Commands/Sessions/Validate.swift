@@ -63,7 +63,6 @@ extension Validation {
     /// `now` is the leader's clock.
     fileprivate func reply(with fields: FieldSelection, now: MachineTime) -> RESPValue {
         if case .valid(let session) = status { return reply(valid: session, fields, now: now) }
-        if isUnconfirmed { return RESPValue(.unconfirmed) }
         guard canRefresh else { return status.reply }
         return .map([.init("status", .text("expired")), .init("refresh", .integer(1))])
     }

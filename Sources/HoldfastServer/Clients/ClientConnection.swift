@@ -1,406 +1,297 @@
-// Serves one client's connection: parses requests, passes them to Raft groups, and writes the
+// Serves one client's socket: parses requests, passes them to its `Dispatcher`, and writes the
 // replies in the order of the requests. A connection belongs to one `Reactor` (event loop), which
 // serves its connections in rotation.
 //
-// `RequestPipeline` holds the unanswered requests and decides which may start. The oldest one is
-// the request "in front". Its reply goes directly into the output; later replies are buffered.
+// The oldest unanswered request is "in front". Its reply goes directly into the output; later
+// replies wait in the pipeline.
 //
-// This file: serving, closing. `+Output`: replies. `+MultiGroup`: requests that several groups
-// answer. `+Routing`: groups that other nodes lead. `+Login`, `+Permissions`: access control.
-// `+Transactions`, `+Scripts`, `+Subscriptions`: the commands with state.
+// Before its login a client has one request at a time, and a large one is dropped as it arrives. It
+// gets the error that it would get if it were complete: some clients log in only after that error.
 
 import ClusterConfig
 import Commands
 import HoldfastWire
+import Logging
+import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
-import Routing
+import Requests
+import StateMachine
 
-/// Which of a node's two RESP ports a client connected to.
-enum ClientPort: Sendable {
-    /// Replies MOVED if another node leads the group.
-    case cluster
-    /// Serves all groups.
-    case standalone
-}
-
-final class ClientConnection {
-    /// The kind of connection. Beyond the client limit, only operators and other nodes are served
-    /// (`ConnectionReserve`).
-    enum Category {
-        /// Opened within the client limit.
-        case client
-        /// Opened beyond the client limit. Its next request, other than a login, must identify it
-        /// as an operator's or a node's.
-        case onTrial
-        /// Beyond the client limit; may send only operators' commands and INFO.
-        case operators
-        /// Beyond the client limit; carries the requests that another node forwards.
-        case node
+final class ClientConnection: DispatchClient, TurnTaker {
+    /// Why the next request is not parsed.
+    private enum Hold {
+        /// The last request in the pipeline `holdsParsing`.
+        case barrier
+        /// A request on keys waits until the node knows where they are.
+        indirect case database(RequestFrame, since: Int)
+        /// A large, incomplete request waits for the list of users, with its rest unread.
+        case users(since: Int)
     }
 
-    let id: UInt64
-    let port: ClientPort
-    unowned let reactor: Reactor
-    /// `nil` for a call from within this process (`LocalClient`).
-    let channel: (any Channel)?
-    var call: LocalCall?
+    private enum Phase {
+        case open
+        /// No further request is read. The connection closes once all replies are written.
+        case closing
+        case closed
+    }
+
+    let reactor: Reactor
+    let channel: any Channel
+    let state: ClientState
+    let dispatcher: Dispatcher
+    let pipeline: RequestPipeline
     var parser: RequestParser
-    var writer: ReplyWriter
-    var backlog = ReplyBacklog()
-    var socketBytes = SocketBytes()
-    /// What the connection has reported to `ClientMemory`.
-    var countedBytes = 0
-    let openedAt = MonotonicClock.now()
-    /// The name from CLIENT SETNAME or HELLO.
-    var name: [UInt8] = []
+    let output: ReplyOutput
+    var login = LoginProgress()
+    var subscriptions = Subscriptions() { didSet { state.isSubscriber = subscriptions.count > 0 } }
 
-    let pipeline: RequestPipeline<Received>
-    /// The parts of the request in front, if several groups answer it.
-    var join: Join?
-    /// The parts of `join` that have not been submitted.
-    var waitingParts = 0..<0
-    var category = Category.client
-    var identity = Identity.anonymous
-    /// Whether the client has announced itself as a node, whose requests the statistics leave out.
-    var claimsToBeNode = false
-    /// Whether the client's credentials were accepted without a check, because there were no users.
-    var hasUncheckedLogin = false
-    /// The client's address, if a request was refused because the client had not logged in.
-    var refusedAddress: String?
-    /// Whether the client is on this host.
-    private(set) lazy var isLocal = HostName.isSameHost(
-        channel?.localAddress?.ipAddress ?? "",
-        channel?.remoteAddress?.ipAddress ?? "?"
-    )
-    /// The nonce with which the client proves that it has the cluster's keys; empty until
-    /// requested.
-    var nonce: [UInt8] = []
-    /// Whether a password is being checked.
-    var isLoggingIn = false
-    /// The tick since which a large, incomplete request waits for the list of users.
-    var largeRequestTick: Int?
-    var database: UInt8 = 0
-    var transaction = ClientTransaction()
-    var subscriptions = Subscriptions()
-    /// A request on keys that waits until the node knows where they are, and the tick of its
-    /// arrival.
-    var heldFrame: (frame: RequestFrame, tick: Int)?
-    /// Whether the last request in the pipeline `holdsParsing`.
-    private var hasBarrier = false
-
-    /// Whether the connection closes once all replies are written. No further request is read.
-    private(set) var isClosing = false
-    var presence = Presence()
-    /// Whether the channel is closed.
-    private(set) var isClosed = false
+    private var phase = Phase.open
+    private var hold: Hold?
+    private(set) var hasInputEnded = false
+    /// Whether a read of the socket is requested.
+    private(set) var isReading = false
+    /// Whether the connection is in the reactor's `turnOrder`, and in its `unflushed`.
+    private var isQueued = false
     private var isFlushPending = false
-    /// Whether the connection is queued in the reactor's `turnOrder`.
-    private(set) var isQueued = false
-    /// Whether the last read has ended and the next one has not been requested.
-    private(set) var needsRead = true
-    /// The number of requests that were read.
-    private(set) var served = 0
+    /// What the connection has reported to `ClientMemory`.
+    private var countedBytes = 0
 
-    init(id: UInt64, port: ClientPort, reactor: Reactor, channel: (any Channel)?) {
-        self.id = id
-        self.port = port
+    init(_ channel: any Channel, _ port: ClientPort, _ reactor: Reactor) {
         self.reactor = reactor
         self.channel = channel
-        let limits = reactor.limits
-        parser = RequestParser(limits: limits.forParser)
-        writer = ReplyWriter(buffer: ByteBuffer(), version: .two)
-        pipeline = RequestPipeline(
-            bounds: .init(
-                requestsMax: limits.requestsPerClientMax,
-                requestBytesMax: Limits.bufferedRequestBytesMax,
-                runningMax: Limits.runningMax,
-                replyBytesMax: Limits.unsentReplyBytesMax
-            )
-        )
+        var origin = ClientOrigin(port: port)
+        origin.address = channel.remoteAddress?.ipAddress ?? ""
+        origin.isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", origin.address)
+        origin.mayUseSentinels = port == .standalone && reactor.node.localNode.sentinelPort != nil
+        origin.openedAt = MonotonicClock.now()
+        state = ClientState(origin, reactor.view, reactor)
+        dispatcher = Dispatcher(state, bounds: reactor.limits.forPipeline)
+        pipeline = dispatcher.pipeline
+        parser = RequestParser(limits: reactor.limits.forParser)
+        output = ReplyOutput(state, reactor.view)
+        dispatcher.open(for: self)
+    }
+
+    var id: UInt64 { state.id }
+    var clientID: ClientID { ClientID(reactor: reactor.index, connection: id) }
+    var isOpen: Bool { phase == .open }
+
+    /// The client's address and port, as Redis shows them.
+    var remoteEndpoint: String {
+        let remote = channel.remoteAddress
+        return "\(remote?.ipAddress ?? "?"):\(remote?.port ?? 0)"
+    }
+
+    func endpoint(of node: NodeID) -> (host: String, port: Int)? {
+        reactor.peers.address(of: node).map {
+            (reactor.node.members.advertised($0, to: channel.localAddress).host, $0.clusterPort)
+        }
     }
 
     // MARK: Reading
 
     func received(_ bytes: inout ByteBuffer) {
-        presence.received(byteCount: bytes.readableBytes)
-        if reactor.pauses.isResuming(at: reactor.ticks) { presence.doubt() }
+        dispatcher.received(byteCount: bytes.readableBytes)
         parser.feed(&bytes)
-        countMemory()
+        if parser.bufferedBytes >= Limits.readAheadMax { countMemory() }
         serveLater()
     }
 
     /// Handles the end of a read.
     func readComplete() {
-        needsRead = true
+        isReading = false
         // Requesting the next read immediately saves two system calls per request.
         if !isQueued || parser.bufferedBytes < Limits.readAheadMax { readIfNeeded() }
     }
 
     /// Handles the end of the input. The client may still read, as `printf … | nc` does.
     func inputEnded() {
-        presence.hasInputEnded = true
-        withdrawIfGivenUp()
+        hasInputEnded = true
+        dispatcher.checkPresence()
         serveLater()
     }
 
+    var unstartedInput: Dispatcher.UnstartedInput {
+        isQueued || hold != nil ? .requests : parser.bufferedBytes > 0 ? .partial : .none
+    }
+
+    /// Whether the connection can accept another request.
+    private var hasCapacity: Bool {
+        guard state.isBeforeLogin else {
+            return pipeline.hasCapacity && (!isShortOfMemory || pipeline.isEmpty)
+        }
+        return pipeline.isEmpty && output.unconfirmedBytes == 0
+            && output.queuedBytes < Limits.beforeLoginBytesMax
+    }
+
     private var wantsInput: Bool {
-        !isPaused && hasCapacity && largeRequestTick == nil
-            && writer.buffer.readableBytes < Limits.unsentReplyBytesMax
+        hasCapacity && !dispatcher.waitsForUsers && output.encodedBytes < Limits.unsentReplyBytesMax
             // Reading a little ahead notices the end of the connection.
-            && (!isParsingHeld || parser.bufferedBytes < Limits.readAheadMax)
+            && (hold == nil || parser.bufferedBytes < Limits.readAheadMax)
     }
 
     private func readIfNeeded() {
-        guard needsRead, let channel, !isClosing, !presence.hasInputEnded, mayReadOn,
+        guard !isReading, isOpen, !hasInputEnded, mayReadOn,
             wantsInput && channel.isWritable
-                || presence.isListening && !isBeforeLogin
+                || dispatcher.isListening && !state.isBeforeLogin
                     && parser.bufferedBytes < Limits.listenedBytesMax
         else { return }
-        needsRead = false
+        isReading = true
         channel.read()
     }
 
     // MARK: Serving
 
-    /// Asks the reactor for a turn if there may be work.
     func serveLater() {
-        guard !isQueued, !isClosed else { return }
+        guard !isQueued, phase != .closed else { return }
         isQueued = true
         reactor.serveLater(self, isBusy: !pipeline.isEmpty)
     }
 
-    /// Parses and starts requests, for at most `steps` steps and until `end`. Returns `true` if
-    /// work may remain, so that the reactor queues the connection again.
-    func serve(steps: Int, until end: Instant) -> Bool {
-        var remaining = steps
-        while remaining > 0, !isClosed, step() {
-            remaining -= 1
+    func serve(at start: Instant) -> Bool {
+        var now = start
+        for _ in 0..<Limits.servingShare {
+            guard phase != .closed, startNext() || parseNext(at: now) else { return endServing() }
+            guard parser.bufferedBytes > 0 || pipeline.count > 1 else { continue }
             // A local command such as INFO can take as long as hundreds of other requests.
-            if MonotonicClock.now() >= end { remaining = 0 }
+            now = MonotonicClock.now()
+            if now >= start.advanced(by: Limits.servingShareTime) { break }
         }
         countMemory()
-        guard remaining > 0 else { return true }
+        return true
+    }
+
+    private func endServing() -> Bool {
+        countMemory()
         isQueued = false
-        // After the end of the input, close unless a pause or a full pipeline has left requests
+        // After the end of the input, close unless a wait or a full pipeline has left requests
         // unparsed.
-        if presence.hasInputEnded, !isClosing, !isPaused, !isParsingHeld, hasCapacity {
+        if hasInputEnded, isOpen, hold == nil, !dispatcher.waitsForUsers, hasCapacity {
             closeWhenDone()
         }
         readIfNeeded()
         return false
     }
 
-    /// Whether serving is paused, for a password check or because the next request waits for the
-    /// list of users.
-    private var isPaused: Bool {
-        if isLoggingIn { return true }
-        guard reactor.loginRule == .unknown, let next = pipeline.nextWaiting else { return false }
-        return mustWaitForUsers(next)
+    private func startNext() -> Bool {
+        // A client that does not read its replies gets no new ones.
+        switch dispatcher.advance(unsentBytes: channel.isWritable ? output.queuedBytes : nil) {
+        case .blocked: return false
+        case .advanced: break
+        case .local(let command, let request):
+            if let reply = NodeCommands(self, request).start(command) {
+                answer(request, with: reply)
+            }
+        }
+        return true
     }
 
-    private var isParsingHeld: Bool { heldFrame != nil || hasBarrier && !pipeline.isEmpty }
-
-    /// Starts a request, or parses one. Returns `false` if neither is possible now.
-    private func step() -> Bool {
-        guard !isPaused else { return false }
-        if !waitingParts.isEmpty {
-            submitWaitingParts()
-            return true
+    private func parseNext(at now: Instant) -> Bool {
+        guard isOpen, hasCapacity, !dispatcher.waitsForUsers else { return false }
+        var since = reactor.ticks
+        switch hold {
+        case nil: break
+        case .barrier: return false
+        case .database(let frame, let tick):
+            hold = nil
+            return admit(frame, readAt: tick, now: now)
+        case .users(let tick):
+            hold = nil
+            since = tick
         }
-        // A client that does not read its replies gets no new ones.
-        if pipeline.hasWaiting, channel?.isWritable != false,
-            let next = pipeline.startNext(
-                unsentBytes: writer.buffer.readableBytes + backlog.wireBytes
-            )
-        {
-            start(next.request, next.sequence)
-            return true
-        }
-        guard !isClosing, hasCapacity else { return false }
-        if let held = heldFrame { return resume(held.frame, since: held.tick) }
-        guard !isParsingHeld else { return false }
-        hasBarrier = false
-        guard let parsed = parser.next() else { return skipLargeRequest() }
-        largeRequestTick = nil
-        switch parsed {
-        case .request(let frame): process(frame)
-        case .tooLarge(let text): refuse(text)
-        case .protocolError(let text):
-            refuse(text)
-            closeWhenDone()
+        switch parser.next() {
+        case nil: return skipLargeRequest(waitingSince: since)
+        case .request(let frame): return admit(frame, readAt: reactor.ticks, now: now)
+        case .tooLarge(let text): refuse(.invalid(ErrorReply(text)))
+        case .protocolError(let text): refuse(.invalid(ErrorReply(text)), closes: true)
         case .webRequest:
-            reactor.reportWebRequest(from: channel?.remoteAddress)
+            reactor.reportWebRequest(from: channel.remoteAddress)
             close()
+        }
+        return true
+    }
+
+    /// Returns `false` if the request has to wait.
+    private func admit(_ frame: RequestFrame, readAt tick: Int, now: Instant) -> Bool {
+        let admission = state.admit(frame, readAt: tick, now: now) {
+            NodeCommands(self, $1).start($0) ?? .null
+        }
+        switch admission {
+        case .run(let request):
+            if request.holdsParsing { hold = .barrier }
+            pipeline.append(request)
+        case .queued: answerInOrder(.status("QUEUED"))
+        case .refuse(let reason, let closes): refuse(reason, closes: closes)
+        case .hold:
+            hold = .database(frame, since: tick)
             return false
         }
         return true
     }
 
-    private func resume(_ frame: RequestFrame, since tick: Int) -> Bool {
-        let isKnown = reactor.isTogether != nil
-        guard isKnown || reactor.ticks - tick > reactor.node.configuration.timing.parkingTicks
-        else { return false }
-        heldFrame = nil
-        if isKnown { process(frame) } else { refuse(waitedFor: frame) }
-        return true
-    }
-
-    private func process(_ frame: RequestFrame) {
-        var frame = frame
-        do throws(ErrorReply) {
-            let envelope = port == .cluster && isFromNode ? try Envelope(opening: &frame) : nil
-            let command = try reactor.reader.command(frame)
-            guard port == .cluster || !command.access.requiresClusterPort else {
-                return refuse("ERR this command is for operators; send it to the cluster port")
-            }
-            if command.usesKeys, reactor.isTogether == nil, !isFromNode {
-                return heldFrame = (frame, reactor.ticks)
-            }
-            let reader = envelope.map(reactor.reader.reader) ?? reactor.reader
-            var operation = try reader.read(
-                frame,
-                of: command,
-                in: scope(of: command)
-            )
-            if subscriptions.count > 0 {
-                operation = try restrictedForSubscriber(operation, frame, command)
-            }
-            guard maySend(operation, command.access) else { return refuseConnection() }
-            let request = Received(operation, frame, command, tick: reactor.ticks)
-            if transaction.isOpen, try queue(request) { return answer(.status("QUEUED")) }
-            served += 1
-            request.envelope = envelope
-            if command.row.redis === Self.publish { countSubscribers(for: request) }
-            hasBarrier = operation.holdsParsing
-            pipeline.append(request, rule(of: request), byteCount: frame.byteCount)
-        } catch {
-            refuse(error.text)
+    /// Drops the incomplete request if it is too large for a client that has not logged in. Returns
+    /// whether the parser can continue.
+    private func skipLargeRequest(waitingSince tick: Int) -> Bool {
+        guard parser.bufferedBytes > Limits.beforeLoginBytesMax, state.isBeforeLogin else {
+            return false
         }
-    }
-
-    /// Returns whether the connection's `category` allows this request. A connection on trial gets
-    /// a reservation if the request is an operator's or a node's.
-    private func maySend(_ operation: Operation, _ access: Access) -> Bool {
-        // A login does not identify the kind of connection, so the connection stays on trial.
-        if access == .anyone, !operation.isNodeHello { return true }
-        switch category {
-        case .client, .node: return true
-        case .onTrial, .operators:
-            let isNode = operation.isNodeHello
-            guard isNode || access.requiresClusterPort || operation.isInfo,
-                reactor.reserve.admit(id)
-            else { return false }
-            category = isNode ? .node : .operators
-            return true
+        if reactor.view.loginRule == .unknown, !reactor.view.isOverdue(since: tick) {
+            hold = .users(since: tick)
+            return false
         }
+        return parser.skipIncompleteRequest(error: state.refuseBeforeLogin().error.text)
     }
 
-    /// Puts a connection with a reservation back on trial.
-    func withdrawReservation() {
-        guard category == .operators || category == .node else { return }
-        reactor.reserve.withdraw(id, at: reactor.ticks)
-        category = .onTrial
-    }
-
-    /// Refuses the connection, because there are too many clients.
-    func refuseConnection() {
-        reactor.node.board.refuse()
-        refuse(ErrorReply.tooManyClients.text)
-        closeWhenDone()
-    }
-
-    /// Answers a request with an error, after the replies to earlier requests.
-    func refuse(_ text: String) {
-        measure(refusal: text)
-        transaction.fail()
-        answer(.error(text))
-    }
-
-    /// Answers a request that needs no start, after the replies to earlier requests.
-    private func answer(_ reply: RESPValue) {
-        served += 1
-        var writer = ReplyWriter(buffer: ByteBuffer(), version: self.writer.version)
-        writer.value(reply)
-        pipeline.append(answered: writer.buffer)
-        writeReplies()
-    }
-
-    private func start(_ request: Received, _ sequence: UInt64) {
-        if let text = authorize(request) {
-            noteRefusal(of: request.frame, text)
-            return complete(target(of: sequence), with: .error(text))
-        }
-        switch request.operation {
-        case .keyed:
-            if let expire = request.lazyExpire { return start(expire, target(of: sequence)) }
-            submit(target(of: sequence))
-        case .multiGroup(let operation): start(operation, request.frame)
-        case .local(let command):
-            do {
-                if let reply = try start(command, request.frame) { answerFront(reply) }
-            } catch {
-                answerFront(RESPValue(error))
-            }
+    func tick() {
+        // What waits for the node must be checked again.
+        if reactor.view.loginRule == .unknown || hold != nil { serveLater() }
+        if output.hasBacklog { countMemory() }
+        if isShortOfMemory, pipeline.running(pipeline.front) != nil {
+            reactor.largeRequests.extendTurn(of: id, at: reactor.ticks)
         }
     }
 
     // MARK: Replies
 
-    /// Answers a request, or one part of it. The reply in front goes straight into the output.
-    func complete(_ target: ReplyTarget, with reply: RESPValue) {
-        guard let request = pipeline.running(target.sequence) else { return }
-        if let error = reply.asError, withholds(error, target) { return }
-        var reply = request.endTicket(of: target, with: reply)
-        if let part = target.part { return complete(part: part, with: reply) }
-        if case .error = reply, postponeToConfirm(request, target, reply) { return }
-        if let continuation = request.continuation.take() {
-            guard let last = continuation(reply) else { return }
-            reply = last
-        }
-        if target.sequence == pipeline.front { return answerFront(reply) }
-        let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
-        var writer = ReplyWriter(buffer: buffer, version: writer.version)
-        if let large = large(reply, from: request.replySource) {
-            backlog.hold(large, of: target.sequence)
-        } else {
-            writer.value(reply)
-        }
-        measure(request, error: reply.asError?.code)
-        pipeline.finish(target.sequence, with: writer.buffer)
-        countMemory()
-        continueServing()
+    /// Answers a request with an error, after the replies to earlier requests.
+    func refuse(_ reason: RefusalReason, closes: Bool = false) {
+        if reason == .tooManyClients { reactor.node.board.refuse() }
+        if !state.isFromNode { reactor.meter.recordError(reason.error.code) }
+        state.transaction.fail()
+        answerInOrder(RESPValue(reason.error))
+        if closes { closeWhenDone() }
     }
 
-    /// Answers the request in front.
-    func answerFront(_ reply: RESPValue) {
-        let request = pipeline.removeFront()
-        if channel == nil {
-            call?.reply = reply
-        } else {
-            write(reply, from: request?.replySource ?? .copy)
-        }
-        if let request { measure(request, error: reply.asError?.code) }
-        writeReplies()
+    private func answerInOrder(_ reply: RESPValue) {
+        pipeline.append(answered: output.encode(reply))
+        writeReadyReplies()
+    }
+
+    /// Writes the replies that no longer wait for earlier ones.
+    private func writeReadyReplies() {
+        while let held = pipeline.popReply() { output.release(held, of: pipeline.front - 1) }
+        if case .barrier = hold, pipeline.isEmpty { hold = nil }
         flushLater()
-        continueServing()
     }
 
-    /// Writes the replies that waited for the request in front.
-    private func writeReplies() {
-        while let reply = pipeline.popReply() {
-            writer.buffer.writeImmutableBuffer(reply)
-            if let large = backlog.takeHeld(of: pipeline.front - 1) {
-                backlog.append(large, after: &writer.buffer)
-            }
-            flushLater()
+    func answer(_ request: ClientRequest, with reply: RESPValue) {
+        guard phase != .closed else { return }
+        reactor.statistics.record(request, reply, of: state, at: remoteEndpoint)
+        let source: LargeReply.Source = request.isReplyShared ? .store : .copy
+        if request.sequence == pipeline.front {
+            pipeline.removeFront()
+            output.write(reply, from: source)
+            writeReadyReplies()
+        } else {
+            pipeline.finish(
+                request.sequence,
+                with: output.hold(reply, of: request.sequence, from: source)
+            )
+            countMemory()
         }
-        if isClosing, pipeline.isEmpty { flushLater() }
-    }
-
-    /// Continues with waiting requests: a reply may have made room for them.
-    func continueServing() {
-        if pipeline.hasWaiting || parser.bufferedBytes > 0 || needsRead || presence.hasInputEnded {
+        // The reply may have made room for other requests.
+        if pipeline.hasWaiting || parser.bufferedBytes > 0 || !isReading || hasInputEnded {
             serveLater()
         }
     }
@@ -414,27 +305,71 @@ final class ClientConnection {
     /// Sends the written replies. If the connection is closing, closes it after the last reply.
     func flush() {
         isFlushPending = false
-        guard let channel else {
-            if let reply = call?.reply { endCall(.success(reply)) }
-            return
-        }
-        guard !isClosed else { return }
-        sendOutput(to: channel)
-        countMemory()
+        guard phase != .closed else { return }
+        output.send(to: channel, for: self)
+        if countedBytes > 0 || output.unsentBytes > 0 { countMemory() }
         // Unsent replies may have blocked requests. Resume them unless the socket is full.
-        if channel.isWritable, pipeline.hasWaiting { serveLater() }
-        guard isClosing, pipeline.isEmpty, backlog.isEmpty, !isClosed else { return }
+        if pipeline.hasWaiting, channel.isWritable { serveLater() }
+        guard phase == .closing, pipeline.isEmpty, !output.hasBacklog else { return }
         // An empty write completes after all earlier writes; closing immediately would drop them.
         channel.writeAndFlush(ByteBuffer()).whenComplete { [channel] _ in
             channel.close(promise: nil)
         }
     }
 
+    // MARK: Memory
+
+    /// Whether the connection must finish its requests before it takes another.
+    private var isShortOfMemory: Bool { countedBytes > 0 && reactor.areClientsShortOfMemory }
+
+    /// Whether the connection may read more of an incomplete request.
+    private var mayReadOn: Bool {
+        parser.bufferedBytes < Limits.largeRequestBytes || !isShortOfMemory
+            || reactor.largeRequests.enter(id, at: reactor.ticks)
+    }
+
+    private var heldBytes: Int {
+        // A parsed request has a copy of its arguments.
+        parser.bufferedBytes + 2 * pipeline.requestBytes + pipeline.count * Limits.requestBytes
+            + state.transactionBytes + subscriptions.memoryBytes + dispatcher.planBytes
+            + pipeline.replyBytes + output.heldBytes
+    }
+
+    /// Reports what the connection holds, if that has changed much. May close it, or others.
+    private func countMemory() {
+        let bytes = heldBytes / Limits.uncountedBytes * Limits.uncountedBytes
+        guard bytes != countedBytes, phase != .closed else { return }
+        if bytes < countedBytes, pipeline.isEmpty { reactor.endLargeRequest(of: id) }
+        countedBytes = bytes
+        reactor.record(bytes, heldBy: clientID)
+    }
+
+    func evict() {
+        let limit = reactor.limits.clientBytesMax
+        reactor.node.logger.warning(
+            "closed the client that holds the most memory, because all together hold too much",
+            metadata: [
+                "client": "\(remoteEndpoint)", "bytes": "\(heldBytes)", "limit": "\(limit)",
+                "is-node": "\(state.isFromNode)",
+            ]
+        )
+        let error = ErrorReply.notDone(
+            "OVERLOADED the clients of this node hold more than \(limit) bytes, and this one most"
+        )
+        // With replies outstanding, the client would take the error for one of them.
+        if pipeline.isEmpty, output.unsentBytes == 0 {
+            refuse(.invalid(error))
+            flush()
+        } else if !state.isFromNode {
+            reactor.meter.recordError(error.code)
+        }
+        close()
+    }
+
     // MARK: Closing
 
-    /// Answers the requests that were read, then closes.
     func closeWhenDone() {
-        isClosing = true
+        if isOpen { phase = .closing }
         flushLater()
     }
 
@@ -444,21 +379,24 @@ final class ClientConnection {
         closeWhenDone()
     }
 
+    /// Closes without further replies. A TLS connection may take seconds for that.
     func close() {
-        isClosing = true
-        // A TLS connection may take seconds to close.
-        backlog = ReplyBacklog()
-        writer.buffer = ByteBuffer()
-        channel?.close(promise: nil)
-        endCall(.failure(LocalCall.stopping))
+        phase = .closed
+        dispatcher.close()
+        output.discard()
+        channel.close(promise: nil)
     }
 
-    /// Handles the end of the channel. Groups finish the writes that they have accepted.
+    /// Handles the end of the channel.
     func closed() {
-        isClosed = true
-        if !pipeline.isEmpty { reactor.withdrawWrites(of: id) }
-        releaseMemory()
-        endSubscriptions {}
-        reportMissingLogin()
+        phase = .closed
+        dispatcher.close()
+        reactor.node.clientMemory.withLockedValue { $0.closed(clientID) }
+        reactor.endLargeRequest(of: id)
+        Subscriber(self).endAll {}
+        // Only now: many clients, nodes among them, log in only after a reply with NOAUTH.
+        if state.hasMissedLogin, state.isAnonymous {
+            reactor.node.reports.record(.commandRefused, from: state.origin.address.utf8)
+        }
     }
 }

@@ -5,6 +5,7 @@
 import ClusterConfig
 import Logging
 import NIOCore
+import Requests
 
 final class ClientHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
@@ -58,18 +59,12 @@ extension Reactor {
     /// Registers a new connection. Above the client limit it is put on trial: it must identify
     /// itself as a node or an operator (`ConnectionReserve`).
     func open(_ channel: any Channel, _ port: ClientPort) -> ClientConnection {
-        lastConnectionID += 1
-        let connection = ClientConnection(
-            id: lastConnectionID,
-            port: port,
-            reactor: self,
-            channel: channel
-        )
+        let connection = ClientConnection(channel, port, self)
         connections[connection.id] = connection
         if !admitClient() {
-            connection.category = .onTrial
-            if let oldest = reserve.open(connection.id, at: ticks) {
-                connections[oldest]?.refuseConnection()
+            connection.state.category = .onTrial
+            if let oldest = view.reserve.open(connection.id, at: ticks) {
+                connections[oldest]?.refuse(.tooManyClients, closes: true)
             }
         }
         return connection
@@ -85,14 +80,16 @@ extension Reactor {
     /// open.
     func finishConnections() -> Int {
         for connection in connections.values { connection.inputEnded() }
-        return connections.count
+        return max(connections.count, view.clients.count)
     }
 
     /// Removes a closed connection. Replies to its running requests are dropped.
     func closed(_ connection: ClientConnection) {
         connection.closed()
         connections[connection.id] = nil
-        guard case .client = connection.category else { return reserve.close(connection.id) }
+        guard case .client = connection.state.category else {
+            return view.reserve.close(connection.id)
+        }
         node.board.close()
     }
 
@@ -109,8 +106,8 @@ extension Reactor {
 
     /// Closes connections that did not identify themselves in time. Called each tick.
     func endTrials() {
-        for id in reserve.expire(before: ticks - Limits.trialTicks) {
-            connections[id]?.refuseConnection()
+        for id in view.reserve.expire(before: ticks - Limits.trialTicks) {
+            connections[id]?.refuse(.tooManyClients, closes: true)
         }
     }
 }

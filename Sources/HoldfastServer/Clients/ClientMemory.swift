@@ -95,72 +95,6 @@ extension ServerLimits {
     }
 }
 
-extension ClientConnection {
-    var clientID: ClientID { ClientID(reactor: reactor.index, connection: id) }
-
-    /// Whether the connection must finish its requests before it takes another.
-    var isShortOfMemory: Bool { countedBytes > 0 && reactor.areClientsShortOfMemory }
-
-    /// Whether the connection may read more of an incomplete request.
-    var mayReadOn: Bool {
-        parser.bufferedBytes < Limits.largeRequestBytes || !isShortOfMemory
-            || reactor.largeRequests.enter(id, at: reactor.ticks)
-    }
-
-    private var heldBytes: Int {
-        // A parsed request has a copy of its arguments.
-        parser.bufferedBytes + 2 * pipeline.requestBytes + pipeline.count * Limits.requestBytes
-            + transaction.memoryBytes + subscriptions.memoryBytes + (join?.memoryBytes ?? 0)
-            + pipeline.replyBytes + writer.buffer.readableBytes + socketBytes.unconfirmed
-            + backlog.heldBytes(at: reactor.ticks)
-    }
-
-    /// Reports what the connection holds, if that has changed much. May close it, or others.
-    func countMemory() {
-        guard channel != nil, !isClosed else { return }
-        let bytes = heldBytes / Limits.uncountedBytes * Limits.uncountedBytes
-        guard bytes != countedBytes else { return }
-        if bytes < countedBytes, pipeline.isEmpty { reactor.serve(reactor.largeRequests.leave(id)) }
-        countedBytes = bytes
-        let limit = reactor.limits.clientBytesMax
-        let (evicted, total) = reactor.node.clientMemory.withLockedValue {
-            ($0.record(bytes, of: clientID, limit: limit), $0.bytes)
-        }
-        reactor.areClientsShortOfMemory = total > limit / 2
-        for client in evicted {
-            let owner = reactor.reactors[client.reactor]
-            owner.loop.execute { owner.connections[client.connection]?.evict() }
-        }
-    }
-
-    func releaseMemory() {
-        reactor.node.clientMemory.withLockedValue { $0.closed(clientID) }
-        reactor.serve(reactor.largeRequests.leave(id))
-    }
-
-    private func evict() {
-        let limit = reactor.limits.clientBytesMax
-        reactor.node.logger.warning(
-            "closed the client that holds the most memory, because all together hold too much",
-            metadata: [
-                "client": "\(remoteEndpoint)", "bytes": "\(heldBytes)", "limit": "\(limit)",
-                "is-node": "\(isFromNode)",
-            ]
-        )
-        let error = ErrorReply.notDone(
-            "OVERLOADED the clients of this node hold more than \(limit) bytes, and this one most"
-        )
-        // With replies outstanding, the client would take the error for one of them.
-        if pipeline.isEmpty, unsentBytes == 0 {
-            refuse(error.text)
-            flush()
-        } else {
-            measure(refusal: error.text)
-        }
-        close()
-    }
-}
-
 extension Reactor {
     /// Notices what the clients of other reactors hold. Called each tick.
     func checkClientMemory() {
@@ -169,5 +103,20 @@ extension Reactor {
         serve(largeRequests.takeWaiting())
     }
 
-    fileprivate func serve(_ ids: Set<UInt64>) { for id in ids { connections[id]?.serveLater() } }
+    /// Records what a client holds, and closes the largest clients if all hold too much.
+    func record(_ bytes: Int, heldBy client: ClientID) {
+        let limit = limits.clientBytesMax
+        let (evicted, total) = node.clientMemory.withLockedValue {
+            ($0.record(bytes, of: client, limit: limit), $0.bytes)
+        }
+        areClientsShortOfMemory = total > limit / 2
+        for client in evicted {
+            let owner = reactors[client.reactor]
+            owner.loop.execute { owner.connections[client.connection]?.evict() }
+        }
+    }
+
+    func endLargeRequest(of connection: UInt64) { serve(largeRequests.leave(connection)) }
+
+    private func serve(_ ids: Set<UInt64>) { for id in ids { connections[id]?.serveLater() } }
 }

@@ -1,7 +1,6 @@
-// Runs commands for other parts of this process, such as the gateway and the dashboard, without a
-// socket. A call is parsed on the caller's thread, and handed to the reactor that owns its group.
-// There it is the only request of a `ClientConnection` without a channel, so it is forwarded,
-// retried and measured like a request at the standalone port. Calls do not wait for each other.
+// Runs commands for other parts of this process, such as the gateway and the dashboard. A call has
+// a `Dispatcher` of its own, so it is forwarded, repeated and measured like a request at the
+// standalone port. Calls do not wait for each other.
 //
 // Calls have the rights of a node: the caller checks who may make them.
 
@@ -11,35 +10,19 @@ import Commands
 import HoldfastWire
 import NIOConcurrencyHelpers
 import NIOCore
-import NIOPosix
 import RaftCore
+import Requests
 import Routing
+import Synchronization
 
 final class LocalClient: Sendable {
-    fileprivate struct Submission: Sendable {
-        let operation: Operation
-        let frame: RequestFrame
-        let command: CommandSpec
-        let group: GroupID?
-        let limit: TimeAmount
-        let caller: Caller?
-        let result: EventLoopPromise<LocalCall.Outcome>
-    }
-
     private let reactors: [Reactor]
-    /// Only for the slots and reactors of groups, which do not change.
-    private let directory: GroupDirectory
-    /// Keeps the limits of the start: calls store no values.
-    private let reader: RequestReader
-    /// By reactor, the calls that are not handed over yet.
-    private let waiting: [NIOLockedValueBox<[Submission]>]
-    private let isOpen = NIOLockedValueBox(true)
 
-    init(_ reactors: [Reactor]) {
-        self.reactors = reactors
-        directory = reactors[0].node.board.directory
-        reader = reactors[0].node.limits.reader
-        waiting = reactors.map { _ in NIOLockedValueBox([]) }
+    init(_ reactors: [Reactor]) { self.reactors = reactors }
+
+    /// Returns the reactor of a loop; the first for any other loop.
+    func reactor(of loop: any EventLoop) -> Reactor {
+        reactors.first { $0.loop === loop } ?? reactors[0]
     }
 
     /// Runs a command, and returns its reply, or the reason why there is none within
@@ -49,74 +32,34 @@ final class LocalClient: Sendable {
         within limit: Duration,
         for caller: Caller? = nil,
         on loop: any EventLoop
-    ) -> EventLoopFuture<Result<RESPValue, ProbeError>> {
+    ) -> EventLoopFuture<LocalCall.Outcome> {
         let frame = RequestFrame(arguments: arguments)
-        let command: CommandSpec
-        let operation: Operation
-        do throws(ErrorReply) {
-            command = try reader.command(frame)
-            operation = try reader.read(frame, of: command)
-        } catch {
-            return loop.makeSucceededFuture(.success(.error(error.text)))
+        let reactor = reactor(of: loop)
+        let result = loop.makePromise(of: LocalCall.Outcome.self)
+        if reactor.loop.inEventLoop {
+            LocalCall(frame, limit, caller, result, reactor).start()
+        } else {
+            reactor.loop.execute { LocalCall(frame, limit, caller, result, reactor).serveLater() }
         }
-        let group = operation.slot.map(directory.group)
-        let index = group.map { directory[$0].reactor } ?? 0
-        let call = Submission(
-            operation: operation,
-            frame: frame,
-            command: command,
-            group: group,
-            limit: TimeAmount(limit),
-            caller: caller,
-            result: loop.makePromise()
-        )
-        let isFirst = waiting[index].withLockedValue { calls in
-            calls.append(call)
-            return calls.count == 1
-        }
-        // Tasks run after the loop has read all sockets that are ready. So the reactor gets their
-        // calls together, and they share one turn and one round to the other nodes.
-        if isFirst { loop.execute { self.handOver(to: index) } }
-        return call.result.futureResult
-    }
-
-    private func handOver(to index: Int) {
-        let calls = waiting[index].withLockedValue { calls in
-            defer { calls = [] }
-            return calls
-        }
-        let reactor = reactors[index]
-        guard !execute(on: reactor, { for call in calls { reactor.start(call) } }) else { return }
-        for call in calls { call.result.succeed(.failure(LocalCall.stopping)) }
-    }
-
-    /// Runs `task` on the reactor's loop. Returns `false` if the node is stopping.
-    @discardableResult
-    private func execute(on reactor: Reactor, _ task: @escaping @Sendable () -> Void) -> Bool {
-        // Under the lock, so that no task reaches the loop after `close`.
-        isOpen.withLockedValue { isOpen in
-            if isOpen { reactor.loop.execute(task) }
-            return isOpen
-        }
+        return result.futureResult
     }
 
     /// Runs a command, and returns its reply; throws if there is none within `limit`.
     func send(_ arguments: [String], within limit: Duration) async throws(ProbeError) -> RESPValue {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let result = try? await call(arguments.map { Array($0.utf8) }, within: limit, on: loop)
-            .get()
+        let result = try? await call(
+            arguments.map { Array($0.utf8) },
+            within: limit,
+            on: reactors[0].loop
+        ).get()
         return try (result ?? .failure(LocalCall.stopping)).get()
     }
 
-    /// Runs `body` on the reactor that owns a group, unless the node is stopping.
+    /// Runs `body` on the reactor that owns a group.
     func withGroup(_ number: Int, _ body: @escaping @Sendable (LocalGroup) -> Void) {
         let group = GroupID(UInt16(number))
-        let reactor = reactors[directory[group].reactor]
-        execute(on: reactor) { body(reactor.localGroup(group)) }
+        let reactor = reactors[reactors[0].node.board.directory[group].reactor]
+        reactor.loop.execute { body(reactor.localGroup(group)) }
     }
-
-    /// Refuses further calls. Call this before the reactors stop.
-    func close() { isOpen.withLockedValue { $0 = false } }
 }
 
 /// The HTTP client for which a call runs.
@@ -127,73 +70,146 @@ struct Caller: Sendable {
     let hasLeft = NIOLockedValueBox(false)
 }
 
-/// What waits for the reply of a connection without a channel.
-struct LocalCall {
+/// One call, on its reactor.
+final class LocalCall: DispatchClient, TurnTaker {
     typealias Outcome = Result<RESPValue, ProbeError>
 
     static let stopping = ProbeError(description: "the node is stopping")
 
-    let result: EventLoopPromise<Outcome>
-    let timeout: Scheduled<Void>
-    let caller: Caller?
-    /// Waits for the end of the turn.
-    var reply: RESPValue?
-}
+    private let reactor: Reactor
+    private let dispatcher: Dispatcher
+    private let caller: Caller?
+    private let arrival = MonotonicClock.now()
+    /// `nil` once it is parsed.
+    private var frame: RequestFrame?
+    private var request: ClientRequest?
+    /// `nil` once a timer is set for it.
+    private var deadline: NIODeadline?
+    /// `nil` once the call has ended.
+    private var result: EventLoopPromise<Outcome>?
 
-extension Reactor {
-    fileprivate func start(_ call: LocalClient.Submission) {
-        let request = ClientConnection.Received(
-            call.operation,
-            call.frame,
-            call.command,
-            tick: ticks
-        )
-        lastConnectionID += 1
-        let id = lastConnectionID
-        let connection = ClientConnection(id: id, port: .standalone, reactor: self, channel: nil)
-        connection.identity = .cluster
-        connections[id] = connection
-        connection.pipeline.append(request, request.operation.rule, byteCount: 0)
-        let timeout = loop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: call.limit) {
-            connection.failCall(request, .failure(ProbeError(description: "no reply in time")))
+    fileprivate init(
+        _ frame: RequestFrame,
+        _ limit: Duration,
+        _ caller: Caller?,
+        _ result: EventLoopPromise<Outcome>,
+        _ reactor: Reactor
+    ) {
+        self.frame = frame
+        self.caller = caller
+        self.result = result
+        self.reactor = reactor
+        deadline = .now() + TimeAmount(limit)
+        let state = ClientState(ClientOrigin(port: .standalone), reactor.view, reactor)
+        state.identity = .cluster
+        dispatcher = Dispatcher(state, bounds: reactor.limits.forPipeline)
+        dispatcher.open(for: self)
+        if reactor.isStopped { close() } else { tick() }
+    }
+
+    var hasInputEnded: Bool { caller?.hasLeft.withLockedValue { $0 } == true }
+    var isReading: Bool { true }
+    var unstartedInput: Dispatcher.UnstartedInput { .requests }
+
+    func endpoint(of node: NodeID) -> (host: String, port: Int)? { nil }
+
+    fileprivate func start() { if serve(at: arrival) { serveLater() } }
+
+    func serveLater() { reactor.serveLater(self, isBusy: false) }
+
+    func serve(at now: Instant) -> Bool {
+        if let frame = frame.take(), result != nil { admit(frame, at: now) }
+        guard result != nil else { return false }
+        switch dispatcher.advance(unsentBytes: 0) {
+        case .blocked, .advanced: break
+        case .local(.reply(let reply), let request):
+            if reply == .unknownSession { reactor.statistics.recordMalformedID(request.frame) }
+            answer(request, with: reply)
+        case .local(_, let request):
+            answer(request, with: .error("ERR this command needs a connection"))
         }
-        connection.call = LocalCall(result: call.result, timeout: timeout, caller: call.caller)
-        let timing = node.configuration.timing
-        if let caller = call.caller,
-            pauses.isResuming(at: ticks)
-                || request.arrival.milliseconds(since: caller.sentAt)
-                    > timing.patienceTicks * timing.tick
-        {
-            connection.presence.doubt()
+        return dispatcher.hasUnsubmittedSteps
+    }
+
+    private func admit(_ frame: RequestFrame, at now: Instant) {
+        let request: ClientRequest
+        do {
+            let reader = reactor.view.reader
+            let command = try reader.command(frame)
+            request = ClientRequest(
+                try reader.read(frame, of: command),
+                frame,
+                command,
+                tick: reactor.ticks,
+                at: arrival
+            )
+        } catch {
+            return end(.success(RESPValue(error)))
+        }
+        self.request = request
+        dispatcher.pipeline.append(request)
+        let timing = reactor.timing
+        if let caller {
+            let waited = now.milliseconds(since: caller.sentAt)
+            dispatcher.received(
+                byteCount: 0,
+                haveWaited: waited > timing.patienceTicks * timing.tick
+            )
         }
         // Waiting bridges an election. A node that is cut off must fail at once instead, so that a
         // proxy asks another one without delay.
-        if let group = call.group, let since = node.board.directory[group].leaderlessSince,
-            MonotonicClock.now().milliseconds(since: since) > node.configuration.timing.electionMax
+        let leaders = reactor.leaders
+        if let slot = request.slot,
+            let since = leaders[leaders.group(ofSlot: slot)].leaderlessSince,
+            now.milliseconds(since: since) > timing.electionMax
         {
-            let error = ErrorReply.notDone("UNAVAILABLE this node knows no leader")
-            return connection.failCall(request, .success(RESPValue(error)))
+            answer(request, with: RESPValue(.notDone("UNAVAILABLE this node knows no leader")))
         }
-        connection.serveLater()
-    }
-}
-
-extension ClientConnection {
-    /// Returns the outcome to the caller, and ends the connection. A later reply is dropped.
-    func endCall(_ outcome: LocalCall.Outcome) {
-        guard let call = call.take() else { return }
-        call.timeout.cancel()
-        call.result.succeed(outcome)
-        closed()
-        reactor.connections[id] = nil
     }
 
-    /// Ends a call that no group has answered, and counts it as a request that failed.
-    fileprivate func failCall(_ request: Received, _ outcome: LocalCall.Outcome) {
-        // The reply may be written, and wait for the end of the turn.
-        guard !pipeline.isEmpty else { return flush() }
-        measure(request, error: "UNAVAILABLE")
-        endCall(outcome)
+    /// Sets a timer only near the deadline: most calls end long before.
+    func tick() {
+        guard let due = deadline, due - .now() < .milliseconds(2 * Int64(reactor.timing.tick))
+        else { return }
+        deadline = nil
+        reactor.loop.assumeIsolatedUnsafeUnchecked().scheduleTask(deadline: due) { [self] in
+            guard result != nil else { return }
+            measure(RESPValue(.unknown("no reply in time")))
+            end(.failure(ProbeError(description: "no reply in time")))
+        }
+    }
+
+    func answer(_ request: ClientRequest, with reply: RESPValue) {
+        var reply = reply
+        if reactor.node.httpReplyBytes.load(ordering: .relaxed) > Limits.httpLargeRepliesBytesMax,
+            caller != nil, request.kind == .read, reply.isLarge
+        {
+            reply = RESPValue(
+                .notDone(
+                    "OVERLOADED too many large replies wait for HTTP clients",
+                    advice: ", try later"
+                )
+            )
+        }
+        dispatcher.pipeline.removeFront()
+        measure(reply)
+        end(.success(reply))
+    }
+
+    private func measure(_ reply: RESPValue) {
+        // The health checks and the dashboard of this node read the policies.
+        guard let request, request.access != .monitor else { return }
+        reactor.statistics.record(request, reply, of: dispatcher.state, at: "?:0")
+    }
+
+    func close() { end(.failure(Self.stopping)) }
+
+    func closeWhenDone() {}
+
+    /// Returns the outcome to the caller. A later reply is dropped.
+    private func end(_ outcome: Outcome) {
+        dispatcher.close()
+        result.take()?.succeed(outcome)
     }
 }
 

@@ -7,6 +7,7 @@ import Glibc
 import Keyspace
 import NIOConcurrencyHelpers
 import RaftCore
+import Requests
 
 struct NodeInfo {
     /// The version of Redis whose behavior this node follows.

@@ -9,7 +9,9 @@ import ClusterConfig
 import ClusterStatus
 import Commands
 import HoldfastWire
+import Keyspace
 import NIOCore
+import Secrets
 import SessionAPI
 
 struct ApiRoutes {
@@ -111,14 +113,14 @@ struct ApiRoutes {
     ) -> EventLoopFuture<HttpReply> {
         HttpLogin(node.context).check(request, access, from: source, on: loop).flatMap { decision in
             if case .refused(let refusal) = decision { return refuse(Problem(refusal)) }
-            return LargeWork.run(if: request.isLarge, for: loop) {
+            return LargeWork.run(if: request.mustLeaveLoop, for: loop) {
                 do throws(Problem) {
                     return node.client.call(
                         try arguments(),
                         within: Limits.apiTimeout,
                         for: request.caller,
                         on: loop
-                    ).flatMap { reply(for: $0, body) }
+                    ).flatMap { reply(for: $0, at: node.context, body) }
                 } catch {
                     return refuse(error)
                 }
@@ -128,6 +130,7 @@ struct ApiRoutes {
 
     private func reply(
         for result: LocalCall.Outcome,
+        at node: NodeContext,
         _ body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
     ) -> EventLoopFuture<HttpReply> {
         let value =
@@ -135,9 +138,14 @@ struct ApiRoutes {
             case .success(let reply): reply
             case .failure(let error): RESPValue(.unknown("\(error)"))
             }
-        return LargeWork.run(if: value.isLarge, for: loop) {
+        // Its JSON takes about as much again.
+        let reservation = value.isLarge ? ReplyReservation(bytes: 2 * value.size, at: node) : nil
+        return LargeWork.run(if: reservation != nil, for: loop) {
             do throws(Problem) {
-                return loop.makeSucceededFuture(HttpReply(json: try body(value)))
+                var reply = HttpReply(json: try body(value))
+                reservation?.resize(to: reply.body.capacity)
+                reply.reservation = reservation
+                return loop.makeSucceededFuture(reply)
             } catch {
                 return refuse(error)
             }

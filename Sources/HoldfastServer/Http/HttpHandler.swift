@@ -5,9 +5,10 @@
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
+import RaftCore
 import SessionAPI
 
-final class HttpHandler: ChannelInboundHandler {
+final class HttpHandler: ChannelInboundHandler, TurnTaker {
     typealias InboundIn = ByteBuffer
 
     /// An event that asks the handler to close the connection once it owes no reply.
@@ -25,6 +26,9 @@ final class HttpHandler: ChannelInboundHandler {
     private let address: String
     private let isLocal: Bool
     private var parser = HttpParser()
+    /// `nil` while the node starts.
+    private var reactor: Reactor?
+    private var isQueued = false
     private var isAnswering = false
     /// Whether the connection closes after the reply that is in progress.
     private var isFinishing = false
@@ -60,8 +64,13 @@ final class HttpHandler: ChannelInboundHandler {
         guard !hasFailed, !isFinishing else { return }
         caller.sentAt = MonotonicClock.now()
         parser.feed(unwrapInboundIn(data))
-        guard isAnswering else { return serve() }
-        if !server.connections.hold(parser.bufferedBytes, for: connection) {
+        if !isAnswering { serveLater() }
+        guard parser.bufferedBytes > Limits.httpSmallRequestBytes,
+            !server.connections.hold(parser.bufferedBytes, for: connection)
+        else { return }
+        if !isAnswering {
+            serve()
+        } else {
             // The client repeats the pipelined requests that get no reply (RFC 9112 9.3.2).
             isFinishing = true
             parser = HttpParser()
@@ -71,18 +80,22 @@ final class HttpHandler: ChannelInboundHandler {
     func channelReadComplete(context: ChannelHandlerContext) {
         needsRead = true
         // Requesting the next read immediately saves two system calls per request.
-        if !isAnswering || parser.bufferedBytes < Limits.readAheadMax { readIfNeeded() }
+        if !isAnswering && !isQueued || parser.bufferedBytes < Limits.readAheadMax {
+            readIfNeeded()
+        }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed? = event as? ChannelEvent {
             hasInputEnded = true
         } else if event is Finish {
+            // A request that has arrived is still answered.
+            if isQueued { serve() }
             isFinishing = true
         } else {
             return
         }
-        serve()
+        serveLater()
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -94,6 +107,21 @@ final class HttpHandler: ChannelInboundHandler {
         guard needsRead, !hasInputEnded else { return }
         needsRead = false
         channel.read()
+    }
+
+    /// Waits for a turn of the reactor, so that many requests do not hold its heartbeats back.
+    private func serveLater() {
+        guard !isQueued else { return }
+        isQueued = true
+        if reactor == nil { reactor = server.node?.client.reactor(of: channel.eventLoop) }
+        if let reactor, !reactor.isStopped { return reactor.serveLater(self, isBusy: false) }
+        channel.eventLoop.assumeIsolatedUnsafeUnchecked().execute { _ = self.serve(at: .zero) }
+    }
+
+    func serve(at now: Instant) -> Bool {
+        isQueued = false
+        serve()
+        return false
     }
 
     /// Starts the next request, or waits for it, or closes the connection if none will come.
@@ -135,6 +163,7 @@ final class HttpHandler: ChannelInboundHandler {
         request.address = address
         request.isLocal = isLocal
         request.caller = caller
+        request.servedAt = MonotonicClock.now()
         isAnswering = true
         connection.enter(.answering)
         let (keepsAlive, hasBody) = (request.keepsAlive, request.method != "HEAD")
@@ -142,7 +171,10 @@ final class HttpHandler: ChannelInboundHandler {
             .assumeIsolatedUnsafeUnchecked().whenSuccess { reply in
                 if largeBytes > 0 { self.server.connections.changeLargeBytes(by: -largeBytes) }
                 if !keepsAlive || self.server.isStopping { self.isFinishing = true }
-                self.send(reply.encoded(keepsAlive: !self.isFinishing, hasBody: hasBody))
+                self.send(
+                    reply.encoded(keepsAlive: !self.isFinishing, hasBody: hasBody),
+                    keeping: reply.reservation
+                )
             }
     }
 
@@ -158,20 +190,16 @@ final class HttpHandler: ChannelInboundHandler {
         send(reply.encoded(keepsAlive: false, hasBody: true))
     }
 
-    private func send(_ reply: ByteBuffer) {
+    private func send(_ reply: ByteBuffer, keeping reservation: ReplyReservation? = nil) {
         channel.writeAndFlush(reply).assumeIsolatedUnsafeUnchecked().whenComplete { _ in
+            reservation?.resize(to: 0)
             if self.hasFailed {
                 self.connection.enter(.reading)
                 self.channel.close(mode: .output, promise: nil)
             }
-            guard self.parser.bufferedBytes > 0 else { return self.resume() }
-            // As a task, so that a long pipeline neither recurses nor delays other connections.
-            self.channel.eventLoop.assumeIsolatedUnsafeUnchecked().execute { self.resume() }
+            self.isAnswering = false
+            if self.parser.bufferedBytes > 0 { self.serveLater() } else { self.serve() }
         }
     }
 
-    private func resume() {
-        isAnswering = false
-        serve()
-    }
 }

@@ -14,6 +14,7 @@ import Commands
 import HoldfastWire
 import NIOCore
 import NIOPosix
+import Requests
 import SessionAPI
 import StateMachine
 

@@ -2,6 +2,7 @@
 // U+037E would equal `;`, and text that is not UTF-8 would be repaired.
 
 import NIOCore
+import RaftCore
 
 /// A request with its whole body.
 struct HttpRequest: Sendable {
@@ -21,12 +22,20 @@ struct HttpRequest: Sendable {
     /// Whether the client is on the node's own host.
     var isLocal = false
     var caller: Caller?
+    /// When its connection got a turn for it.
+    var servedAt = Instant.distantFuture
 
     /// The memory that the request holds. A field costs about 128 bytes beyond its text.
     var byteCount: Int { headBytes + body.count + 128 * headers.fields.count }
 
     /// Whether the request must not be examined on an event loop (`LargeWork`).
     var isLarge: Bool { byteCount > Limits.httpRequestBytesOnLoop }
+
+    /// The same after its login. Thousands of requests can wait for one slow password check, and
+    /// would all continue at once, outside their turns.
+    var mustLeaveLoop: Bool {
+        isLarge || MonotonicClock.now().microseconds(since: servedAt) > Limits.servingTime / 1_000
+    }
 
     /// Returns the values of a parameter of the query, in any letter case and not decoded.
     func parameters(_ name: StaticString) -> [ArraySlice<UInt8>] {
@@ -88,6 +97,7 @@ struct HttpReply: Sendable {
     /// The values must not contain line ends: text from outside is percent-encoded first.
     var headers: [(String, String)] = []
     var body: ByteBuffer
+    var reservation: ReplyReservation?
 
     init(_ text: String, type: String = "text/plain; charset=utf-8") {
         self.init(type: type, body: ByteBuffer(string: text))

@@ -71,7 +71,7 @@ struct HttpRoutes {
         if check.isFromTrustedProxy { return check.reply() }
         return HttpLogin(observed.context).check(request, .checker, on: loop).flatMap { decision in
             guard case .refused(let refusal) = decision else {
-                return LargeWork.run(if: request.isLarge, for: loop) { check.reply() }
+                return LargeWork.run(if: request.mustLeaveLoop, for: loop) { check.reply() }
             }
             // Reply 503: with 401 or 403 the proxy would send its users to the login page, although
             // the proxy is at fault.

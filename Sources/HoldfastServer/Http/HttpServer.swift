@@ -1,7 +1,7 @@
 // Serves the HTTP port of a node: health, metrics, the dashboard, the API, and session checks for
 // reverse proxies. It answers as soon as the ports are bound, even while the node reads its data or
-// has no quorum. It does not use the event loops that run Raft and serve RESP clients, so it also
-// answers while they are busy.
+// has no quorum. It shares the event loops of the reactors, so a check crosses no thread, and its
+// requests take their turns with those of RESP clients.
 
 import ClusterConfig
 import Logging

@@ -5,6 +5,7 @@
 import HoldfastWire
 import NIOCore
 import NIOPosix
+import Synchronization
 
 enum LargeWork {
     /// Not the shared pool, in which password checks may wait for more than a second. The threads
@@ -46,5 +47,25 @@ extension RESPValue {
         default: break
         }
         return budget >= 0
+    }
+}
+
+/// Counts the memory of a large reply, from its command's end until the socket has taken it.
+final class ReplyReservation: Sendable {
+    private let node: NodeContext
+    private let bytes = Atomic(0)
+
+    init(bytes: Int, at node: NodeContext) {
+        self.node = node
+        resize(to: bytes)
+    }
+
+    deinit { resize(to: 0) }
+
+    func resize(to count: Int) {
+        node.httpReplyBytes.add(
+            count - bytes.exchange(count, ordering: .relaxed),
+            ordering: .relaxed
+        )
     }
 }

@@ -5,6 +5,7 @@ import ClusterConfig
 import ClusterStatus
 import HoldfastWire
 import RaftCore
+import Requests
 import Routing
 
 struct Readiness {

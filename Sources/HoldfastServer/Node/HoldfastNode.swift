@@ -24,13 +24,13 @@ package import NodeBasics
 import PeerWire
 import RaftCore
 import Replica
+import Requests
 import Sealing
 import ServiceLifecycle
 import Transport
 
 package struct HoldfastNode: Service {
     private let context: NodeContext
-    private let loops: MultiThreadedEventLoopGroup
     private let reactors: [Reactor]
     private let listeners: [any Channel]
     private let http: HttpServer
@@ -68,12 +68,11 @@ package struct HoldfastNode: Service {
             connectionsMax: configuration.limits.httpConnectionsMax,
             logger
         )
-        if localNode.httpPort != nil {
-            // One loop for each reactor: more would hand their calls over in smaller batches. They
-            // end with the process.
-            let count = configuration.reactors ?? System.coreCount
-            try await http.listen(&ports, encryption, on: .init(numberOfThreads: count))
-        }
+        // They end with the process, because HTTP requests may be running until then.
+        let loops = MultiThreadedEventLoopGroup(
+            numberOfThreads: configuration.reactors ?? System.coreCount
+        )
+        if localNode.httpPort != nil { try await http.listen(&ports, encryption, on: loops) }
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
         await space.waitForSpace { manager.starting("waiting for free disk space") }
         do {
@@ -92,6 +91,7 @@ package struct HoldfastNode: Service {
                 localNode,
                 encryption,
                 ports,
+                loops,
                 recovered,
                 space,
                 http,
@@ -155,6 +155,7 @@ package struct HoldfastNode: Service {
         _ localNode: NodeConfiguration,
         _ encryption: Encryption,
         _ ports: Ports,
+        _ loops: MultiThreadedEventLoopGroup,
         _ recovered: RecoveredNode,
         _ space: DiskSpace,
         _ http: HttpServer,
@@ -162,8 +163,6 @@ package struct HoldfastNode: Service {
         _ manager: ServiceManager,
         _ logger: Logger
     ) async throws(StartError) -> HoldfastNode {
-        let count = configuration.reactors ?? System.coreCount
-        let loops = MultiThreadedEventLoopGroup(numberOfThreads: count)
         let (context, reactors) = recovered.makeReactors(
             on: Array(loops.makeIterator()),
             configuration,
@@ -199,7 +198,6 @@ package struct HoldfastNode: Service {
         http.stage = .running(ObservedNode(context, LocalClient(reactors)))
         return HoldfastNode(
             context: context,
-            loops: loops,
             reactors: reactors,
             listeners: listeners,
             http: http,
@@ -268,7 +266,6 @@ package struct HoldfastNode: Service {
         http.close()
         for listener in listeners { listener.close(promise: nil) }
         await finishRequests()
-        http.node?.client.close()
         // Clients may have been refused during the transfer.
         await events.sendRemaining()
         // Wait for the cancelled watchers: they must not use a stopped reactor.
@@ -281,7 +278,6 @@ package struct HoldfastNode: Service {
         }
         do {
             try await closeDisk()
-            try await loops.shutdownGracefully()
         } catch {
             fatal(.disk("closing the log or its threads failed: \(error)"))
         }

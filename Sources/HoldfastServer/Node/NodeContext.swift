@@ -45,10 +45,12 @@ final class NodeContext: Sendable {
     let memoryUse = Atomic(0)
     /// The same of `Replica.snapshotBacklog`.
     let snapshotBacklog = Atomic(0)
+    /// The sum of all `ReplyReservation`s.
+    let httpReplyBytes = Atomic(0)
     let clientMemory = NIOLockedValueBox(ClientMemory())
     /// The highest result of any `TurnWatch`.
     let longestTurn = NIOLockedValueBox<UInt64>(0)
-    let scripts = NIOLockedValueBox(ScriptCache())
+    let scripts: ScriptCache
     let subscribers = NIOLockedValueBox(Subscribers())
     /// Whether database 0 is together; `nil` until that is known. Reactors use their own copies.
     let isTogether = NIOLockedValueBox<Bool?>(nil)
@@ -80,6 +82,7 @@ final class NodeContext: Sendable {
         self.configuration = configuration
         currentLimits = NIOLockedValueBox(OpenFiles.process.fit(configuration.limits, logger))
         self.localNode = localNode
+        scripts = ScriptCache(configuration.scripts)
         self.reactorCount = reactorCount
         meters = (0..<reactorCount).map { _ in
             ReactorMeter(commandCount: CommandTable.names.count)

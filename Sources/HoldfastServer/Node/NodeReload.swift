@@ -14,6 +14,8 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import Requests
+import Secrets
 
 /// Used by one task at a time.
 final class NodeReload: Sendable {
@@ -140,10 +142,11 @@ extension Reactor {
     /// Applies new limits, to open connections too. Connections beyond a lower `clientsMax` stay.
     func apply(_ limits: ServerLimits) {
         self.limits = limits
-        reader = limits.reader
+        view.reader = limits.reader
+        view.expireSlack = limits.expireSlack
         for connection in connections.values {
             connection.parser.limits = limits.forParser
-            connection.pipeline.bounds.requestsMax = limits.requestsPerClientMax
+            connection.pipeline.bounds = limits.forPipeline
         }
     }
 }
@@ -151,6 +154,10 @@ extension Reactor {
 extension ServerLimits {
     var reader: RequestReader {
         RequestReader(secrets: SystemSecrets(), bounds: RequestBounds(valueBytesMax: valueBytesMax))
+    }
+
+    var forPipeline: RequestPipeline.Bounds {
+        .init(requestsMax: requestsPerClientMax, replyBytesMax: Limits.unsentReplyBytesMax)
     }
 
     /// The margin lets the reader, whose error names the setting, refuse most long values.

@@ -5,8 +5,10 @@
 // combines the meters.
 
 import ClusterStatus
+import HoldfastWire
 import NIOConcurrencyHelpers
 import RaftCore
+import Requests
 import StateMachine
 
 /// The measurements of one reactor since startup.
@@ -87,12 +89,4 @@ final class ReactorMeter: Sendable {
     private static func countError(_ word: String, in counts: inout Counts) {
         counts.errors[ErrorLabel.of(word), default: 0] += 1
     }
-}
-
-/// Selects the latency histogram to which a request belongs, besides that of its command.
-enum RequestKind: Sendable {
-    case read
-    case write
-    /// Any other request, such as PING, INFO or a membership change.
-    case local
 }

@@ -55,11 +55,7 @@ struct RecoveredNode {
             logger: logger
         )
         let reactors = loops.enumerated().map { index, loop in
-            let groups = replicas.map { replica in
-                node.board.directory[replica.group].reactor == index
-                    ? LocalGroup(id: replica.group, replica: replica) : nil
-            }
-            return Reactor(index: index, loop: loop, node: node, groups: groups)
+            Reactor(index: index, loop: loop, node: node, replicas: replicas)
         }
         return (node, reactors)
     }

@@ -5,6 +5,7 @@ import ClusterConfig
 import ClusterStatus
 import NIOConcurrencyHelpers
 import RaftCore
+import Requests
 import Routing
 
 struct ServiceWatch {

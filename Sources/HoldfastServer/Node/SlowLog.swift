@@ -6,6 +6,7 @@
 import Keyspace
 import NIOConcurrencyHelpers
 import RaftCore
+import Requests
 import StateMachine
 
 /// An entry of the slow log: a request that took at least `Limits.slowLogThreshold` microseconds.

@@ -1,6 +1,5 @@
 // Forwards client requests from one reactor to the cluster port of one peer. `ForwardQueue` decides
-// their order. Writes and scripts have separate connections: the peer replies in order, and no read
-// should wait for a disk, and no write for a queue of scripts.
+// their order. Each `Forward.Lane` has its own forwarder.
 //
 //   idle -> connecting -> handshaking -> open -> idle
 //
@@ -15,18 +14,10 @@ import Glibc
 import HoldfastWire
 import NIOCore
 import RaftCore
+import Requests
 import Transport
 
 final class Forwarder {
-    /// The peer and the kind of requests of a forwarder.
-    struct Lane: Hashable {
-        var peer: NodeID
-        var isForWrites: Bool
-        var isForScripts = false
-    }
-
-    /// The client name in HELLO. Peers reserve some connections for clients with this name.
-    static let clientName = "holdfast-node"
 
     private enum State {
         case idle
@@ -55,13 +46,14 @@ final class Forwarder {
         self.reactor = reactor
     }
 
-    func send(_ request: ByteBuffer, for target: ReplyTarget, ticket: ForwardTicket?) {
+    func send(_ forward: Forward) {
+        let target = forward.target
         if case .closed = state { return complete([target], .notDone) }
         guard queue.waitingBytes < Limits.forwardedBytesMax else {
             return complete([target], .busy)
         }
         if queue.isEmpty { lastProgress = reactor.ticks }
-        queue.append(request, for: target, ticket: ticket, at: reactor.ticks)
+        queue.append(forward.bytes, for: target, ticket: forward.ticket, at: reactor.ticks)
         if case .idle = state { connect() }
         reactor.scheduleTurn()
     }
@@ -156,7 +148,7 @@ final class Forwarder {
     }
 
     private func sendHello(_ channel: any Channel) {
-        sendHandshake(with: ["HELLO", "3", "SETNAME", Self.clientName], .hello, channel)
+        sendHandshake(with: ["HELLO", "3", "SETNAME", NodeNames.forwarder], .hello, channel)
     }
 
     private func sendHandshake(
@@ -231,7 +223,7 @@ final class Forwarder {
 
     private func complete(_ targets: [ReplyTarget], _ result: ForwardResult) {
         for target in targets {
-            reactor.connections[target.connection]?.forwarded(target, result)
+            reactor.view.clients[target.connection]?.forwarded(target, result)
         }
     }
 

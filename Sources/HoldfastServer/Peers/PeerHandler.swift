@@ -259,7 +259,7 @@ final class PeerHandler: ChannelInboundHandler {
                 other.peers[peer]?.version = admissions.version(of: peer)
                 let level = admissions.level(of: peer)
                 for case let group? in other.groups { group.replica.setLevel(level, of: peer) }
-                other.checkDeath(of: peer)
+                other.peers.checkDeath(of: peer)
             }
         }
     }

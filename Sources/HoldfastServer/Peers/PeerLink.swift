@@ -235,7 +235,7 @@ final class PeerLink {
         isUnreachable = true
         promptAttemptsLeft = 0
         disconnected()
-        reactor.checkDeath(of: peer.id)
+        reactor.peers.checkDeath(of: peer.id)
     }
 
     /// Switches to the next address. After the last address, wraps around and returns `false`.
@@ -278,7 +278,7 @@ final class PeerLink {
         openedAt = reactor.ticks
         if isUnreachable { log(.notice, "peer reached", [:]) }
         isUnreachable = false
-        reactor.reached(peer)
+        reactor.peers.reached(peer)
         discardUnsent()
         // The hello must come before everything else.
         encoder.encode(reactor.node.hello, to: peer.id, into: &urgent)
@@ -293,7 +293,7 @@ final class PeerLink {
         clearRoundTrip()
         state = .idle(retryIn: Self.retryTicks)
         discardUnsent()
-        reactor.lostContact(with: peer.id)
+        reactor.peers.lostContact(with: peer.id)
         // The result shows whether the peer has died, or only the connection.
         guard promptAttemptsLeft > 0 else { return }
         promptAttemptsLeft -= 1

@@ -10,6 +10,7 @@ import LogStore
 import NIOCore
 import RaftCore
 import Replica
+import Requests
 
 /// Waits for a snapshot that covers the entry `through`.
 struct BackupWaiter {

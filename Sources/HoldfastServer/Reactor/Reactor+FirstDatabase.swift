@@ -6,11 +6,12 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import Replica
+import Requests
 
 extension Reactor {
     /// Notifies all reactors of the placement. `isCurrent` means that this node has caught up with
     /// group 0 since it started.
-    func publishPlacement(of group: LocalGroup, isCurrent: Bool) {
+    func publishFirstDatabase(of group: LocalGroup, isCurrent: Bool) {
         // A node with another file has stored keys by slot before the decision. They stay there.
         if group.replica.isTogether == nil, node.board.snapshot().contains(where: { $0.values > 0 })
         {
@@ -28,8 +29,8 @@ extension Reactor {
         }
         for other in reactors {
             other.loop.execute {
-                other.isTogether = isTogether
-                for connection in other.connections.values where connection.heldFrame != nil {
+                other.view.isTogether = isTogether
+                for connection in other.connections.values {
                     connection.serveLater()
                 }
             }

@@ -16,6 +16,7 @@ import Logging
 import NIOCore
 import RaftCore
 import Replica
+import Requests
 import Routing
 import StateMachine
 
@@ -42,7 +43,7 @@ extension Reactor {
         if leadership.leader != nil {
             for other in reactors {
                 other.loop.execute {
-                    other.hasNewLeader = true
+                    other.view.clients.hasNewLeader = true
                     if leadership.role == .leader { other.announceLeads() }
                     other.scheduleTurn()
                 }
@@ -119,16 +120,16 @@ extension Reactor {
         )
     }
 
-    /// Periodically publishes the groups' state and balances their leaders. Called each tick.
-    func balanceLeaders() {
-        if ticks.isMultiple(of: LeaderBalance.publishTicks) {
-            for case let group? in groups {
-                publish(group)
-                reportRepair(of: group)
-                reportLevel(of: group)
-            }
-            enforceLogBudget()
+    func publishGroups() {
+        for case let group? in groups {
+            publish(group)
+            reportRepair(of: group)
+            reportLevel(of: group)
         }
+    }
+
+    /// Periodically transfers groups to their preferred leaders. Called each tick.
+    func balanceLeaders() {
         balance.ticksUntilCheck -= 1
         guard balance.ticksUntilCheck <= 0 || balance.isDraining else { return }
         balance.ticksUntilCheck = LeaderBalance.checkTicks

@@ -13,6 +13,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
+import Requests
 import StateMachine
 
 /// The long reads that wait for their turn.
@@ -29,28 +30,6 @@ struct LongReads {
     fileprivate var waiting = CircularBuffer<Read>()
     fileprivate var isRunning = false
     fileprivate var lastEndTick = 0
-}
-
-extension Action {
-    /// Whether this is a read of keys that may take too long for an event loop.
-    func isLong(in keyspace: Keyspace) -> Bool {
-        switch self {
-        case .readKeys(let call): keyspace.isLong(reading: call)
-        case .readTransaction(let transaction): keyspace.exceeds(Steps.readInTurn, transaction)
-        default: false
-        }
-    }
-
-    /// Returns the reply to a read of keys.
-    func read(_ keyspace: Keyspace, now: MachineTime) -> RESPValue {
-        switch self {
-        case .readKeys(let call): keyspace.read(call, now: now)
-        // Earlier levels have no versions, so WATCH would miss changes.
-        case .readTransaction(let transaction) where keyspace.isVersioned:
-            keyspace.read(transaction, now: now)
-        default: RESPValue(.oldLevel(needing: .third))
-        }
-    }
 }
 
 extension Reactor {
@@ -86,7 +65,7 @@ extension Reactor {
         guard !areClientsShortOfMemory || ticks - longReads.lastEndTick >= Limits.longReadPauseTicks
         else { return }
         while !longReads.isRunning, !isStopped, let read = longReads.waiting.popFirst() {
-            let isGone = read.target.reactor == index && connections[read.target.connection] == nil
+            let isGone = read.target.reactor == index && view.clients[read.target.connection] == nil
             guard !isGone, let work = read.start() else { continue }
             longReads.isRunning = true
             Background.run(on: loop, work) { [self] reply in

@@ -1,11 +1,4 @@
-// Keeps the links to other nodes, handles their notices, and passes an operator's membership
-// changes to the groups. How a message is sent depends on its recipient:
-//
-//     a member of any group      a permanent link; reactors but the first open it on demand
-//     another configured node    a temporary link; until that is open, the return path
-//     no known address           the return path
-//
-// The return path is the connection that the other node has opened (`ReturnPaths`).
+// Handles the notices of other nodes, and passes an operator's membership changes to the groups.
 
 import Bytes
 import ClusterConfig
@@ -18,6 +11,7 @@ import NodeBasics
 import PeerWire
 import RaftCore
 import Replica
+import Requests
 import Routing
 import Sealing
 import StateMachine
@@ -32,85 +26,7 @@ struct ChangeRequest: Sendable {
 }
 
 extension Reactor {
-    // MARK: Links
-
-    /// Returns the link to a peer. Creates it if necessary and if the peer's address is known.
-    func link(to id: NodeID) -> PeerLink? {
-        if let link = peers[id] { return link }
-        guard id != node.id, let address = address(of: id) else { return nil }
-        let link = PeerLink(to: address, reactor: self)
-        link.isMember = members[id] != nil
-        link.isNeeded = index == 0 || !node.board.isPlaced
-        peers[id] = link
-        return link
-    }
-
-    /// Sends a message over the link or, if the peer is not a member and cannot be reached at a
-    /// known address, on the peer's own connection.
-    func post(_ message: Message, _ group: GroupID) {
-        if let link = link(to: message.to), link.isMember || link.isOpen {
-            link.send(message, group: group)
-        } else {
-            node.returnPaths.send(message, group: group)
-        }
-    }
-
-    /// Returns the forwarder of a lane, creating it if necessary; `nil` if the peer is this node or
-    /// has no known address.
-    func forwarder(for lane: Forwarder.Lane) -> Forwarder? {
-        if let forwarder = forwarders[lane] { return forwarder }
-        guard lane.peer != node.id, let address = address(of: lane.peer) else { return nil }
-        let forwarder = Forwarder(to: address, reactor: self)
-        forwarders[lane] = forwarder
-        return forwarder
-    }
-
-    /// Notes that a link has connected to a node at this address.
-    func reached(_ peer: NodeConfiguration) {
-        guard node.members.reached(peer) == .changed else { return }
-        for reactor in reactors { reactor.loop.execute { reactor.membersChanged() } }
-    }
-
-    /// Returns the address of a node; `nil` if neither a group nor the configuration contains it.
-    func address(of id: NodeID) -> NodeConfiguration? {
-        members[id] ?? node.members.node(id)
-    }
-
-    /// Lets the links reconnect and send notices, and closes unused ones. Called each tick.
-    func tickPeers() {
-        let isLowOnSpace = node.space.level != .ample
-        // In a placed cluster, the notices are the only sign of life between most nodes.
-        let noticeTicks =
-            index == 0 && isPlaced
-            ? max(1, node.configuration.timing.electionTicks / 3) : Limits.noticeTicks
-        for peer in peers.values {
-            peer.tick()
-            if index == 0, isPlaced, !peer.isAlive(at: ticks) {
-                record(leads: [], of: peer.peer.id)
-            }
-            if peer.silentTicks(at: ticks) == node.configuration.timing.electionTicks + 1 {
-                fellSilent(peer.peer.id)
-            }
-            // A late message of a dead leader undoes the evidence.
-            if peer.isUnreachable { checkDeath(of: peer.peer.id) }
-            peer.sendNotice(isLowOnSpace: isLowOnSpace, after: noticeTicks)
-        }
-        if index > 0, isPlaced, ticks.isMultiple(of: LeaderBalance.publishTicks) {
-            updateNeededLinks()
-        }
-        for (id, peer) in peers where !peer.isMember && peer.isUnused {
-            peer.close()
-            peers[id] = nil
-        }
-    }
-
-    /// Lets this reactor connect only to the nodes with which its groups exchange messages.
-    private func updateNeededLinks() {
-        let needed = Set(
-            groups.compactMap(\.self).flatMap { $0.replica.raft.membership.members.map(\.id) }
-        )
-        for (id, peer) in peers { peer.isNeeded = needed.contains(id) }
-    }
+    // MARK: Notices
 
     /// Handles a peer's periodic notice. Passes the peer's time and disk state to all reactors,
     /// since only one receives the notice. Exits if the notice shows that this node has lost its
@@ -123,7 +39,13 @@ extension Reactor {
                 other.peers[notice.from]?.isLowOnSpace = notice.isLowOnSpace
                 other.peers[notice.from]?.isMemoryFull = notice.isMemoryFull
                 other.peers[notice.from]?.markAlive(at: other.ticks)
-                other.receive(time, from: notice.from, at: now)
+                other.clock.receive(
+                    time,
+                    from: notice.from,
+                    wall: WallClock.now(),
+                    at: now,
+                    nodes: other.peers.members.count
+                )
                 for lead in notice.leads {
                     other.groups[Int(lead.group.rawValue)]?.excludedAt = lead.excludedAt
                 }
@@ -190,19 +112,6 @@ extension Reactor {
         )
     }
 
-    /// Logs which nodes a new cluster is still waiting for. Called periodically.
-    func logPendingBootstrap() {
-        let awaited = node.awaitedNodes
-        guard isBootstrapping, !awaited.isEmpty else { return }
-        node.logger.notice(
-            """
-            this node is new: the cluster starts when all its nodes are connected and confirm that \
-            they have met this node with no other disk
-            """,
-            metadata: ["missing": "\(awaited.names)"]
-        )
-    }
-
     // MARK: Members
 
     /// Applies a new membership of a group.
@@ -218,26 +127,7 @@ extension Reactor {
         }
         guard node.members.update(group.id, membership) == .changed else { return }
         if membership[node.id] != nil { node.admissions.setJoining(false) }
-        for reactor in reactors { reactor.loop.execute { reactor.membersChanged() } }
-    }
-
-    /// Updates the links to match the current members of all groups. The members are looked up here
-    /// because a list passed by another reactor could be stale.
-    private func membersChanged() {
-        let before = members
-        members = node.members.byID
-        for (id, peer) in peers {
-            peer.isMember = members[id] != nil
-            // If the member's address has changed, close its link. A new one is created below.
-            guard let member = members[id], member != peer.peer else { continue }
-            peer.close()
-            peers[id] = nil
-        }
-        for (lane, forwarder) in forwarders where members[lane.peer] != before[lane.peer] {
-            forwarder.close()
-            forwarders[lane] = nil
-        }
-        for id in members.keys { _ = link(to: id) }
+        for reactor in reactors { reactor.loop.execute { reactor.peers.membersChanged() } }
     }
 
     /// Reports this node's removal from a group once the entry is applied. Until it is committed,
@@ -300,7 +190,7 @@ extension Reactor {
     private func refusal(of wanted: Membership, _ group: LocalGroup) -> ErrorReply? {
         guard group.replica.isLeader else { return nil }
         // An earlier release could not read the membership.
-        guard group.replica.machine.level >= .third else { return .oldLevel(needing: .third) }
+        guard group.replica.machine.level.hasPlacement else { return .oldLevel(needing: .third) }
         guard group.id.rawValue == 0 || node.board.isPlaced else {
             return ErrorReply("INPROGRESS group 0 must be placed first")
         }
@@ -329,7 +219,7 @@ extension Reactor {
                 )
                 send(.number(position.index.rawValue), to: target)
             case .refused(let refusal):
-                let text = MemberErrors.text(refusal, group.id) { self.address(of: $0) }
+                let text = MemberErrors.text(refusal, group.id) { self.peers.address(of: $0) }
                 send(.error(text), to: target)
             }
         }

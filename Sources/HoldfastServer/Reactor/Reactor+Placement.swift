@@ -15,6 +15,7 @@ import NodeData
 import PeerWire
 import RaftCore
 import Replica
+import Requests
 import Routing
 import StateMachine
 
@@ -22,7 +23,7 @@ extension Reactor {
     /// Tells all nodes at once which groups this one leads. The first reactor has a link to each.
     func announceLeads() {
         guard index == 0, node.board.isPlaced else { return }
-        for peer in peers.values {
+        for peer in peers.links.values {
             peer.sendNotice(isLowOnSpace: node.space.level != .ample, after: 0)
         }
     }
@@ -40,7 +41,7 @@ extension Reactor {
             markDirty(group)
             publish(group)
         }
-        hasNewLeader = true
+        view.clients.hasNewLeader = true
         scheduleTurn()
     }
 
@@ -56,7 +57,8 @@ extension Reactor {
     func dropIfExcluded(_ group: LocalGroup) {
         guard let position = group.excludedAt.take(), group.id.rawValue > 0, !group.isDropping,
             // An answer to a read looks at the state only when it is written.
-            !group.isDirty, answers.isEmpty, group.replica.raft.mayDrop(excludedAt: position)
+            !group.isDirty, !group.requests.hasAnswers,
+            group.replica.raft.mayDrop(excludedAt: position)
         else { return }
         let old = group.replica
         let batch = group.replica.drop(

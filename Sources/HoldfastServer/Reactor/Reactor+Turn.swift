@@ -22,15 +22,13 @@ import NIOCore
 import NodeBasics
 import RaftCore
 import Replica
+import Requests
 import StateMachine
 
-/// A replica's answer that has not been rendered as a reply yet.
-struct PendingAnswer {
-    var group: LocalGroup
-    var token: RequestToken
-    var answer: Answer
-    /// Set if a follower answers a read.
-    var leaderTime: MachineTime?
+/// A connection, or a call, that a reactor serves in rotation with the others.
+protocol TurnTaker: AnyObject {
+    /// Does a short share of its work. Returns `true` if more may remain.
+    func serve(at now: Instant) -> Bool
 }
 
 extension Reactor {
@@ -44,10 +42,9 @@ extension Reactor {
         }
         clock.read(wall: WallClock.now(), at: start)
         checkForPause(at: start)
-        if !goneClients.isEmpty { withdrawWrites() }
-        if hasNewLeader { resumePostponed() }
+        view.clients.beginTurn(of: self)
         serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
-        if !scriptGroups.isEmpty {
+        if !scriptOrder.isEmpty {
             runScripts(until: MonotonicClock.now().advanced(by: Limits.scriptTime))
         }
         let isComplete = endTurns(at: clock.time)
@@ -56,12 +53,12 @@ extension Reactor {
         if !messages.isEmpty {
             deliverMessages(until: MonotonicClock.now().advanced(by: Limits.deliveryTime))
         }
-        isBehind = !isComplete || !answers.isEmpty || !messages.isEmpty
+        isBehind = !isComplete || !answeringGroups.isEmpty || !messages.isEmpty
         sendToClients()
         isInTurn = false
         guard
-            !turnOrder.isEmpty || isBehind || !dirtyGroups.isEmpty || !scriptGroups.isEmpty
-                || !unflushed.isEmpty
+            !turnOrder.isEmpty || isBehind || !dirtyGroups.isEmpty || !scriptOrder.isEmpty
+                || !unflushed.isEmpty || view.clients.needsTurn
         else { return }
         // The event loop drains its task queue before it polls sockets. Without a pause, busy
         // clients would starve the messages from peers.
@@ -76,8 +73,7 @@ extension Reactor {
         var now = MonotonicClock.now()
         repeat {
             guard let connection = turnOrder.next() else { return }
-            let deadline = now.advanced(by: Limits.servingShareTime)
-            if connection.serve(steps: Limits.servingShare, until: deadline) {
+            if connection.serve(at: now) {
                 turnOrder.add(connection, isBusy: true)
             }
             now = MonotonicClock.now()
@@ -120,7 +116,11 @@ extension Reactor {
 
     private func executeEffects(of group: LocalGroup) {
         if let reason = group.effects.stop { stop(reason, group) }
-        for message in group.effects.send { post(message, group.id) }
+        if !group.effects.answers.isEmpty, !group.requests.hasAnswers {
+            answeringGroups.append(group)
+        }
+        group.requests.endTurn(of: &group.replica, &group.effects)
+        for message in group.effects.send { peers.post(message, group.id) }
         if let batch = group.effects.persist {
             diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
         }
@@ -131,23 +131,12 @@ extension Reactor {
                 metadata: ["group": "\(group.id.rawValue)", "database": "\(database)"]
             )
         }
-        prefetchValues(of: group)
         collectPublications(of: group)
-        let time = group.effects.leaderTime
-        for (token, answer) in group.effects.answers {
-            answers.append(
-                PendingAnswer(group: group, token: token, answer: answer, leaderTime: time)
-            )
-        }
         if let membership = group.effects.membership { membershipChanged(membership, group) }
         // A change of the users must take effect on this node before its reply is sent.
         if group.id.rawValue == 0, group.replica.inspect({ $0.machine.userList }) != node.users.all
         {
             publish(group)
-        }
-        group.redirectTarget = group.effects.redirect
-        if group.redirectTarget != nil || group.replica.inspect({ $0.isLeader }) {
-            group.lastLedTick = ticks
         }
         checkRemoval(from: group)
         if let leadership = group.effects.leadership { report(leadership, group) }
@@ -163,26 +152,23 @@ extension Reactor {
 
     // MARK: Answers
 
-    /// Prefetches into the CPU cache the values for the GETs that the group may now answer.
-    private func prefetchValues(of group: LocalGroup) {
-        guard group.effects.answers.count >= StateMachine.prefetchCountMin else { return }
-        let keys: [DatabaseKey] = group.effects.answers.compactMap { token, answer in
-            guard case .readable = answer, case .readKeys(let call)? = requests.action(of: token)
-            else { return nil }
-            return call.key
+    /// Passes the groups' answers on.
+    private func writeAnswers(at now: MachineTime) {
+        guard !answeringGroups.isEmpty else { return }
+        let end = MonotonicClock.now().advanced(by: Limits.answerTime)
+        while let group = answeringGroups.popFirst() {
+            while answerNext(of: group, at: now) {
+                guard MonotonicClock.now() >= end else { continue }
+                if group.requests.hasAnswers { answeringGroups.append(group) }
+                return
+            }
         }
-        group.replica.withMachine { $0.prefetch(values: keys) }
     }
 
-    /// Renders answers as replies. A read looks up its value only now. This is safe: all entries
-    /// applied since the read was allowed are committed, so the value can only be newer.
-    private func writeAnswers(at now: MachineTime) {
-        let end = MonotonicClock.now().advanced(by: Limits.answerTime)
-        while let pending = answers.popFirst() {
-            if let request = requests.take(pending.token) {
-                reply(with: pending.answer, to: request, pending.group, pending.leaderTime ?? now)
-                resubmitLateReads(of: pending.group)
-            }
+    /// Runs at least one script. The groups take turns.
+    private func runScripts(until end: Instant) {
+        while let runner = scriptOrder.popFirst() {
+            runner.runNext()
             if MonotonicClock.now() >= end { return }
         }
     }
@@ -190,7 +176,7 @@ extension Reactor {
     // MARK: Sockets and disk
 
     private func sendToPeersAndDisk() {
-        for peer in peers.values { peer.flush() }
+        for peer in peers.links.values { peer.flush() }
         guard !diskBatches.isEmpty else { return }
         node.disk.submit(diskBatches)
         diskBatches.removeAll(keepingCapacity: true)
@@ -198,7 +184,7 @@ extension Reactor {
 
     /// Sends replies to clients, forwarded requests to other nodes, and the rest to other reactors.
     private func sendToClients() {
-        for forwarder in forwarders.values { forwarder.flush() }
+        for forwarder in peers.forwarders.values { forwarder.flush() }
         // If the socket accepts a write immediately, the connection may queue another flush.
         let end = unflushed.isEmpty ? .zero : MonotonicClock.now().advanced(by: Limits.flushTime)
         while let connection = unflushed.popFirst() {

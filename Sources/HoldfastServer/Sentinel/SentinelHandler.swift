@@ -10,6 +10,7 @@ import HoldfastWire
 import NIOCore
 import RaftCore
 import Replica
+import Requests
 import Routing
 
 final class SentinelHandler: ChannelInboundHandler {
@@ -73,7 +74,7 @@ final class SentinelHandler: ChannelInboundHandler {
             let request = waiting.take()
             switch request.map({ .request($0.frame) }) ?? parser.next() {
             case .request(let frame)?:
-                guard let replies = session.replies(to: frame, reactor.reader, { view }) else {
+                guard let replies = session.replies(to: frame, reactor.view.reader, { view }) else {
                     waiting = (frame, request?.tick ?? reactor.ticks)
                     return
                 }
@@ -158,7 +159,7 @@ extension Reactor {
     /// The leader of group 0, unless the connection to it has broken.
     fileprivate var master: NodeID? {
         guard let group = groups[0], group.memberState != .removed else { return nil }
-        return group.replica.isLeader ? node.id : group.redirectTarget
+        return group.replica.isLeader ? node.id : group.requests.redirectTarget
     }
 
     /// Tells a master that has failed from one that has passed its leadership on.

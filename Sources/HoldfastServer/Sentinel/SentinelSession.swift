@@ -32,6 +32,8 @@ struct SentinelSession {
     private(set) var hasQuit = false
     private var channels: [[UInt8]] = []
     private var patterns: [[UInt8]] = []
+    /// Compiled in advance: all clients get their messages in one tick.
+    private var globs: [[UInt8]: GlobPattern] = [:]
 
     private static let sharedCommands: [StaticString] = ["PING", "HELLO", "AUTH", "CLIENT", "QUIT"]
 
@@ -105,6 +107,20 @@ struct SentinelSession {
         if adds, subscriptions + names.count > Limits.sentinelSubscriptionsMax {
             return [.error("ERR too many subscriptions")]
         }
+        if adds, list == \.patterns {
+            let all = Set(patterns + names)
+            guard all.count <= Limits.sentinelPatternsMax,
+                all.joined().count <= Limits.sentinelPatternBytesMax
+            else {
+                return [
+                    .error(
+                        "ERR the Sentinel port takes at most \(Limits.sentinelPatternsMax) "
+                            + "patterns, of \(Limits.sentinelPatternBytesMax) bytes together"
+                    )
+                ]
+            }
+            globs = Dictionary(uniqueKeysWithValues: all.map { ($0, globs[$0] ?? GlobPattern($0)) })
+        }
         guard !names.isEmpty else { return [.push([.text(word), .null, .number(subscriptions)])] }
         return names.map { name in
             self[keyPath: list].removeAll { $0 == name }
@@ -138,7 +154,7 @@ struct SentinelSession {
         let direct: [RESPValue] =
             channels.contains(channel) ? [.push([.text("message")] + tail)] : []
         return direct
-            + patterns.filter { GlobPattern($0).matches(channel) }.map {
+            + patterns.filter { globs[$0]?.matches(channel) == true }.map {
                 .push([.text("pmessage"), .bulk($0[...])] + tail)
             }
     }

@@ -67,7 +67,10 @@ extension Reactor {
             var rest = messages.rest.take() ?? audience.clients.makeIterator()
             while let client = rest.next() {
                 guard client.reactor == index else { continue }
-                connections[client.connection]?.deliver(publication, to: audience)
+                connections[client.connection].map(Subscriber.init)?.deliver(
+                    publication,
+                    to: audience
+                )
                 guard MonotonicClock.now() < end else { return messages.rest = rest }
             }
             messages.deliveries[first].audiences?.removeLast()

@@ -10,6 +10,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
+import Requests
 import Sealing
 import StateMachine
 
@@ -104,7 +105,7 @@ struct EventReporter {
             let events = context.reports.take(of: context.localNode.name)
             // At the first cluster level (feature level) the log has no command for these events,
             // so they are dropped.
-            guard !events.isEmpty, firstGroup.level > .first else { continue }
+            guard !events.isEmpty, firstGroup.level.hasAuditEvents else { continue }
             // If the leader fails after writing the events, the retry records them twice.
             let isSent = await context.reports.deliver(events, retryingAfter: Self.retryInterval) {
                 await send($0)
@@ -117,7 +118,7 @@ struct EventReporter {
     /// Sends the events since the last report, with one attempt, before the node stops. Call this
     /// after `run` has returned.
     func sendRemaining() async {
-        guard firstGroup.level > .first else { return }
+        guard firstGroup.level.hasAuditEvents else { return }
         for events in context.reports.takeRemaining(of: context.localNode.name) {
             guard await send(events) else { return }
         }
@@ -143,14 +144,5 @@ struct EventReporter {
         let arguments = ["HOLDFAST", "LOG", Command.report(events).text]
         let reply = try? await NodeProbe.send(node, arguments, using: context.encryption)
         return reply == .status("OK")
-    }
-}
-
-extension Command {
-    /// The encoded command, as an argument of `HOLDFAST LOG`.
-    var text: String {
-        var writer = ByteWriter(capacity: 512)
-        encode(into: &writer)
-        return Base64URL.encode(writer.bytes)
     }
 }

@@ -7,6 +7,8 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import RaftCore
+import Requests
+import Secrets
 import StateMachine
 
 final class UserDirectory: Sendable {

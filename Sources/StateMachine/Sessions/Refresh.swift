@@ -12,7 +12,7 @@
 //     older                                           theft
 //
 // The last three rows destroy something, and a request that was stuck in a paused node looks the
-// same. So a tentative request only reports that it is such a case (`ClientConnection+Presence`).
+// same. So a tentative request only reports that it is such a case (`Dispatcher+Presence`).
 //
 // A refresh with a level or with methods is a new login. The previous token may have been stolen
 // before it, so that token gets the earlier login back unless it comes with a login of its own.

@@ -17,7 +17,7 @@ package struct ValidateSession: Sendable {
     package var purpose: ValidatePurpose
     /// The client that presented the id.
     package var client = ClientInfo()
-    /// Whether the client may have given the request up (`ClientConnection+Presence`).
+    /// Whether the client may have given the request up (`Dispatcher+Presence`).
     package var isTentative = false
 
     package init(handle: SessionHandle, digest: SecretDigest, purpose: ValidatePurpose) {

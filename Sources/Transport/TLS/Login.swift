@@ -11,8 +11,6 @@ import Sealing
 import Synchronization
 
 package final class Login: Sendable {
-    /// The user name for processes that prove that they know the cluster's keys.
-    package static let clusterUser = "holdfast-cluster"
 
     /// The cluster's id as text; empty if it is unknown.
     private let cluster: [UInt8]
@@ -44,7 +42,7 @@ package final class Login: Sendable {
     /// not a nonce or this process has no keys.
     package func proof(after reply: RESPValue) -> [String]? {
         guard case .bulk(let nonce) = reply, let ring else { return nil }
-        return ["AUTH", Self.clusterUser, ring.proof(of: Array(nonce), cluster: cluster)]
+        return ["AUTH", NodeNames.user, ring.proof(of: Array(nonce), cluster: cluster)]
     }
 
     /// Returns whether a client's proof for `nonce` shows that it knows the cluster's keys.

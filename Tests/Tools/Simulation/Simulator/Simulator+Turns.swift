@@ -297,7 +297,7 @@ extension Simulator {
             checkReadAndQueueReply(reply, to: request, validUntil, node, process)
         case .redirect(let leader): sendReply(.redirect(leader), to: request)
         case .noLeader: sendReply(.noLeader, to: request)
-        case .overloaded: sendReply(.overloaded, to: request)
+        case .overloaded, .refused: sendReply(.overloaded, to: request)
         case .noSpace, .noMemory: sendReply(.outOfSpace, to: request)
         case .levelTooLow, .levelUnsupported:
             // Refresh tokens need level 3, which a group may never reach. Nothing was done.

@@ -1,0 +1,90 @@
+// The result of one attempt of a step. This node's replicas produce it directly. Other nodes reply
+// in RESP, as all releases do, and only `init(leaderReply:)` knows what their errors mean.
+
+package import Bytes
+package import HoldfastWire
+import Keyspace
+package import StateMachine
+
+package enum StepResult: Equatable, Sendable {
+    /// Why a group has not decided a step. Except for `unknown`, this attempt has done nothing.
+    package enum Failure: Sendable {
+        /// The node that was asked knows another leader.
+        case moved
+        case noLeader
+        /// Any other cause for which another node might do better.
+        case unavailable
+        /// The group's level, or its leader's release, is too low.
+        case oldLevel
+        /// A limit, or a missing permission.
+        case refused
+        /// A write may have been executed, or may still be.
+        case unknown
+    }
+
+    /// What the group has decided; it may be an error.
+    case value(RESPValue)
+    /// The presented token is an old one. The group acts on that only if the request is repeated.
+    case needsConfirmation
+    case failed(Failure, ErrorReply)
+
+    /// What the client gets if no further attempt is made.
+    package var reply: RESPValue {
+        switch self {
+        case .value(let value): value
+        case .needsConfirmation: RESPValue(.unconfirmed)
+        case .failed(_, let error): RESPValue(error)
+        }
+    }
+
+    /// Creates the result of a write that this node has applied.
+    package init(_ outcome: Outcome, reply: RESPValue) {
+        guard case .refused(let refusal) = outcome, let error = reply.asError else {
+            self = .value(reply)
+            return
+        }
+        self =
+            switch refusal {
+            case .unconfirmed: .needsConfirmation
+            case .forgotten: .failed(.unknown, error)
+            case .overtaken: .failed(.unavailable, error)
+            case .keysChanged: .failed(.refused, error)
+            default: .value(reply)
+            }
+    }
+
+    /// Reads another node's reply to `step`. `level` is that of the step's group.
+    package init(leaderReply reply: RESPValue, to step: KeyedOperation, level: () -> ClusterLevel) {
+        guard let error = reply.asError else {
+            self = .value(reply)
+            return
+        }
+        self =
+            switch error.code {
+            case _ where error == .unconfirmed: .needsConfirmation
+            case "MOVED": .failed(.moved, error)
+            case "UNAVAILABLE" where error.isNotLeader: .failed(.noLeader, error)
+            case "UNAVAILABLE": .failed(error.effect == .unknown ? .unknown : .unavailable, error)
+            case "OLDLEVEL": .failed(.oldLevel, error)
+            case "ERR"
+            where error.isUnknownCommand || error.isUnknownSubcommand && step.isPinned
+                || step.hasOptions(above: level()):
+                .failed(.oldLevel, .oldLevel(needing: .latest))
+            case "ERR", "WRONGTYPE", "CONFLICT", "LIMIT": .value(reply)
+            // Others, such as OOM and EXECABORT, may come from the leader instead of the state
+            // machine.
+            default: .failed(.refused, error)
+            }
+    }
+}
+
+extension KeyedOperation {
+    /// Whether this is a write whose options a leader at `level` may not know.
+    fileprivate func hasOptions(above level: ClusterLevel) -> Bool {
+        guard case .write(let command, _) = action else { return false }
+        return switch command {
+        case .create, .rotate, .revoke, .refresh, .changeSubject, .setPolicy: command.level > level
+        default: false
+        }
+    }
+}

@@ -1,0 +1,184 @@
+// Answers the commands that involve no Raft group, such as PING, INFO, CLIENT and CLUSTER.
+
+import ClusterConfig
+import Commands
+import HoldfastWire
+import Keyspace
+import NIOCore
+import RaftCore
+import Requests
+import StateMachine
+import Transport
+
+struct NodeCommands {
+    let connection: ClientConnection
+    let request: ClientRequest
+    var reactor: Reactor { connection.reactor }
+    var client: ClientState { connection.state }
+    var target: ReplyTarget { connection.dispatcher.target(of: request) }
+    private var port: ClientPort { client.origin.port }
+
+    init(_ connection: ClientConnection, _ request: ClientRequest) {
+        self.connection = connection
+        self.request = request
+    }
+
+    /// Returns the reply; `nil` if the command is answered otherwise.
+    func start(_ command: LocalCommand) -> RESPValue? {
+        do { return try run(command) } catch { return RESPValue(error) }
+    }
+
+    private func answer(_ reply: RESPValue) { connection.answer(request, with: reply) }
+
+    private func run(_ command: LocalCommand) throws(ErrorReply) -> RESPValue? {
+        switch command {
+        case .reply(let reply):
+            if reply == .unknownSession { reactor.statistics.recordMalformedID(request.frame) }
+            return reply
+        case .subscription(let command): return try Subscriber(connection).start(command, request)
+        case .client(let command): return reply(to: command)
+        case .quit:
+            connection.closeAfterRunningRequests()
+            return .ok
+        case .reset:
+            client.reset()
+            Subscriber(connection).endAll { answer(.status("RESET")) }
+        case .info(let sections):
+            var info = NodeInfo(reactor.node, port: port)
+            return .text(info.text(sections))
+        case .command(let query): return query.reply
+        case .configGet(let patterns): return settings(matching: patterns)
+        case .time:
+            let now = WallClock.microseconds()
+            return .array([.text("\(now / 1_000_000)"), .text("\(now % 1_000_000)")])
+        case .cluster(let query): return reply(to: query)
+        case .nonce: return .bulk(connection.login.newNonce()[...])
+        case .upgradeStatus: return levels
+        case .users(let query): return reply(to: query)
+        case .salt(let name): return reactor.node.users.salt(of: name).map(RESPValue.text) ?? .null
+        case .slowLog(let command): return reactor.statistics.reply(to: command)
+        case .latencies(let names): return reactor.statistics.latencies(of: names)
+        case .members(let command): return try start(command)
+        case .backup(.read(let number, let term, let index, let offset, let tag)):
+            let group = try reactor.view.group(numbered: number)
+            let position = LogPosition(term: Term(term), index: LogIndex(index))
+            reactor.read(
+                BackupChunkRequest(group: group, position: position, offset: offset, tag: tag),
+                for: target
+            )
+        case .authenticate(let credentials):
+            Authentication(connection).logIn(credentials) { answer($0.map(RESPValue.error) ?? .ok) }
+        case .hello(let hello):
+            client.greeted(as: hello.name)
+            Authentication(connection).check(hello) {
+                answer($0.map(RESPValue.error) ?? reply(to: hello))
+            }
+        case .select, .transaction, .script, .backup(.snapshot):
+            preconditionFailure("`ClientState` starts these")
+        }
+        return nil
+    }
+
+    private func reply(to hello: HelloRequest) -> RESPValue {
+        if hello.isVersionUnknown { return RESPValue(.unknownProtocol) }
+        if let version = hello.version { client.version = version }
+        if let name = hello.name { client.name = name }
+        return .hello(client.version, id: number, mode: port == .cluster ? "cluster" : "standalone")
+    }
+
+    /// The client's id, unique on this node.
+    private var number: Int64 {
+        Int64(clamping: client.id &* UInt64(reactor.node.reactorCount) &+ UInt64(reactor.index))
+    }
+
+    private func reply(to command: ClientCommand) -> RESPValue {
+        switch command {
+        case .id: return .integer(number)
+        case .name: return client.name.isEmpty ? .null : .bulk(client.name[...])
+        case .setName(let name):
+            client.name = name
+            return .ok
+        case .info: return .text(clientInfo + "\n")
+        case .list:
+            // Only clients of this reactor: enough for a connection pool that looks for its own
+            // client.
+            let all = reactor.connections.values.sorted { $0.id < $1.id }
+            return .text(all.map { NodeCommands($0, request).clientInfo + "\n" }.joined())
+        case .user: return .text(user)
+        }
+    }
+
+    /// Lists the users as Redis does, with the role instead of a command category.
+    private func reply(to query: UsersQuery) -> RESPValue {
+        .array(
+            reactor.node.users.all.map { user in
+                guard query == .rules else { return .bulk(user.name) }
+                let (name, state) = (
+                    String(decoding: user.name, as: UTF8.self), user.isEnabled ? "on" : "off"
+                )
+                return .text("user \(name) \(state) ~* &* -@all +@\(user.role.name)")
+            }
+        )
+    }
+
+    private var user: String {
+        client.isAnonymous ? "default" : String(decoding: client.userName, as: UTF8.self)
+    }
+
+    /// This connection's line in CLIENT LIST and CLIENT INFO.
+    private var clientInfo: String {
+        let name = String(decoding: client.name, as: UTF8.self)
+        let version = client.version.rawValue
+        return
+            "id=\(number) addr=\(connection.remoteEndpoint) name=\(name) db=\(client.database) "
+            + "user=\(user) resp=\(version)"
+    }
+
+    private func settings(matching patterns: [GlobPattern]) -> RESPValue {
+        let limits = reactor.limits
+        let values: [(String, String)] = [
+            ("appendfsync", "always"), ("appendonly", "yes"),
+            ("cluster-enabled", port == .cluster ? "yes" : "no"),
+            ("databases", "\(Database.selectable)"),
+            ("maxclients", String(limits.clientsMax)), ("maxmemory", String(limits.memoryBytesMax)),
+            ("maxmemory-policy", "noeviction"),
+            ("notify-keyspace-events", reactor.view.hasKeyEvents(in: client.database) ? "gxE" : ""),
+            ("proto-max-bulk-len", String(limits.valueBytesMax)), ("save", ""), ("timeout", "0"),
+        ]
+        let found = values.filter { value in patterns.contains { $0.matches(value.0.utf8) } }
+        return .map(found.map { RESPPair(key: .text($0), value: .text($1)) })
+    }
+
+    private func reply(to query: ClusterQuery) -> RESPValue {
+        guard port == .cluster else {
+            return .error("ERR This instance has cluster support disabled")
+        }
+        let view = ClusterView(reactor.node, from: connection.channel.localAddress)
+        return switch query {
+        case .slots: view.slotsReply
+        case .shards: view.shardsReply
+        case .nodes: .text(view.nodesText)
+        case .info: .text(view.infoText)
+        case .myID: .text(reactor.node.identifier(of: reactor.node.id))
+        case .keySlot(let key): .number(HashSlot.of(key))
+        }
+    }
+}
+
+extension ErrorReply {
+    static let unknownProtocol = ErrorReply("NOPROTO unsupported protocol version")
+}
+
+extension RESPValue {
+    static func hello(_ version: RESPVersion, id: Int64, mode: String, role: String = "master")
+        -> RESPValue
+    {
+        .map([
+            .init("server", .text("redis")), .init("version", .text(NodeInfo.redisVersion)),
+            .init("holdfast", .text(NodeContext.version)),
+            .init("proto", .number(version.rawValue)),
+            .init("id", .integer(id)), .init("mode", .text(mode)), .init("role", .text(role)),
+            .init("modules", .array([])),
+        ])
+    }
+}

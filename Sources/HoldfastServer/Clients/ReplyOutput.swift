@@ -1,0 +1,127 @@
+// Encodes a connection's replies, and passes them to its socket. `writer` has the newest bytes. If
+// large replies precede them, those are in `backlog`, and go out a slice at a time.
+
+import HoldfastWire
+import NIOCore
+import Requests
+
+final class ReplyOutput {
+    private let client: ClientState
+    private let node: NodeView
+    private(set) var writer = ReplyWriter(buffer: ByteBuffer(), version: .two)
+    var backlog = ReplyBacklog()
+    /// The bytes that the kernel may not have taken, and whose write will report its end.
+    private(set) var unconfirmedBytes = 0
+    /// Those since the last such write. A report costs too much to ask for with each reply.
+    private var unwatchedBytes = 0
+
+    init(_ client: ClientState, _ node: NodeView) {
+        self.client = client
+        self.node = node
+    }
+
+    var hasBacklog: Bool { !backlog.isEmpty }
+    var encodedBytes: Int { writer.buffer.readableBytes }
+    /// The length of the replies and messages that the channel does not have yet.
+    var queuedBytes: Int { encodedBytes + backlog.wireBytes }
+    var unsentBytes: Int { queuedBytes + unconfirmedBytes }
+    var heldBytes: Int { encodedBytes + unconfirmedBytes + backlog.heldBytes(at: node.ticks) }
+
+    func write(_ reply: RESPValue, from source: LargeReply.Source) {
+        writer.version = client.version
+        guard let large = large(reply, as: [reply], from: source) else {
+            return writer.value(reply)
+        }
+        backlog.append(large, after: &writer.buffer)
+    }
+
+    /// Appends several replies, which this node has made.
+    func write(all replies: [RESPValue]) {
+        if let large = large(.array(replies), as: replies, from: .copy) {
+            return backlog.append(large, after: &writer.buffer)
+        }
+        for reply in replies { write(reply, from: .copy) }
+    }
+
+    func encode(_ reply: RESPValue) -> ByteBuffer {
+        let buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesExpected)
+        var writer = ReplyWriter(buffer: consume buffer, version: client.version)
+        writer.value(reply)
+        return writer.buffer
+    }
+
+    /// Encodes a reply that waits for earlier ones. A large one stays here, and has no bytes yet.
+    func hold(_ reply: RESPValue, of sequence: UInt64, from source: LargeReply.Source) -> ByteBuffer
+    {
+        guard let large = large(reply, as: [reply], from: source) else { return encode(reply) }
+        backlog.hold(large, of: sequence)
+        return ByteBuffer()
+    }
+
+    /// Appends a reply that has waited.
+    func release(_ bytes: ByteBuffer, of sequence: UInt64) {
+        writer.buffer.writeImmutableBuffer(bytes)
+        if let large = backlog.takeHeld(of: sequence) {
+            backlog.append(large, after: &writer.buffer)
+        }
+    }
+
+    /// Returns `nil` if `whole` is small enough to encode at once.
+    private func large(
+        _ whole: RESPValue,
+        as replies: @autoclosure () -> [RESPValue],
+        from source: LargeReply.Source
+    ) -> LargeReply? {
+        let footprint = ReplyFootprint(of: whole, visitsMax: Limits.measuredElementsMax)
+        guard footprint.wireBytes > Limits.encodedBytesMax else { return nil }
+        return LargeReply(
+            replies(),
+            footprint,
+            from: source,
+            version: client.version,
+            tick: node.ticks
+        )
+    }
+
+    func discard() {
+        backlog = ReplyBacklog()
+        writer.buffer = ByteBuffer()
+    }
+
+    /// Sends the next slice of the backlog, if the last one is gone, and after it the newest bytes.
+    func send(to channel: any Channel, for connection: ClientConnection) {
+        if hasBacklog, unconfirmedBytes == 0 {
+            send(
+                backlog.takeSlice(bytesMax: Limits.sliceBytes, at: node.ticks),
+                to: channel,
+                connection
+            )
+        }
+        guard !hasBacklog, encodedBytes > 0 else { return }
+        send(writer.buffer, to: channel, connection)
+        // Reuse only a small buffer, so that idle connections hold little memory.
+        if writer.buffer.storageCapacity == Limits.replyBytesKept {
+            writer.buffer.clear()
+        } else {
+            writer.buffer = channel.allocator.buffer(capacity: Limits.replyBytesKept)
+        }
+    }
+
+    private func send(_ bytes: ByteBuffer, to channel: any Channel, _ connection: ClientConnection)
+    {
+        unwatchedBytes += bytes.readableBytes
+        // A client that has not logged in sends its next request only when its replies are gone.
+        guard client.isBeforeLogin || hasBacklog || unwatchedBytes >= Limits.uncountedBytes
+        else { return channel.writeAndFlush(bytes, promise: nil) }
+        let count = unwatchedBytes
+        unwatchedBytes = 0
+        unconfirmedBytes += count
+        let promise = channel.eventLoop.makePromise(of: Void.self)
+        promise.futureResult.assumeIsolated().whenSuccess {
+            self.unconfirmedBytes -= count
+            if self.hasBacklog { connection.flushLater() }
+            connection.serveLater()
+        }
+        channel.writeAndFlush(bytes, promise: promise)
+    }
+}

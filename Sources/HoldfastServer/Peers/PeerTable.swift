@@ -1,0 +1,189 @@
+// A reactor's links and forwarders to other nodes, and what it does when one falls silent. How a
+// message is sent depends on its recipient:
+//
+//     a member of any group      a permanent link; reactors but the first open it on demand
+//     another configured node    a temporary link; until that is open, the return path
+//     no known address           the return path
+//
+// The return path is the connection that the other node has opened (`ReturnPaths`).
+
+import ClusterConfig
+import NIOCore
+import RaftCore
+import Replica
+import Requests
+
+final class PeerTable {
+    private let reactor: Reactor
+    private var node: NodeContext { reactor.node }
+    private var ticks: Int { reactor.ticks }
+    private(set) var links: [NodeID: PeerLink] = [:]
+    private(set) var forwarders: [Forward.Lane: Forwarder] = [:]
+    /// The members of all groups of the node, as far as this reactor knows.
+    var members: [NodeID: NodeConfiguration] = [:]
+
+    init(_ reactor: Reactor) { self.reactor = reactor }
+
+    subscript(id: NodeID) -> PeerLink? { links[id] }
+
+    var writeForwarders: [Forwarder] { forwarders.filter(\.key.isForWrites).map(\.value) }
+
+    func hasAddress(of id: NodeID) -> Bool { members.keys.contains(id) || address(of: id) != nil }
+
+    func tick() {
+        tickLinks()
+        shareLiveness()
+        for forwarder in forwarders.values { forwarder.tick() }
+    }
+
+    func close() {
+        for link in links.values { link.close() }
+        for forwarder in forwarders.values { forwarder.close() }
+    }
+
+    /// Returns the link to a peer. Creates it if necessary and if the peer's address is known.
+    func link(to id: NodeID) -> PeerLink? {
+        if let link = links[id] { return link }
+        guard id != node.id, let address = address(of: id) else { return nil }
+        let link = PeerLink(to: address, reactor: reactor)
+        link.isMember = members[id] != nil
+        link.isNeeded = reactor.index == 0 || !node.board.isPlaced
+        links[id] = link
+        return link
+    }
+
+    /// Sends a message over the link or, if the peer is not a member and cannot be reached at a
+    /// known address, on the peer's own connection.
+    func post(_ message: Message, _ group: GroupID) {
+        if let link = link(to: message.to), link.isMember || link.isOpen {
+            link.send(message, group: group)
+        } else {
+            node.returnPaths.send(message, group: group)
+        }
+    }
+
+    /// Returns the forwarder of a lane, creating it if necessary; `nil` if the peer is this node or
+    /// has no known address.
+    func forwarder(for lane: Forward.Lane) -> Forwarder? {
+        if let forwarder = forwarders[lane] { return forwarder }
+        guard lane.peer != node.id, let address = address(of: lane.peer) else { return nil }
+        let forwarder = Forwarder(to: address, reactor: reactor)
+        forwarders[lane] = forwarder
+        return forwarder
+    }
+
+    /// Notes that a link has connected to a node at this address.
+    func reached(_ peer: NodeConfiguration) {
+        guard node.members.reached(peer) == .changed else { return }
+        for other in reactor.reactors { other.loop.execute { other.peers.membersChanged() } }
+    }
+
+    /// Returns the address of a node; `nil` if neither a group nor the configuration contains it.
+    func address(of id: NodeID) -> NodeConfiguration? {
+        members[id] ?? node.members.node(id)
+    }
+
+    /// Lets the links reconnect and send notices, and closes unused ones.
+    private func tickLinks() {
+        let isLowOnSpace = node.space.level != .ample
+        // In a placed cluster, the notices are the only sign of life between most nodes.
+        let noticeTicks =
+            reactor.index == 0 && reactor.isPlaced
+            ? max(1, node.configuration.timing.electionTicks / 3) : Limits.noticeTicks
+        for peer in links.values {
+            peer.tick()
+            if reactor.index == 0, reactor.isPlaced, !peer.isAlive(at: ticks) {
+                reactor.record(leads: [], of: peer.peer.id)
+            }
+            if peer.silentTicks(at: ticks) == node.configuration.timing.electionTicks + 1 {
+                fellSilent(peer.peer.id)
+            }
+            // A late message of a dead leader undoes the evidence.
+            if peer.isUnreachable { checkDeath(of: peer.peer.id) }
+            peer.sendNotice(isLowOnSpace: isLowOnSpace, after: noticeTicks)
+        }
+        if reactor.index > 0, reactor.isPlaced, ticks.isMultiple(of: LeaderBalance.publishTicks) {
+            updateNeededLinks()
+        }
+        for (id, peer) in links where !peer.isMember && peer.isUnused {
+            peer.close()
+            links[id] = nil
+        }
+    }
+
+    /// Lets this reactor connect only to the nodes with which its groups exchange messages.
+    private func updateNeededLinks() {
+        let needed = Set(
+            reactor.groups.compactMap(\.self).flatMap {
+                $0.replica.raft.membership.members.map(\.id)
+            }
+        )
+        for (id, peer) in links { peer.isNeeded = needed.contains(id) }
+    }
+
+    /// Updates the links to match the current members of all groups. The members are looked up here
+    /// because a list passed by another reactor could be stale.
+    func membersChanged() {
+        let before = members
+        members = node.members.byID
+        for (id, peer) in links {
+            peer.isMember = members[id] != nil
+            // If the member's address has changed, close its link. A new one is created below.
+            guard let member = members[id], member != peer.peer else { continue }
+            peer.close()
+            links[id] = nil
+        }
+        for (lane, forwarder) in forwarders where members[lane.peer] != before[lane.peer] {
+            forwarder.close()
+            forwarders[lane] = nil
+        }
+        for id in members.keys { _ = link(to: id) }
+    }
+
+    /// Notifies the other reactors of the peers that sent messages to this reactor. Otherwise a
+    /// reactor that happens to receive nothing from a live peer would consider it offline.
+    private func shareLiveness() {
+        let alive = links.values.filter { $0.takeHasNewMessage() }.map(\.peer.id)
+        guard !alive.isEmpty, reactor.reactors.count > 1 else { return }
+        for other in reactor.reactors where other !== reactor {
+            other.loop.execute {
+                for id in alive { other.peers[id]?.markAlive(at: other.ticks) }
+            }
+        }
+    }
+
+    /// Notes that the link to a peer broke or could not connect. A link breaks at once when the
+    /// peer's process dies.
+    func lostContact(with peer: NodeID) {
+        reactor.record(leads: [], of: peer)
+        for case let group? in reactor.groups {
+            group.replica.lostContact(with: peer)
+            group.requests.redirectTarget = nil
+            reactor.markDirty(group)
+        }
+    }
+
+    /// Lets the groups of a peer elect another leader if its process has died: this node cannot
+    /// connect to it, and none of its connections is open. Either alone can be a firewall's doing.
+    func checkDeath(of peer: NodeID) {
+        guard links[peer]?.isUnreachable == true, node.admissions.level(of: peer) == nil else {
+            return
+        }
+        replaceLeader(peer)
+    }
+
+    /// Stops waiting for a peer that has sent nothing for an election timeout. Its successors
+    /// campaign in their order, without the random delay, and forwarded requests return.
+    private func fellSilent(_ peer: NodeID) {
+        replaceLeader(peer)
+        for (lane, forwarder) in forwarders where lane.peer == peer { forwarder.stopWaiting() }
+    }
+
+    private func replaceLeader(_ peer: NodeID) {
+        for case let group? in reactor.groups where group.replica.raft.leader == peer {
+            group.replica.peerDied(peer, at: MonotonicClock.now())
+            group.requests.redirectTarget = nil
+            reactor.markDirty(group)
+        }
+    }
+}

@@ -1,0 +1,97 @@
+// The periodic work of a node, which its first reactor does for all: it watches the disk, its free
+// space and the host's clock, and lets the disk and snapshot threads clean up.
+
+import Bytes
+import ClusterConfig
+import Keyspace
+import Logging
+import RaftCore
+import Replica
+
+final class Housekeeper {
+    private let reactor: Reactor
+    private var node: NodeContext { reactor.node }
+    private var diskWatch: DiskWatch
+    /// Whether the reactor's clock differed from the host's at the last check.
+    private var isClockSkewed = false
+
+    init(_ reactor: Reactor) {
+        self.reactor = reactor
+        let timing = reactor.node.configuration.timing
+        diskWatch = DiskWatch(stallTicks: timing.diskStallTicks, stopTicks: timing.diskStopTicks)
+    }
+
+    func tick() {
+        let ticks = reactor.ticks
+        reactor.tickSentinels()
+        watchDisk()
+        watchClock()
+        node.disk.continueCleaning()
+        if ticks % Limits.spaceCheckTicks == 0 { watchSpace() }
+        if ticks % Limits.bootstrapReminderTicks == 1 { logPendingBootstrap() }
+        if ticks % Limits.snapshotSweepTicks == 0 { node.snapshots.sweep() }
+    }
+
+    private func watchDisk() {
+        let timing = node.configuration.timing
+        switch diskWatch.update(node.disk.position) {
+        case nil: return
+        case .stalled:
+            node.logger.error(
+                "disk write stalled; other nodes take over the waiting groups",
+                metadata: [
+                    "after-ms": "\(timing.diskStall)", "stops-after-ms": "\(timing.diskStop)",
+                ]
+            )
+        case .recovered: node.logger.notice("the stalled disk write has ended")
+        case .dead: fatal(DiskWatch.fatalReason(after: timing.diskStop))
+        }
+        node.board.isDiskStalled = diskWatch.isStalled
+    }
+
+    private func watchSpace() {
+        let largest = node.board.snapshot().lazy.map(\.memoryBytes).max() ?? 0
+        node.space.expect(snapshotOf: largest)
+        node.disk.checkSpace()
+    }
+
+    /// Logs a warning when this host's clock begins to differ from the time by which sessions
+    /// expire.
+    private func watchClock() {
+        let wall = WallClock.now()
+        // The process may have been paused since the last turn; that is not a clock step.
+        reactor.clock.read(wall: wall, at: MonotonicClock.now())
+        let clock = reactor.clock
+        let isSkewed = clock.time.difference(from: wall) >= SteadyClock.differenceMax
+        defer { isClockSkewed = isSkewed }
+        guard isSkewed, !isClockSkewed else { return }
+        node.logger.warning(
+            clock.isFollowingNodes
+                ? """
+                the machine's clock differs from those of the other nodes: sessions expire by \
+                theirs. Correct the clock that is wrong, and this node follows its own again
+                """
+                : """
+                the machine's clock was set: sessions expire by one that follows it slowly. If the \
+                new time is right, and the other nodes have it, restart this node to use it at once
+                """,
+            metadata: [
+                "ahead-ms": "\(wall.duration(since: clock.time).count)",
+                "behind-ms": "\(clock.time.duration(since: wall).count)",
+            ]
+        )
+    }
+
+    /// Logs which nodes a new cluster is still waiting for.
+    private func logPendingBootstrap() {
+        let awaited = node.awaitedNodes
+        guard reactor.isBootstrapping, !awaited.isEmpty else { return }
+        node.logger.notice(
+            """
+            this node is new: the cluster starts when all its nodes are connected and confirm that \
+            they have met this node with no other disk
+            """,
+            metadata: ["missing": "\(awaited.names)"]
+        )
+    }
+}

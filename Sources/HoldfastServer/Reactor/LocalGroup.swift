@@ -1,0 +1,58 @@
+// What a reactor keeps for each of its groups.
+
+import RaftCore
+import Replica
+import Requests
+
+/// A group's replica, with its effects that are still to be executed.
+final class LocalGroup {
+    let id: GroupID
+    var replica: Replica
+    var effects = ReplicaEffects()
+    let requests: GroupRequests
+    /// Whether the replica has received input since its last turn.
+    var isDirty = false
+    /// The reply targets of pending membership changes.
+    var changes: [ChangeToken: ChangeRequest] = [:]
+    var lastChangeToken: UInt64 = 0
+    var memberState = MemberState.unknown
+    /// Whether the replica was fetching lost log entries from other nodes at the last check.
+    var wasRepairing = false
+    /// The backups that wait for a snapshot.
+    var backups: [BackupWaiter] = []
+    /// `nil` until the first script.
+    var scripts: ScriptRunner?
+    /// The position at which a leader has reported a membership without this node, since the last
+    /// tick.
+    var excludedAt: LogPosition?
+    /// Whether the files of a dropped replica are being removed. The empty one gets no input yet.
+    var isDropping = false
+    /// The group's part in `NodeContext.memoryUse`.
+    var countedBytes = 0
+    /// Its part in `NodeContext.snapshotBacklog`.
+    var countedBacklog = 0
+    /// Whether the memory of another node that holds the group was full at the last tick.
+    var hasFullVoter = false
+
+    /// This node's membership state, according to the group's log.
+    ///
+    ///     unknown -> member -> leaving -> removed
+    ///
+    /// It returns to `member` from any state when a membership that contains the node is in force
+    /// again.
+    enum MemberState: Hashable {
+        /// The node has not been a member since it started.
+        case unknown
+        case member
+        /// The newest membership does not contain the node, but may still be undone.
+        case leaving
+        /// The removal is final and was logged.
+        case removed
+    }
+
+    init(_ replica: Replica, _ view: NodeView) {
+        id = replica.group
+        requests = GroupRequests(view)
+        self.replica = replica
+    }
+}

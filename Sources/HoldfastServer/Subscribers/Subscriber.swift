@@ -1,0 +1,203 @@
+// Serves SUBSCRIBE and its relatives, and writes messages between a connection's replies.
+
+import Commands
+import HoldfastWire
+import Keyspace
+import Logging
+import NIOConcurrencyHelpers
+import NIOCore
+import Requests
+
+/// The subscriptions of one connection.
+struct Subscriptions {
+    /// The channels, or the patterns.
+    fileprivate struct Topics {
+        var all: Set<Topic> = []
+        /// Their memory here and in `Subscribers`.
+        var bytes = 0
+    }
+
+    private var channels = Topics()
+    private var patterns = Topics()
+
+    var count: Int { channels.all.count + patterns.all.count }
+    var memoryBytes: Int { channels.bytes + patterns.bytes }
+
+    fileprivate subscript(arePatterns arePatterns: Bool) -> Topics {
+        get { arePatterns ? patterns : channels }
+        _modify { if arePatterns { yield &patterns } else { yield &channels } }
+    }
+
+    fileprivate mutating func insert(_ topic: Topic) {
+        guard self[arePatterns: topic.isPattern].all.insert(topic).inserted else { return }
+        self[arePatterns: topic.isPattern].bytes += topic.name.count + Limits.topicBytes
+    }
+
+    fileprivate mutating func remove(_ topic: Topic) {
+        guard self[arePatterns: topic.isPattern].all.remove(topic) != nil else { return }
+        self[arePatterns: topic.isPattern].bytes -= topic.name.count + Limits.topicBytes
+    }
+
+    fileprivate mutating func takeAll(arePatterns: Bool) -> Set<Topic> {
+        defer { self[arePatterns: arePatterns] = Topics() }
+        return self[arePatterns: arePatterns].all
+    }
+}
+
+extension RESPValue {
+    /// The reply to the change of one subscription.
+    fileprivate static func confirmation(_ word: RESPValue, _ topic: Topic?, count: Int)
+        -> RESPValue
+    {
+        .push([word, .bulkOrNull(topic?.name[...]), .number(count)])
+    }
+}
+
+struct Subscriber {
+    private let connection: ClientConnection
+    private var reactor: Reactor { connection.reactor }
+    private var clientID: ClientID { connection.clientID }
+
+    init(_ connection: ClientConnection) { self.connection = connection }
+
+    private var subscribers: NIOLockedValueBox<Subscribers> { reactor.node.subscribers }
+
+    /// Returns the reply; `nil` if the command is answered otherwise.
+    func start(_ command: SubscriptionCommand, _ request: ClientRequest) throws(ErrorReply)
+        -> RESPValue?
+    {
+        switch command {
+        case .add(let arePatterns, let names):
+            let topics = names.map { Topic(name: $0, isPattern: arePatterns) }
+            if reactor.isPlaced { try requireFirstGroup(names) }
+            guard subscribers.withLockedValue({ $0.add(clientID, to: topics) }) else {
+                throw ErrorReply(
+                    "ERR a node has at most \(Limits.topicsMax) channels and "
+                        + "\(Limits.patternsMax) patterns with subscribers"
+                )
+            }
+            confirm(arePatterns ? "psubscribe" : "subscribe", topics) {
+                connection.subscriptions.insert($0)
+            }
+        case .remove(let arePatterns, let names):
+            let word = arePatterns ? "punsubscribe" : "unsubscribe"
+            guard !names.isEmpty else {
+                unsubscribeAll(word, arePatterns: arePatterns)
+                return nil
+            }
+            confirm(word, names.map { Topic(name: $0, isPattern: arePatterns) }) { topic in
+                connection.subscriptions.remove(topic)
+                subscribers.withLockedValue { $0.remove(clientID, from: topic) }
+            }
+        case .channels(let pattern):
+            reactor.readLater(for: connection.dispatcher.target(of: request)) { [subscribers] in
+                let all = subscribers.withLockedValue { $0 }
+                return { .array(all.channels(matching: pattern).map { .bulk($0[...]) }) }
+            }
+        case .countSubscribers(let names):
+            return subscribers.withLockedValue { all in
+                .array(
+                    names.flatMap {
+                        [.bulk($0[...]), .number(all[Topic(name: $0, isPattern: false)].count)]
+                    }
+                )
+            }
+        case .countPatterns: return .number(subscribers.withLockedValue(\.patterns.count))
+        }
+        return nil
+    }
+
+    /// Refuses a subscription to key events that would never arrive.
+    private func requireFirstGroup(_ names: [[UInt8]]) throws(ErrorReply) {
+        for database in 0..<UInt8(Database.selectable)
+        where !reactor.view.hasKeyEvents(in: database) {
+            let prefix = "__keyevent@\(database)__".utf8
+            guard names.contains(where: { $0.starts(with: prefix) }) else { continue }
+            throw ErrorReply(
+                "ERR a cluster with 'replicas' has key events only for database 0, if that is "
+                    + "together"
+            )
+        }
+    }
+
+    /// Changes each subscription, and answers with a reply for each.
+    private func confirm(_ word: String, _ topics: [Topic], _ change: (Topic) -> Void) {
+        let word = RESPValue.text(word)
+        answerFront(
+            all: topics.map { topic in
+                change(topic)
+                return .confirmation(word, topic, count: connection.subscriptions.count)
+            }
+        )
+    }
+
+    private func answerFront(all replies: consuming [RESPValue]) {
+        var replies = replies
+        guard let last = replies.popLast(),
+            let request = connection.pipeline.running(connection.pipeline.front)
+        else { return }
+        connection.output.write(all: replies)
+        connection.answer(request, with: last)
+    }
+
+    private func unsubscribeAll(_ word: String, arePatterns: Bool) {
+        let (word, before) = (RESPValue.text(word), connection.subscriptions.count)
+        let topics = connection.subscriptions.takeAll(arePatterns: arePatterns)
+        guard !topics.isEmpty else {
+            return answerFront(all: [.confirmation(word, nil, count: before)])
+        }
+        leave([topics], then: answerFront(all:)) {
+            topics.enumerated().map { .confirmation(word, $1, count: before - $0 - 1) }
+        }
+    }
+
+    func endAll(then finish: @escaping () -> Void) {
+        let topics = [false, true].map { connection.subscriptions.takeAll(arePatterns: $0) }
+        leave(topics, then: { _ in finish() }) { [] }
+    }
+
+    /// Removes this client from topics, and makes the replies; on another thread if they are many.
+    private func leave(
+        _ topics: [Set<Topic>],
+        then finish: @escaping ([RESPValue]) -> Void,
+        replies: @escaping @Sendable () -> [RESPValue]
+    ) {
+        let work: @Sendable () -> [RESPValue] = { [subscribers, clientID] in
+            for topic in topics.joined() {
+                subscribers.withLockedValue { $0.remove(clientID, from: topic) }
+            }
+            return replies()
+        }
+        guard topics.contains(where: { $0.count > Limits.topicsPerStep }) else {
+            return finish(work())
+        }
+        Background.run(on: reactor.loop, work, then: finish)
+    }
+
+    func deliver(_ publication: Publication, to audience: Audience) {
+        let topic = audience.topic
+        // The message may have waited since before an UNSUBSCRIBE.
+        guard connection.isOpen,
+            connection.subscriptions[arePatterns: topic.isPattern].all.contains(topic)
+        else {
+            return
+        }
+        // The names of keys are secrets, and the users may have changed.
+        guard connection.state.mayListen else { return connection.close() }
+        let start: [RESPValue] =
+            topic.isPattern ? [.text("pmessage"), .bulk(topic.name[...])] : [.text("message")]
+        connection.output.write(
+            .push(start + [.bulk(publication.channel), .bulk(publication.message)]),
+            from: .message(recipients: audience.clients.count)
+        )
+        guard connection.output.unsentBytes > Limits.unsentMessageBytesMax else {
+            return connection.flushLater()
+        }
+        reactor.node.logger.warning(
+            "closed a subscriber that does not read its messages",
+            metadata: ["client": "\(connection.remoteEndpoint)"]
+        )
+        reactor.meter.recordError("OVERLOADED")
+        connection.close()
+    }
+}

@@ -1,0 +1,130 @@
+// Authenticates clients by `AUTH` and `HELLO`, and disconnects them when their login ends.
+
+import Commands
+import HoldfastWire
+import NIOCore
+import Requests
+import StateMachine
+import Transport
+
+/// What a connection keeps between the steps of a login.
+struct LoginProgress {
+    /// With this the client proves that it has the cluster's keys; empty until requested.
+    fileprivate var nonce: [UInt8] = []
+    /// Whether credentials were accepted without a check, because there were no users.
+    fileprivate var isUnchecked = false
+
+    mutating func newNonce() -> [UInt8] {
+        nonce = Array("\(UInt64.random(in: 0 ... .max))-\(UInt64.random(in: 0 ... .max))".utf8)
+        return nonce
+    }
+}
+
+struct Authentication {
+    private let connection: ClientConnection
+    private var reactor: Reactor { connection.reactor }
+    private var client: ClientState { connection.state }
+
+    init(_ connection: ClientConnection) { self.connection = connection }
+
+    /// Checks a `HELLO`, with or without `AUTH`, and calls `finish` as `logIn` does.
+    func check(_ hello: HelloRequest, _ finish: @escaping (String?) -> Void) {
+        // Any client can send a node's client name. If a login is required, only a connection with
+        // the cluster's keys keeps a node's reservation (`ConnectionReserve`).
+        if reactor.view.loginRule == .needed, client.category == .node, !client.hasClusterKeys {
+            client.withdrawReservation()
+        }
+        if hello.isVersionUnknown {
+            // As in Redis, NOPROTO comes before any check of the credentials.
+            finish(nil)
+        } else if let credentials = hello.credentials {
+            logIn(credentials, finish)
+        } else {
+            finish(
+                reactor.view.loginRule == .needed && client.isAnonymous
+                    ? Self.helloRefusedError : nil
+            )
+        }
+    }
+
+    /// Closes the connection if its login is no longer valid: the client reconnects and logs in
+    /// again. Running requests are answered first, because one of them may have made the change.
+    func usersChanged() {
+        switch client.identity {
+        case .cluster: break
+        case .anonymous where connection.login.isUnchecked && reactor.view.loginRule == .needed:
+            connection.closeAfterRunningRequests()
+        case .anonymous:
+            // A request may have been waiting for the list of users.
+            connection.serveLater()
+        case .user(let user):
+            if reactor.node.users.isCurrent(user) { return }
+            client.identity = .anonymous
+            connection.closeAfterRunningRequests()
+        }
+    }
+
+    /// Logs the client in. Calls `completion` with the error reply, or with `nil` on success: at
+    /// once, or after a slow password check. No other request of the connection starts before that.
+    func logIn(
+        _ credentials: Credentials,
+        _ completion: @escaping (String?) -> Void
+    ) {
+        if credentials.isClusterLogin {
+            let isProven = reactor.node.encryption.login.isValidProof(
+                connection.login.nonce,
+                credentials.password
+            )
+            // Each nonce is valid for one attempt.
+            connection.login.nonce = []
+            return finishLogin(isProven ? .cluster : nil, completion)
+        }
+        if reactor.view.loginRule == .unknown {
+            return completion(RefusalReason.usersUnknown.error.text)
+        }
+        let users = reactor.node.users
+        guard users.isLoginRequired else {
+            // While there are no users, any name and password are accepted, so that clients can be
+            // configured in advance. A password without a name gets the error of Redis.
+            if credentials.user == nil { return completion(Self.noPasswordError) }
+            connection.login.isUnchecked = true
+            return completion(nil)
+        }
+        let name = credentials.user ?? Array("default".utf8)
+        switch users.check(name, credentials.password, on: reactor.loop) {
+        case .checked(let user): finishLogin(user.map { .user($0) }, completion)
+        case .tooMany: completion(Self.tooManyLoginsError)
+        case .later(let answer):
+            answer.assumeIsolated().whenSuccess { user in
+                finishLogin(user.map { .user($0) }, completion)
+            }
+        }
+    }
+
+    /// Sets the identity that the client has proven, or reports the refused login if it is `nil`.
+    private func finishLogin(_ identity: ClientState.Identity?, _ completion: (String?) -> Void) {
+        guard let identity else {
+            reactor.node.recordDenial(.loginRefused, from: client.origin.address)
+            return completion(Self.wrongPasswordError)
+        }
+        client.identity = identity
+        completion(nil)
+    }
+
+    private static let helloRefusedError = """
+        NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO \
+        <proto> AUTH <user> <pass> option can be used to authenticate the client and select the \
+        RESP protocol version at the same time
+        """
+
+    private static let wrongPasswordError =
+        "WRONGPASS invalid username-password pair or user is disabled."
+
+    private static let noPasswordError = """
+        ERR AUTH <password> called without any password configured for the default user. Are you \
+        sure your configuration is correct?
+        """
+
+    private static let tooManyLoginsError =
+        ErrorReply.notDone("OVERLOADED too many logins wait", advice: ", try later").text
+}

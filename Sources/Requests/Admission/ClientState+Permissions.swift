@@ -1,0 +1,168 @@
+// Checks whether a client may run a request, by its identity and the node's `LoginRule`. Only the
+// node that a client is connected to checks permissions; other nodes trust the requests that it
+// forwards.
+//
+// "The cluster's keys" are the secret keys that all nodes share. A client that has proven that it
+// has them, such as a node or the operator's tool, passes all checks here.
+
+import Bytes
+package import Commands
+import HoldfastWire
+import RaftCore
+import StateMachine
+
+extension ClientState {
+    /// Returns `nil` if the request may run.
+    func authorize(_ request: ClientRequest) -> RefusalReason? {
+        if request.access == .anyone || hasClusterKeys { return nil }
+        let error =
+            requiresClusterKeys(request)
+            ? .onlyForNodes(isLoggedIn: !isAnonymous)
+            : authorizeByLoginRule(request) ?? authorizeForOneGroup(request)
+        // Nodes and operators may connect beyond the client limit (`ConnectionReserve`). A refused
+        // request forfeits that reservation.
+        if error != nil { withdrawReservation() }
+        return error
+    }
+
+    /// Whether the request needs the cluster's keys, because only nodes may send it. A node without
+    /// keys cannot tell nodes from clients, so it applies the login rule instead. It still refuses
+    /// such a request if it changes the users.
+    private func requiresClusterKeys(_ request: ClientRequest) -> Bool {
+        request.access == .node && (host.hasClusterKeys || request.changesUsers)
+    }
+
+    private func authorizeByLoginRule(_ request: ClientRequest) -> RefusalReason? {
+        switch node.loginRule {
+        case .notNeeded: return nil
+        case .neededUnlessLocal:
+            if origin.isLocal { return nil }
+            hasMissedLogin = true
+            return .noUsersYet
+        case .needed: return authorizeByRole(request)
+        case .removed: return authorizeOnRemovedNode(request)
+        case .unknown: return request.needsUsers ? .usersUnknown : nil
+        }
+    }
+
+    /// Whether the client has not logged in, and the node may require it.
+    package var isBeforeLogin: Bool {
+        guard isAnonymous else { return false }
+        switch node.loginRule {
+        case .notNeeded: return false
+        case .neededUnlessLocal: return !origin.isLocal
+        case .needed, .removed, .unknown: return true
+        }
+    }
+
+    /// Whether the client may get the messages that it has subscribed to.
+    package var mayListen: Bool {
+        switch (node.loginRule, identity) {
+        case (_, .cluster), (.notNeeded, _): true
+        case (.neededUnlessLocal, _): origin.isLocal
+        case (.needed, .user(let user)): user.role.allows(.app)
+        case (.needed, .anonymous), (.removed, _), (.unknown, _): false
+        }
+    }
+
+    /// Returns the error for an unread request of a client that has not logged in.
+    package func refuseBeforeLogin() -> RefusalReason {
+        switch node.loginRule {
+        case .unknown: return .usersUnknown
+        case .removed: return .removedNode
+        case .notNeeded, .neededUnlessLocal, .needed:
+            hasMissedLogin = true
+            return node.loginRule == .needed ? .loginRequired : .noUsersYet
+        }
+    }
+
+    private func authorizeByRole(_ request: ClientRequest) -> RefusalReason? {
+        guard case .user(let user) = identity else {
+            hasMissedLogin = true
+            return .loginRequired
+        }
+        if user.role.allows(request.access) { return nil }
+        host.recordRefusedCommand(by: userName, from: origin.address)
+        let name = String(decoding: user.name, as: UTF8.self)
+        return .role(user: name, command: CommandTable.names[request.command])
+    }
+
+    /// Refuses a client's change of one group's copy of a policy or of the cluster level. Only
+    /// group 0 records audit events, so a change of another group alone would leave none.
+    private func authorizeForOneGroup(_ request: ClientRequest) -> RefusalReason? {
+        guard request.rule.isWrite, case .keyed(let keyed) = request.operation,
+            case .write(let change, _) = keyed.action
+        else { return nil }
+        let object: String
+        switch change {
+        case .setPolicy, .endPolicy:
+            // Nodes of the first release forward these without a login or a name. While the cluster
+            // is at their level, it records no administrative events.
+            if isAnonymous, !host.level(of: GroupID(0)).hasAuditEvents { return nil }
+            object = "a policy"
+        case .raiseLevel: object = "the cluster level"
+        default: return nil
+        }
+        // Without keys, a node can recognize another only by its client name.
+        let isNamedAsNode = name.elementsEqual(NodeNames.forwarder.utf8)
+        if isAnonymous, isNamedAsNode, !host.hasClusterKeys { return nil }
+        host.recordRefusedCommand(by: userName, from: origin.address)
+        return .changesOneGroup(object: object)
+    }
+
+    /// Checks a request to a removed node, whose list of users may be outdated. Allows only:
+    ///
+    /// - requests for one group on the cluster port, which the node just redirects;
+    /// - commands that the node answers itself, except those for operators if there are users.
+    private func authorizeOnRemovedNode(_ request: ClientRequest) -> RefusalReason? {
+        let isForOperators = request.access.requiresClusterPort
+        switch request.operation {
+        case .keyed(let keyed) where origin.port == .cluster && !keyed.isPinned: return nil
+        case .local where request.usesData: return .removedNode
+        case .local where !(isForOperators && host.hasUsers): return nil
+        case .keyed, .local, .multiGroup:
+            return isAnonymous && isForOperators ? .loginRequired : .removedNode
+        }
+    }
+
+    /// Whether a request has to wait, given that this node's list of users may be outdated. It
+    /// waits at most as long as a request waits for a leader (`parkingTicks`).
+    func mustWaitForUsers(_ request: ClientRequest) -> Bool {
+        if hasClusterKeys { return false }
+        return request.needsUsers
+            && !node.isOverdue(since: request.tick)
+    }
+
+}
+
+extension ClientRequest {
+    fileprivate var changesUsers: Bool {
+        guard case .keyed(let keyed) = operation else { return false }
+        return if case .write(.audited(.user, by: _), _) = keyed.action { true } else { false }
+    }
+
+    /// Whether a command that the node starts itself goes on to keys or their events.
+    fileprivate var usesData: Bool {
+        switch operation {
+        case .local(.transaction), .local(.script), .local(.subscription): true
+        default: false
+        }
+    }
+
+    /// Whether the request must wait while the list of users may be outdated. Most commands that
+    /// the node answers itself, such as PING and INFO, are served meanwhile.
+    fileprivate var needsUsers: Bool {
+        switch operation {
+        case .local(.authenticate(let credentials)): !credentials.isClusterLogin
+        case .local(.hello(let hello)): hello.credentials.map { !$0.isClusterLogin } ?? false
+        case .local(.users): true
+        case .local: access == .admin || usesData
+        case .keyed, .multiGroup: true
+        }
+    }
+}
+
+extension Credentials {
+    /// Whether the credentials claim possession of the cluster's keys instead of naming a user.
+    package var isClusterLogin: Bool { user == Array(NodeNames.user.utf8) }
+}

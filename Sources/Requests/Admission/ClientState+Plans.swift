@@ -1,0 +1,222 @@
+// Chooses the steps of a request.
+
+import Bytes
+import Commands
+package import HoldfastWire
+import Keyspace
+package import RaftCore
+import Routing
+package import StateMachine
+
+extension ClientState {
+    enum Start {
+        /// One step, whose reply is the client's.
+        case step(KeyedOperation)
+        case plan(any Plan)
+        case reply(RESPValue)
+        case refused(RefusalReason)
+        case local(LocalCommand)
+    }
+
+    /// Gives a command on keys the plan that its row asks for.
+    func prepare(_ request: ClientRequest, of command: CommandSpec) {
+        guard command.handling == .message || node.expireSlack > 0,
+            case .keyed(let keyed) = request.operation, let call = keyed.action.call
+        else { return }
+        guard command.handling != .message else {
+            guard call[1].count <= KeyspaceLimits.channelBytes else { return }
+            // Counted now: parsing has a time limit, and a batch of replies from a leader has none.
+            let count = host.subscriberCount(of: call[1])
+            return request.plan = MappedStep(keyed) {
+                if case .integer = $0 { .number(count) } else { $0 }
+            }
+        }
+        if let plan = LazyExpire(
+            request.frame,
+            of: command,
+            in: scope,
+            node.reader,
+            slackMax: node.expireSlack
+        ) {
+            // As a read, so that the page views of a shared connection do not wait for each other.
+            request.plan = plan
+            request.rule.isWrite = false
+            request.rule.mayWrite = true
+        }
+        if !request.rule.isWrite, call.keyPositions.underestimatedCount == 1 {
+            request.rule.key = call.key?.name.reduce(0) { $0 &* 257 &+ Int($1) }
+        }
+    }
+
+    func start(_ request: ClientRequest) -> Start {
+        if let reason = authorize(request) {
+            noteRefusal(of: request.operation, reason)
+            return .refused(reason)
+        }
+        if let plan = request.plan { return .plan(plan) }
+        do throws(ErrorReply) {
+            switch request.operation {
+            case .keyed(let step):
+                return .step(request.rule.isWrite ? withRequester(step, request.frame) : step)
+            case .multiGroup(let operation): return .plan(try plan(of: operation, request.frame))
+            case .local(let command): return try start(command)
+            }
+        } catch {
+            return .reply(RESPValue(error))
+        }
+    }
+
+    private func start(_ command: LocalCommand) throws(ErrorReply) -> Start {
+        switch command {
+        case .transaction(let command): return try start(command)
+        case .script(let command):
+            return .plan(try command.plan(in: scope, host.scriptSources, node.reader.secrets))
+        case .select(let number):
+            guard 0..<Int64(Database.selectable) ~= number else {
+                throw ErrorReply("ERR DB index is out of range")
+            }
+            database = UInt8(number)
+            return .reply(.ok)
+        case .backup(.snapshot(let number)):
+            let slots = host.leaders.slots(ofGroup: Int(try node.group(numbered: number).rawValue))
+            var step = KeyedOperation(slot: slots.lowerBound, action: .backup)
+            // The client reads the snapshot from the node that it asked.
+            step.reach = .thisNode
+            return .step(step)
+        default: return .local(command)
+        }
+    }
+
+    private func start(_ command: TransactionCommand) throws(ErrorReply) -> Start {
+        switch command {
+        case .multi: try transaction.begin()
+        case .discard:
+            guard transaction.isOpen else { throw ErrorReply("ERR DISCARD without MULTI") }
+            transaction = ClientTransaction()
+        case .unwatch: transaction = ClientTransaction()
+        case .watch(let names):
+            let (read, keys) = try transaction.beginWatch(names, in: scope)
+            return .plan(MappedStep(read) { self.transaction.watch(keys, $0) })
+        case .exec:
+            let ended = transaction
+            if ended.isOpen { transaction = ClientTransaction() }
+            guard let program = try ended.programToRun() else { return .reply(.nullArray) }
+            return .plan(ProgramPlan(program, of: ended, host.scriptSources, node.reader.secrets))
+        }
+        return .reply(.ok)
+    }
+
+    // MARK: Several groups
+
+    /// As a node of Redis Cluster does, the cluster port refuses keys of several slots, and DBSIZE
+    /// and SCAN cover only the groups that this node leads. The standalone port serves all groups.
+    private func plan(of operation: MultiGroupOperation, _ frame: RequestFrame) throws(ErrorReply)
+        -> JoinPlan
+    {
+        if case .users(.command(let command)) = operation { try check(command) }
+        let directory = host.leaders
+        var servesAll = origin.port == .standalone || database > 0
+        var counters: Set<NodeID> = []
+        if case .count = operation, origin.port == .standalone {
+            guard directory.groups(ledBy: nil).isEmpty else {
+                throw ErrorReply("UNAVAILABLE a shard group has no leader; try again")
+            }
+            counters = Set(directory.entries.compactMap(\.leader)).subtracting([directory.localNode]
+            )
+            servesAll = false
+        }
+        var groups = Join.Groups(
+            count: node.groupCount,
+            served: servesAll
+                ? Array(0..<node.groupCount) : directory.groups(ledBy: directory.localNode),
+            allowsManySlots: origin.port == .standalone,
+            cluster: node.cluster,
+            scope: scope
+        )
+        groups.counters = counters.map(\.rawValue).sorted()
+        var join = try Join(operation, frame, in: groups, now: host.timeOfDay)
+        join.parts = join.parts.map { withRequester($0, frame) }
+        return JoinPlan(join)
+    }
+
+    private func check(_ command: UserCommand) throws(ErrorReply) {
+        if case .add = command, !host.hasClusterKeys {
+            throw ErrorReply(
+                "ERR users need keys, by which nodes recognize each other: name a keys file in the "
+                    + "configuration"
+            )
+        }
+        // If group 0 is below the level, a member of an older release could not parse the request
+        // as the leader. Otherwise the leader decides: this node may be behind.
+        let level = Command.user(command).level
+        if host.level(of: GroupID(0)) < level, host.hasMember(below: level) {
+            throw .oldLevel(needing: level)
+        }
+    }
+
+    // MARK: Requesters
+
+    /// Empty before a login.
+    package var userName: [UInt8] {
+        switch identity {
+        case .anonymous: []
+        case .user(let user): Array(user.name)
+        case .cluster: Array(NodeNames.user.utf8)
+        }
+    }
+
+    /// Describes the client, with the arguments of its command.
+    package func requester(arguments: [String] = []) -> Requester {
+        Requester(
+            user: userName,
+            address: origin.address.utf8,
+            arguments: arguments.joined(separator: " ").utf8
+        )
+    }
+
+    /// Adds the requester to a part of `request` if it is a change that is recorded as an event.
+    /// Only the client's node knows the requester; group 0 records both together.
+    private func withRequester(_ part: KeyedOperation, _ request: RequestFrame) -> KeyedOperation {
+        guard case .write(let change, let reply) = part.action, change.isAdministrative,
+            node.group(ofSlot: part.slot).rawValue == 0
+        else { return part }
+        var part = part
+        // Record the settings of a policy: the arguments between `HOLDFAST POLICY SET name` and
+        // `SLOT n`. The arguments of other changes are omitted: they either contain password
+        // verifiers or add nothing to the event.
+        var arguments: [String] = []
+        if case .setPolicy = change {
+            let frame = part.frame ?? request
+            arguments = (4..<max(4, frame.count - 2)).map(frame.string)
+        }
+        let attributed = Command.audited(change, by: requester(arguments: arguments))
+        part.action = .write(attributed, reply: reply)
+        // If the part is forwarded, the requester must travel with it: `HOLDFAST LOG` carries the
+        // wrapped change. At cluster level 1, forward the original command instead, because the
+        // leader may run the first release, which records no such events.
+        if max(host.level(of: GroupID(0)), change.level).hasAuditEvents {
+            let arguments = ["HOLDFAST", "LOG", attributed.text]
+            part.frame = RequestFrame(arguments: arguments.map { Array($0.utf8) })
+        }
+        return part
+    }
+}
+
+extension NodeView {
+    /// Returns the group that an operator has named.
+    package func group(numbered number: UInt16) throws(ErrorReply) -> GroupID {
+        guard Int(number) < groupCount else {
+            throw ErrorReply("ERR there is no group \(number); see HOLDFAST MEMBERS LIST")
+        }
+        return GroupID(number)
+    }
+}
+
+extension Command {
+    /// The encoded command, as an argument of `HOLDFAST LOG`.
+    package var text: String {
+        var writer = ByteWriter(capacity: 512)
+        encode(into: &writer)
+        return Base64URL.encode(writer.bytes)
+    }
+}

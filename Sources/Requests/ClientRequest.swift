@@ -1,0 +1,137 @@
+// A request from its admission to its reply, and its steps.
+
+package import Commands
+package import HoldfastWire
+import Keyspace
+import NIOCore
+package import RaftCore
+
+/// Identifies the request, and the step of it, that a result belongs to.
+package struct ReplyTarget: Hashable, Sendable {
+    /// The index of the reactor (event loop) that serves the client.
+    package var reactor: Int
+    /// The client's id on that reactor.
+    package var connection: UInt64
+    /// The request's sequence number on its connection.
+    var sequence: UInt64
+    var step = 0
+}
+
+/// Selects the latency histogram to which a request belongs, besides that of its command.
+package enum RequestKind: Sendable {
+    case read
+    case write
+    /// Any other request, such as PING, INFO or a membership change.
+    case local
+}
+
+package final class ClientRequest {
+    enum State { case waiting, running, answered }
+
+    package let operation: Operation
+    /// The frame as received, for forwarding.
+    package let frame: RequestFrame
+    package let access: Access
+    /// The command's index in the command table.
+    package let command: Int
+    package let arrival: Instant
+    /// The tick of its arrival: timeouts count from it.
+    let tick: Int
+    /// The identity under which another node has forwarded this write.
+    var envelope: Envelope?
+
+    // Its place in the pipeline.
+    var rule: RequestPipeline.Rule
+    var state = State.waiting
+    package internal(set) var sequence: UInt64 = 0
+    /// The encoded reply, while it waits for earlier ones.
+    var reply: ByteBuffer?
+
+    // Its progress.
+    var plan: (any Plan)?
+    /// The open step, if steps run one after the other.
+    var step: RequestStep?
+    var stepCount = 0
+
+    // How it is counted.
+    package internal(set) var kind: RequestKind
+    package internal(set) var slot: UInt16?
+    /// The label of an error reply, if that is not its first word.
+    package internal(set) var errorLabel: String?
+    /// Whether the strings of the reply are those of this node's store, and no copies.
+    package internal(set) var isReplyShared = false
+
+    package init(
+        _ operation: Operation,
+        _ frame: RequestFrame,
+        _ command: CommandSpec,
+        tick: Int,
+        at arrival: Instant
+    ) {
+        switch operation {
+        case .keyed(let keyed):
+            rule = .init(isWrite: keyed.isWrite, isExclusive: false, slot: keyed.slot)
+            rule.isMessage = command.handling == .message
+            kind = rule.isWrite ? .write : .read
+        case .multiGroup(let operation):
+            rule = .init(isWrite: operation.isWrite, isExclusive: true)
+            kind = rule.isWrite ? .write : .read
+        case .local:
+            rule = .init(isWrite: false, isExclusive: true)
+            kind = .local
+        }
+        slot = rule.slot
+        access = command.access
+        self.operation = operation
+        self.frame = frame
+        self.command = command.number
+        self.tick = tick
+        self.arrival = arrival
+    }
+
+    /// Whether the requests after this one are parsed only once it is answered, because it may
+    /// change their meaning, or take several steps that they must not overtake.
+    package var holdsParsing: Bool {
+        guard rule.isExclusive, case .local(let command) = operation else { return false }
+        return if case .reply = command { false } else { true }
+    }
+}
+
+/// What a request asks of one group, through all its attempts.
+final class RequestStep {
+    enum Place: Equatable {
+        /// At this node's replica, or on the way.
+        case here
+        case postponed
+        case forwarded(NodeID)
+    }
+
+    /// Whether the group has asked to confirm the step.
+    enum Confirmation: Equatable {
+        case notNeeded
+        /// `isPrompt`: the network cannot have held the request, because its connection is new.
+        case needed(isPrompt: Bool)
+        case decided
+    }
+
+    var operation: KeyedOperation
+    let isWrite: Bool
+    let target: ReplyTarget
+    /// The tick from which its timeout counts.
+    let tick: Int
+    var place = Place.here
+    /// Whether an attempt to reach a leader has failed.
+    var wasPostponed = false
+    /// Whether the leader was too busy for the last attempt, as opposed to unknown or unreachable.
+    var metBusyLeader = false
+    var confirmation = Confirmation.notNeeded
+    /// The identity under which this node forwards the write.
+    var ticket: ForwardTicket?
+
+    init(_ operation: KeyedOperation, _ target: ReplyTarget, tick: Int) {
+        isWrite = operation.isWrite
+        self.operation = operation
+        self.target = target
+        self.tick = tick
+    }
+}

@@ -1,0 +1,260 @@
+// Decides where each attempt of a step goes, and whether there is another.
+//
+// A step that was certainly not executed is postponed, and submitted again at each tick and when a
+// group gets a leader, until the parking timeout. If the connection to the leader breaks, a read is
+// repeated in the same way. So is a write that has a `ForwardTicket`, also if this node has become
+// the leader meanwhile. Any other write fails, because it may have been executed.
+//
+// A write must not overtake an earlier one of its client and slot, which could then not be
+// repeated. So it is postponed if it would go to another place, or wait for a leader.
+//
+// A request that runs out of time is OVERLOADED if it waited behind other requests, and UNAVAILABLE
+// if it waited for a leader: the first word decides where an operator looks for the cause.
+
+import Bytes
+import Commands
+import HoldfastWire
+import RaftCore
+package import Routing
+import StateMachine
+
+extension Dispatcher {
+    /// Sends a step to this node's replica of its group.
+    func submit(_ step: RequestStep, of request: ClientRequest) {
+        guard client != nil, mayConfirm(step, of: request), mayWrite(step, of: request) else {
+            return
+        }
+        if case .node(let id) = step.operation.reach {
+            return forward(step, of: request, to: NodeID(id))
+        }
+        guard let action = step.isWrite ? identified(step, of: request) : step.operation.action
+        else {
+            return fail(step, of: request, .unknown, .unknown(ErrorReply.lostLeader))
+        }
+        step.place = .here
+        host.submit(
+            GroupRequest(
+                group: node.group(ofSlot: step.operation.slot),
+                slot: step.operation.slot,
+                action: action,
+                target: step.target,
+                elsewhere: elsewhere(step),
+                ticksWaited: node.ticks - step.tick,
+                predecessor: predecessor(of: step, in: request)
+            )
+        )
+    }
+
+    private func elsewhere(_ step: RequestStep) -> Route.Elsewhere {
+        switch step.operation.reach {
+        case .bySlot: state.origin.port == .cluster ? .redirect : .forward
+        case .anyNode: .forward
+        case .thisNode, .node: .refuse
+        }
+    }
+
+    /// Returns the place of the write that this one must follow. A client that follows MOVED
+    /// orders its own repeats.
+    private func predecessor(of step: RequestStep, in request: ClientRequest) -> RequestStep.Place?
+    {
+        guard step.isWrite, elsewhere(step) == .forward else { return nil }
+        return pipeline.runningWrite(before: request)?.step?.place
+    }
+
+    /// Follows the route of a step that this node's replica does not serve.
+    package func follow(_ route: Route, for target: ReplyTarget) {
+        guard let request = pipeline.running(target.sequence),
+            let step = openStep(target, of: request)
+        else { return }
+        switch route {
+        case .forward(let leader):
+            // The write may have waited in the replica.
+            if mayWrite(step, of: request) { forward(step, of: request, to: leader) }
+        case .redirect(let leader):
+            guard let (host, port) = client?.endpoint(of: leader) else {
+                return retry(step, of: request)
+            }
+            fail(
+                step,
+                of: request,
+                .moved,
+                .moved(slot: step.operation.slot, host: host, port: port)
+            )
+        case .hold, .reactor: retry(step, of: request)
+        case .refuse(nil): fail(step, of: request, .unavailable, RefusalReason.removedNode.error)
+        case .refuse(let leader?):
+            let error = ErrorReply("UNAVAILABLE node \(leader.rawValue) leads the group")
+            fail(step, of: request, .unavailable, isCount(step) ? .countMoved : error)
+        }
+    }
+
+    /// Whether a step is for the DBSIZE of a spread database, which depends on the node that
+    /// counts.
+    private func isCount(_ step: RequestStep) -> Bool {
+        elsewhere(step) == .refuse && step.operation.action.call != nil
+    }
+
+    // MARK: Other nodes
+
+    private func forward(_ step: RequestStep, of request: ClientRequest, to leader: NodeID) {
+        let before = predecessor(of: step, in: request) ?? .here
+        guard before == .here || before == .forwarded(leader) else {
+            return retry(step, of: request)
+        }
+        step.place = .forwarded(leader)
+        let frame = step.operation.forwarded(for: request.frame)
+        if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
+        let lane = Forward.Lane(
+            peer: leader,
+            isForWrites: step.isWrite,
+            isForScripts: step.operation.action.isScript
+        )
+        host.forward(
+            Forward(lane: lane, bytes: frame.bytes, target: step.target, ticket: step.ticket)
+        )
+    }
+
+    /// Returns `nil` if the write cannot have a ticket, or its leader may not know envelopes.
+    func ticket(for write: KeyedOperation, _ frame: RequestFrame) -> ForwardTicket? {
+        let group = node.group(ofSlot: write.slot)
+        let secrets = node.reader.secrets
+        if node.forwardNumbers[group] == nil, host.level(of: group).hasReceipts {
+            node.forwardNumbers[group] = ForwardNumbers(sender: secrets.mintSeed().low)
+        }
+        let lane = id &* UInt64(HashSlot.count) &+ UInt64(write.slot)
+        return node.forwardNumbers[group].flatMap {
+            ForwardTicket(for: write.action, frame, lane: lane, $0, secrets)
+        }
+    }
+
+    /// Returns what this node's replica executes for a write: one that was forwarded, by another
+    /// node or by this one, has its id. Returns `nil` if the write cannot be repeated.
+    private func identified(_ step: RequestStep, of request: ClientRequest) -> Action? {
+        let action = step.operation.action
+        guard let ticket = step.ticket else {
+            guard step.target.step == 0, let envelope = request.envelope else { return action }
+            return envelope.applied(to: action)
+        }
+        let envelope = ticket.nextEnvelope()
+        guard envelope.hasSeed else { return envelope.applied(to: action) }
+        // The reply needs the secrets that the first attempt has derived.
+        guard case .keyed(let again)? = try? node.reader.reader(for: envelope).read(ticket.frame)
+        else { return nil }
+        return envelope.applied(to: again.action)
+    }
+
+    /// Takes the result of a step that went to another node.
+    package func forwarded(_ target: ReplyTarget, _ result: ForwardResult) {
+        guard let request = pipeline.running(target.sequence),
+            let step = openStep(target, of: request)
+        else { return }
+        switch result {
+        case .reply(let reply):
+            let result = StepResult(leaderReply: reply, to: step.operation) {
+                step.ticket == nil
+                    ? host.level(of: node.group(ofSlot: step.operation.slot)) : .latest
+            }
+            leaderAnswered(step, of: request, with: result)
+        case .lost where step.isWrite && step.ticket == nil:
+            fail(step, of: request, .unknown, .unknown(ErrorReply.lostLeader))
+        case .lost:
+            step.ticket?.wasLost = true
+            retry(step, of: request)
+        case .notDone: retry(step, of: request)
+        case .busy: retry(step, of: request, isBusy: true)
+        }
+    }
+
+    private func leaderAnswered(
+        _ step: RequestStep,
+        of request: ClientRequest,
+        with result: StepResult
+    ) {
+        guard case .failed(let failure, _) = result, !isCount(step) else {
+            return finish(step, of: request, with: result)
+        }
+        let isOverdue = node.isOverdue(since: step.tick)
+        switch failure {
+        // If the first attempt is too late to follow a MOVED, it has spent its time in queues.
+        case .moved: retry(step, of: request, isBusy: isOverdue && !step.wasPostponed)
+        case .noLeader: retry(step, of: request)
+        case .unknown where step.ticket != nil && !isOverdue:
+            step.ticket?.wasLost = true
+            retry(step, of: request)
+        // The group has receipts, but a new leader may not have applied that level yet.
+        case .oldLevel where step.ticket != nil && !isOverdue: retry(step, of: request)
+        case .unknown, .oldLevel, .unavailable, .refused: finish(step, of: request, with: result)
+        }
+    }
+
+    // MARK: Repeats
+
+    /// Postpones a step, or fails it if it is overdue; `isBusy` selects the error.
+    func retry(_ step: RequestStep, of request: ClientRequest, isBusy: Bool = false) {
+        guard !isCount(step) else { return fail(step, of: request, .unavailable, .countMoved) }
+        // A write that has certainly not run starts afresh, so that its number does not stay open.
+        if step.ticket?.wasLost == false { step.ticket = nil }
+        guard !node.isOverdue(since: step.tick) else {
+            let problem =
+                isBusy
+                ? "OVERLOADED too many requests wait for the leader"
+                : "UNAVAILABLE no leader could be reached"
+            return fail(step, of: request, isBusy ? .refused : .noLeader, .notDone(problem))
+        }
+        // This node may have learned of the new leader before the old one refused the step.
+        if case .forwarded(let asked) = step.place,
+            let leader = host.leaders.leader(ofSlot: step.operation.slot), leader != asked
+        {
+            node.clients.hasNewLeader = true
+            host.scheduleTurn()
+        }
+        step.place = .postponed
+        step.wasPostponed = true
+        step.metBusyLeader = isBusy
+        postponed.append(step)
+    }
+
+    /// Submits the postponed steps again, keeping the order of the writes to each slot.
+    func submitPostponed() {
+        guard !postponed.isEmpty else { return }
+        // They may have been postponed out of order.
+        let steps = postponed.sorted { $0.target.sequence < $1.target.sequence }
+            .compactMap { step in pipeline.running(step.target.sequence).map { (step, $0) } }
+        postponed = []
+        // If a later write to the same slot is still on its way, wait: it may be postponed, too,
+        // and then all can be submitted in their original order.
+        let mustWait = steps.contains { _, request in
+            pipeline.writes(after: request).contains {
+                ($0.step?.place ?? .postponed) != .postponed
+            }
+        }
+        for (step, request) in steps {
+            if mustWait {
+                retry(step, of: request, isBusy: step.metBusyLeader)
+            } else if isOvertaken(step, of: request) {
+                let word = step.metBusyLeader ? "OVERLOADED" : "UNAVAILABLE"
+                let error = ErrorReply.notDone("\(word) a later write was executed first")
+                fail(step, of: request, step.metBusyLeader ? .refused : .unavailable, error)
+            } else {
+                submit(step, of: request)
+            }
+        }
+        client?.serveLater()
+    }
+
+    /// Whether a later write to the same slot may have taken effect, which this one could undo.
+    private func isOvertaken(_ step: RequestStep, of request: ClientRequest) -> Bool {
+        pipeline.writes(after: request).contains { later in
+            guard let other = later.step else { return true }
+            // Of two writes that were sent in order, the group refuses the earlier after the later.
+            return other.ticket?.wasLost == true
+                && other.ticket?.number ?? .max < step.ticket?.number ?? .max
+        }
+    }
+}
+
+extension ErrorReply {
+    fileprivate static let countMoved = ErrorReply(
+        "UNAVAILABLE leadership moved while the keys were counted; try again"
+    )
+}

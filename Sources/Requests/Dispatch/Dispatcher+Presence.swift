@@ -1,0 +1,117 @@
+// Drops the writes that their clients have given up (`Presence`).
+//
+// A refresh or a validation can also wait in the network, which no node notices, while its client
+// gets a new id from another node. If it ran later, its token would be taken for a thief's. But the
+// end of a connection follows its data at once. So the group first only reports an old token. The
+// client's node listens, and confirms the request if the connection is still open.
+
+import Commands
+import HoldfastWire
+import RaftCore
+import Routing
+
+extension Dispatcher {
+    /// Whether the client's socket must be read, to see whether its input has ended.
+    package var isListening: Bool { presence.isListening }
+
+    /// Notes bytes from the client. `haveWaited` means that they were read long ago.
+    package func received(byteCount: Int, haveWaited: Bool = false) {
+        presence.received(byteCount: byteCount)
+        if haveWaited || node.clients.pauses.isResuming(at: node.ticks) { presence.doubt() }
+    }
+
+    /// Takes the waiting writes back if the client has given them up. Call this when its input
+    /// ends.
+    package func checkPresence() {
+        noteEndOfInput()
+        if presence.hasGivenUp { withdrawWrites() }
+    }
+
+    private func noteEndOfInput() { presence.hasInputEnded = client?.hasInputEnded ?? true }
+
+    func withdrawWrites() {
+        guard !pipeline.isEmpty else { return }
+        node.clients.gone.insert(id)
+        host.scheduleTurn()
+    }
+
+    private var input: Presence.Input {
+        switch pipeline.isEmpty ? client?.unstartedInput ?? .none : .requests {
+        case .none: .none
+        case .partial: .partial
+        case .requests: .waiting(answered: pipeline.front)
+        }
+    }
+
+    func tick() {
+        guard let client else { return }
+        presence.tick(input, isReading: client.isReading, patience: node.patienceTicks)
+        checkPresence()
+        client.tick()
+        submitPostponed()
+    }
+
+    func paused() {
+        if case .none = input { return }
+        presence.paused()
+        checkPresence()
+    }
+
+    /// Returns whether a step may go to its group or its leader now. If not, postpones or ends it.
+    func mayWrite(_ step: RequestStep, of request: ClientRequest) -> Bool {
+        guard step.isWrite else { return true }
+        noteEndOfInput()
+        let host = host
+        switch presence.verdictOnWrite(isTickNear: host.isTickNear) {
+        case .run: return true
+        case .wait: postponeToListen(step, of: request)
+        case .drop: fail(step, of: request, .unavailable, .givenUp)
+        }
+        return false
+    }
+
+    private func postponeToListen(_ step: RequestStep, of request: ClientRequest) {
+        retry(step, of: request)
+        client?.serveLater()
+    }
+
+    // MARK: Old tokens
+
+    func postponeToConfirm(_ step: RequestStep, of request: ClientRequest) {
+        let age = state.origin.openedAt.map(host.now.milliseconds) ?? .max
+        step.confirmation = .needed(isPrompt: age < Limits.newConnectionMilliseconds)
+        // The confirmed step is another write.
+        step.ticket = nil
+        presence.listen(isTickNear: host.isTickNear)
+        postponeToListen(step, of: request)
+    }
+
+    /// Returns whether a step may go to its group now. If not, postpones or ends it.
+    func mayConfirm(_ step: RequestStep, of request: ClientRequest) -> Bool {
+        guard case .needed(let isPrompt) = step.confirmation else { return true }
+        noteEndOfInput()
+        guard !presence.isListening || presence.hasInputEnded else {
+            postponeToListen(step, of: request)
+            return false
+        }
+        step.confirmation = .decided
+        // Scripts validate with `nc`, which closes its sending side and still reads the reply.
+        let isConfirmed =
+            !presence.hasInputEnded || !step.isWrite && isPrompt && !presence.hasGivenUp
+        guard isConfirmed || !step.isWrite,
+            let again = node.reader.repeating(request.frame, isConfirmed: isConfirmed)
+        else {
+            fail(step, of: request, .unavailable, .unconfirmed)
+            return false
+        }
+        step.operation = again
+        return true
+    }
+}
+
+extension ErrorReply {
+    fileprivate static let givenUp = notDone(
+        "UNAVAILABLE the connection is closing, and the write has waited",
+        advice: ". Keep the connection open until the reply"
+    )
+}

@@ -1,0 +1,279 @@
+// Takes the steps of one client's requests to their groups, and their results to the plans.
+//
+//              ┌──────────── postponed <───────────┐    until a tick, or a new leader
+//              v                 ^                 │
+//     start -> this node's replica -> another node's cluster port
+//              │                                   │
+//              └───────────> result <──────────────┘ -> the plan's next move, or the reply
+//
+// This file: plans and results. `+Attempts`: where a step goes, and when it is repeated.
+// `+Presence`: clients that have given up.
+//
+// It must never let a write take effect twice, after a later one of its client and slot, or after
+// its client has given it up; or say "nothing was done" of a write that may take effect.
+
+package import Commands
+package import HoldfastWire
+package import RaftCore
+import Routing
+
+/// The connection, or the call within the process, that a dispatcher works for.
+package protocol DispatchClient: AnyObject {
+    /// Whether the client has closed its sending side.
+    var hasInputEnded: Bool { get }
+    /// Whether the end of the input would be noticed now.
+    var isReading: Bool { get }
+    var unstartedInput: Dispatcher.UnstartedInput { get }
+    /// Returns the cluster port of a node, as this client reaches it.
+    func endpoint(of node: NodeID) -> (host: String, port: Int)?
+
+    /// Takes the reply, and finishes the request in the pipeline.
+    func answer(_ request: ClientRequest, with reply: RESPValue)
+    /// Asks for a turn, in which the client calls `advance`, and reads if the dispatcher listens.
+    func serveLater()
+    func close()
+    /// Closes after the replies to the requests that were read.
+    func closeWhenDone()
+    func tick()
+}
+
+package final class Dispatcher {
+    /// What a client has sent that is not in its pipeline.
+    package enum UnstartedInput {
+        case none
+        /// The start of a request.
+        case partial
+        /// Bytes that wait for this node.
+        case requests
+    }
+
+    package enum Progress {
+        /// Nothing can start now.
+        case blocked
+        case advanced
+        /// The request in front is for the node itself, which must `answer` it.
+        case local(LocalCommand, ClientRequest)
+    }
+
+    package let id: UInt64
+    package let pipeline: RequestPipeline
+    package let state: ClientState
+    let node: NodeView
+    let host: any RequestHost
+    /// `nil` before `open` and after `close`.
+    private(set) var client: (any DispatchClient)?
+    var presence = Presence()
+    /// The steps that wait for another attempt. Until then no further write starts.
+    var postponed: [RequestStep] = []
+    /// The open steps of the request in front, by number, if they run side by side.
+    private var forked: [Int: RequestStep] = [:]
+    /// The numbers of those that have not been submitted: they can be too many for one turn.
+    private var unsubmitted = 0..<0
+
+    package init(_ state: ClientState, bounds: RequestPipeline.Bounds) {
+        self.state = state
+        id = state.id
+        node = state.node
+        host = state.host
+        pipeline = RequestPipeline(bounds: bounds)
+    }
+
+    /// Call this at once, before another client is created.
+    package func open(for client: any DispatchClient) {
+        self.client = client
+        node.clients.add(self)
+    }
+
+    /// Drops all later results. Groups finish the writes that they have accepted.
+    package func close() {
+        guard client.take() != nil else { return }
+        node.clients.remove(self)
+        withdrawWrites()
+    }
+
+    /// About the memory that the plan of the request in front holds.
+    package var planBytes: Int {
+        forked.isEmpty ? 0 : pipeline.running(pipeline.front)?.plan?.memoryBytes ?? 0
+    }
+
+    package func target(of request: ClientRequest) -> ReplyTarget {
+        ReplyTarget(reactor: node.index, connection: id, sequence: request.sequence)
+    }
+
+    // MARK: Plans
+
+    package var hasUnsubmittedSteps: Bool { !unsubmitted.isEmpty }
+
+    /// Whether the next request waits until the node knows its users.
+    package var waitsForUsers: Bool {
+        node.loginRule == .unknown && pipeline.nextWaiting.map(state.mustWaitForUsers) == true
+    }
+
+    /// Starts one request, or some steps. `unsentBytes` is the size of the replies that the client
+    /// has yet to read; `nil` if it gets no new ones for now.
+    package func advance(unsentBytes: @autoclosure () -> Int?) -> Progress {
+        if hasUnsubmittedSteps {
+            submitForked()
+            return .advanced
+        }
+        guard pipeline.hasWaiting, !waitsForUsers, let unsent = unsentBytes(),
+            let request = pipeline.startNext(unsentBytes: unsent, admitsWrites: postponed.isEmpty)
+        else { return .blocked }
+        switch state.start(request) {
+        case .step(let operation): run(operation, for: request)
+        case .plan(let plan):
+            request.plan = plan
+            perform(plan.start(), for: request)
+        case .reply(let reply): answer(request, with: reply)
+        case .refused(let reason):
+            if reason.isUnavailable, let outage = outageStart { disconnect(during: outage) }
+            answer(request, with: RESPValue(reason.error))
+        case .local(let command): return .local(command, request)
+        }
+        return .advanced
+    }
+
+    private func perform(_ move: PlanMove, for request: ClientRequest) {
+        switch move {
+        case .run(let operation):
+            request.kind = operation.isWrite ? .write : .read
+            request.slot = operation.slot
+            run(operation, for: request)
+        case .fork(let operations): fork(operations, for: request)
+        case .reply(let reply): answer(request, with: reply)
+        case .fail(let reply, let label):
+            request.errorLabel = label
+            answer(request, with: reply)
+        case .replyLater(let work):
+            var target = target(of: request)
+            target.step = request.stepCount
+            host.reply(to: target, with: work)
+        }
+    }
+
+    private func run(_ operation: KeyedOperation, for request: ClientRequest) {
+        let step = newStep(operation, of: request, tick: request.tick)
+        request.step = step
+        submit(step, of: request)
+    }
+
+    private func fork(_ operations: [KeyedOperation], for request: ClientRequest) {
+        let first = unsubmitted.isEmpty ? request.stepCount : unsubmitted.lowerBound
+        // A request that makes progress does not time out.
+        let tick = request.stepCount == 0 ? request.tick : node.ticks
+        for operation in operations {
+            let step = newStep(operation, of: request, tick: tick)
+            forked[step.target.step] = step
+        }
+        // Not submitted here: a step that fails at once would recurse for each of the rest.
+        unsubmitted = first..<request.stepCount
+        client?.serveLater()
+    }
+
+    private func submitForked() {
+        let numbers = unsubmitted.prefix(Limits.partsPerStep)
+        unsubmitted.removeFirst(numbers.count)
+        guard let request = pipeline.running(pipeline.front) else { return }
+        for number in numbers { if let step = forked[number] { submit(step, of: request) } }
+    }
+
+    private func newStep(_ operation: KeyedOperation, of request: ClientRequest, tick: Int)
+        -> RequestStep
+    {
+        var target = target(of: request)
+        target.step = request.stepCount
+        request.stepCount += 1
+        return RequestStep(operation, target, tick: tick)
+    }
+
+    func openStep(_ target: ReplyTarget, of request: ClientRequest) -> RequestStep? {
+        guard let step = request.step ?? forked[target.step], step.target == target else {
+            return nil
+        }
+        return step
+    }
+
+    // MARK: Results
+
+    /// Takes the result of a step at this node, or the late reply to a request without a step.
+    package func receive(_ result: StepResult, for target: ReplyTarget) {
+        guard let request = pipeline.running(target.sequence) else { return }
+        if let step = openStep(target, of: request) {
+            return finish(step, of: request, with: result)
+        }
+        if target.step == request.stepCount { answer(request, with: result.reply) }
+    }
+
+    func finish(_ step: RequestStep, of request: ClientRequest, with result: StepResult) {
+        switch result {
+        case .value(let reply): end(step, of: request, with: reply)
+        case .needsConfirmation:
+            // The client's own node confirms.
+            guard step.confirmation == .notNeeded, !state.isFromNode else {
+                return end(step, of: request, with: result.reply)
+            }
+            postponeToConfirm(step, of: request)
+        case .failed(let failure, let error): fail(step, of: request, failure, error)
+        }
+    }
+
+    func fail(
+        _ step: RequestStep,
+        of request: ClientRequest,
+        _ failure: StepResult.Failure,
+        _ error: ErrorReply
+    ) {
+        if [.noLeader, .unavailable, .unknown].contains(failure), let outage = outageStart {
+            if failure == .noLeader, !wasOpen(before: outage), !node.isOverdue(since: step.tick) {
+                return retry(step, of: request)
+            }
+            disconnect(during: outage)
+        }
+        // If an attempt was lost, only the state machine can say that nothing was done.
+        let isInDoubt = step.ticket?.wasLost == true && failure != .unknown
+        end(
+            step,
+            of: request,
+            with: RESPValue(
+                isInDoubt ? .unknown(ErrorReply.lostLeader, detail: error.cause) : error
+            )
+        )
+    }
+
+    private func end(_ step: RequestStep, of request: ClientRequest, with reply: RESPValue) {
+        step.ticket = nil
+        request.isReplyShared = step.place == .here
+        if request.step.take() == nil { forked[step.target.step] = nil }
+        guard let plan = request.plan else { return answer(request, with: reply) }
+        perform(plan.next(after: reply, toStep: step.target.step), for: request)
+    }
+
+    private func answer(_ request: ClientRequest, with reply: RESPValue) {
+        client?.answer(request, with: reply)
+    }
+
+    // MARK: Outages
+
+    /// Since when a group has had no leader, if this client may have come by a Sentinel port.
+    private var outageStart: Instant? {
+        state.origin.mayUseSentinels
+            ? host.leaders.entries.compactMap(\.leaderlessSince).min() : nil
+    }
+
+    private func wasOpen(before time: Instant) -> Bool {
+        state.origin.openedAt.map { $0 < time } == true
+    }
+
+    /// Sends the client back to the Sentinel ports: clients retry after a broken connection, but
+    /// not after an error. One that has come during the outage gets the error, which names the
+    /// cause.
+    private func disconnect(during outage: Instant) {
+        guard wasOpen(before: outage) else { return client?.closeWhenDone() ?? () }
+        client?.close()
+        close()
+    }
+}
+
+extension ErrorReply {
+    static let lostLeader = "the connection to the leader was lost"
+}

@@ -1,0 +1,310 @@
+// Passes the steps of all clients to one replica, and turns its answers into results.
+//
+// The reads of one turn share a token, so the replica sees only the first. A read looks up its
+// value when its result is taken. That is safe: all entries applied since it was allowed are
+// committed, so the value can only be newer.
+//
+// A leader may answer a read without a quorum while its lease lasts. The process can be paused at
+// any point, so the lease is checked after the state was read. If it has ended, the read runs
+// again.
+
+import Bytes
+package import Commands
+import HoldfastWire
+package import Keyspace
+import NIOCore
+package import RaftCore
+package import Replica
+import Routing
+import StateMachine
+
+package final class GroupRequests {
+    /// What becomes of a request.
+    package enum Verdict {
+        case result(StepResult)
+        /// The same, for a session id that does not exist; with the end user's address, if known.
+        case unknownID(StepResult, from: ArraySlice<UInt8>)
+        case redirect(NodeID)
+        /// It must be submitted again, because its lease has ended.
+        case again
+        /// The state may be read, by this time, but that takes too long for an event loop.
+        case longRead(MachineTime)
+        /// A snapshot of the applied state has all writes that were acknowledged before the
+        /// request.
+        case backup
+        /// The answer to a script's wait for the leader, or to one of its runs.
+        case script(Answer, RequestToken)
+        /// The replica has refused it, or lost track of it; see `failure`.
+        case failed(Answer)
+    }
+
+    package enum Submission {
+        /// The replica needs a turn.
+        case accepted
+        case redirect(NodeID)
+        /// The write must wait for an earlier one, at its dispatcher.
+        case hold
+        /// The script may run now.
+        case script
+    }
+
+    private struct Pending {
+        var token: RequestToken
+        var answer: Answer
+        /// Set if a follower answers a read.
+        var leaderTime: MachineTime?
+    }
+
+    /// The last of the reads that share a token, and what they have in common.
+    private struct Chain {
+        var last: RequestToken
+        var suitsFollower: Bool
+        var ticksWaited: Int
+    }
+
+    private let node: NodeView
+    private(set) var table = RequestTable()
+    private var answers = CircularBuffer<Pending>()
+    /// The answer whose chain is being served, with the token of its next request.
+    private var current: Pending?
+    private var chain: Chain?
+    /// The leader to which the replica redirects all requests, as of its last turn; `nil` if the
+    /// replica must see each request.
+    package var redirectTarget: NodeID?
+    /// The last tick at which the group had a leader that took requests; `nil` before the first.
+    package internal(set) var lastLedTick: Int?
+
+    package init(_ node: NodeView) { self.node = node }
+
+    package var hasAnswers: Bool { current != nil || !answers.isEmpty }
+
+    // MARK: Requests
+
+    /// `hasInput` means that the replica has had an input since its last turn.
+    package func submit(
+        _ request: GroupRequest,
+        to replica: inout Replica,
+        hasInput: Bool,
+        into effects: inout ReplicaEffects
+    ) -> Submission {
+        // Redirect without waiting for the group's turn, unless that could overtake an earlier
+        // request.
+        if let leader = redirectTarget, !hasInput, !hasAnswers,
+            !(request.suitsFollower && replica.readsAtFollower)
+        {
+            return .redirect(leader)
+        }
+        // A write that waits in the replica cannot be taken back if its predecessor is repeated.
+        if let predecessor = request.predecessor,
+            replica.parksRequests || replica.isLeader && predecessor != .here
+        {
+            return .hold
+        }
+        switch request.action {
+        case .write(let command, _):
+            submit(.write(command), for: request, to: &replica, into: &effects)
+        case .validate(let validate, _):
+            submit(.validate(validate), for: request, to: &replica, into: &effects)
+        case .script:
+            if replica.isLeader, replica.machine.level.hasRedisCommands { return .script }
+            // A script waits for a leader, and for its state, as a read does.
+            submit(.read, for: request, to: &replica, into: &effects)
+        case .readKeys, .readTransaction, .read, .backup:
+            read(request, at: &replica, into: &effects)
+        }
+        return .accepted
+    }
+
+    private func read(
+        _ request: GroupRequest,
+        at replica: inout Replica,
+        into effects: inout ReplicaEffects
+    ) {
+        let suitsFollower = request.suitsFollower
+        let token =
+            if let chain, chain.suitsFollower == suitsFollower,
+                chain.ticksWaited == request.ticksWaited
+            {
+                table.insert(request, after: chain.last)
+            } else {
+                submit(.read, for: request, to: &replica, into: &effects)
+            }
+        chain = Chain(last: token, suitsFollower: suitsFollower, ticksWaited: request.ticksWaited)
+    }
+
+    @discardableResult
+    package func submit(
+        _ input: Request,
+        for request: GroupRequest,
+        to replica: inout Replica,
+        into effects: inout ReplicaEffects
+    ) -> RequestToken {
+        // The time already spent counts against the wait for a leader, up to that timeout.
+        let waited = min(request.ticksWaited, node.parkingTicks)
+        let token = table.insert(request)
+        if request.suitsFollower {
+            replica.submitAtFollower(input, token, waited: waited, into: &effects)
+        } else {
+            replica.submit(input, token, waited: waited, into: &effects)
+        }
+        return token
+    }
+
+    /// Refuses the writes of a reactor's clients that wait for a leader.
+    package func dropParkedWrites(
+        of clients: Set<UInt64>,
+        at reactor: Int,
+        in replica: inout Replica,
+        into effects: inout ReplicaEffects
+    ) {
+        replica.dropParked(into: &effects) { token in
+            table[token]?.isWrite(of: clients, at: reactor) == true
+        }
+    }
+
+    // MARK: Answers
+
+    /// Takes the answers of a turn. Call this after each `Replica.endTurn`, before the next
+    /// request: a later read must not share a barrier that has started.
+    package func endTurn(of replica: inout Replica, _ effects: inout ReplicaEffects) {
+        chain = nil
+        redirectTarget = effects.redirect
+        if redirectTarget != nil || replica.isLeader { lastLedTick = node.ticks }
+        for (token, answer) in effects.answers {
+            if case .readable = answer { prefetch(from: token, in: &replica) }
+            answers.append(Pending(token: token, answer: answer, leaderTime: effects.leaderTime))
+        }
+    }
+
+    /// Loads the values for a chain of reads into the processor's cache.
+    private func prefetch(from first: RequestToken, in replica: inout Replica) {
+        guard table.count >= StateMachine.prefetchCountMin, table.token(after: first) != nil else {
+            return
+        }
+        var keys: [DatabaseKey] = []
+        var next: RequestToken? = first
+        while let token = next {
+            if case .readKeys(let call)? = table[token]?.action, let key = call.key {
+                keys.append(key)
+            }
+            next = table.token(after: token)
+        }
+        replica.withMachine { $0.prefetch(values: keys) }
+    }
+
+    /// Removes the next request that has its answer. `now` is the time of day, and `clock` reads
+    /// the clock of leases.
+    package func next(from replica: inout Replica, now: MachineTime, clock: () -> Instant) -> (
+        request: GroupRequest, verdict: Verdict
+    )? {
+        while let pending = current ?? answers.popFirst() {
+            if let next = table.token(after: pending.token) {
+                if current == nil { current = pending }
+                current?.token = next
+            } else {
+                current = nil
+            }
+            guard let request = table.take(pending.token) else { continue }
+            let (verdict, lease) = verdict(
+                on: request,
+                pending,
+                &replica,
+                pending.leaderTime ?? now
+            )
+            // A lease that is valid now was also valid during the lookup.
+            if let lease, clock() >= lease { return (request, .again) }
+            return (request, verdict)
+        }
+        return nil
+    }
+
+    private func verdict(
+        on request: GroupRequest,
+        _ pending: Pending,
+        _ replica: inout Replica,
+        _ now: MachineTime
+    ) -> (Verdict, lease: Instant?) {
+        if request.action.isScript { return (.script(pending.answer, pending.token), nil) }
+        switch pending.answer {
+        case .readable(let lease):
+            var verdict = Verdict.backup
+            replica.withMachine { verdict = Self.read(request.action, in: $0, now: now) }
+            return (verdict, lease)
+        case .applied(let outcome):
+            guard case .write(_, let reply) = request.action else { break }
+            let result = StepResult(outcome, reply: reply(outcome))
+            if case .sessionNotFound = outcome { return (.unknownID(result, from: []), nil) }
+            return (.result(result), nil)
+        case .validated(let validation, let lease):
+            guard case .validate(let validate, let reply) = request.action else { break }
+            if validation.isUnconfirmed { return (.result(.needsConfirmation), lease) }
+            let result = StepResult.value(reply(validation, now))
+            if case .unknown = validation.status {
+                return (.unknownID(result, from: validate.client.ip), lease)
+            }
+            return (.result(result), lease)
+        case .redirect(let leader): return (.redirect(leader), nil)
+        default: break
+        }
+        return (.failed(pending.answer), nil)
+    }
+
+    private static func read(_ action: Action, in machine: borrowing StateMachine, now: MachineTime)
+        -> Verdict
+    {
+        switch action {
+        case .backup: .backup
+        case .read(let read, _): .result(.value(read(machine)))
+        case _ where action.isLong(in: machine.keyspace): .longRead(now)
+        default: .result(.value(action.read(machine.keyspace, now: now)))
+        }
+    }
+
+    /// Returns the result for `Verdict.failed`. `nodeName` is this node's, and `fullNode` that of
+    /// the one whose memory is full. The texts name only the usual causes; `Answer` lists the
+    /// others.
+    package func failure(
+        _ answer: Answer,
+        of request: GroupRequest,
+        nodeName: String,
+        fullNode: String
+    ) -> StepResult {
+        switch answer {
+        case .redirect, .applied, .readable, .validated:
+            preconditionFailure("the answer to another kind of request")
+        case .noLeader where !hasTimedOutInQueues(request):
+            .failed(.noLeader, .noLeader("for slot \(request.slot)"))
+        case .noLeader, .overloaded:
+            .failed(.refused, .notDone("OVERLOADED too many requests wait", advice: ", try later"))
+        case .refused(let error): .failed(.refused, error)
+        case .noSpace:
+            .failed(.refused, .notDone("OOM the disk of node \(nodeName) has no space for this"))
+        case .noMemory:
+            .failed(
+                .refused,
+                .notDone(
+                    "OOM the memory of node \(fullNode) is full (limits.max-memory)",
+                    advice: ". End sessions, or raise the limit on every node"
+                )
+            )
+        case .levelTooLow(let needed): .failed(.oldLevel, .oldLevel(needing: needed))
+        case .levelUnsupported(let nodes):
+            .failed(
+                .refused,
+                ErrorReply(
+                    "OLDNODES these nodes are not connected, or do not understand the level: "
+                        + nodes.map { "\($0.rawValue)" }.joined(separator: ", ")
+                        + ". Upgrade or start them, or remove them from the cluster"
+                )
+            )
+        case .unknown: .failed(.unknown, .unknown("no quorum answered in time"))
+        }
+    }
+
+    /// Whether a request used up its time behind other requests, while its group had a leader. Such
+    /// a request fails at the shortest gap, such as a leadership transfer, which is not the cause.
+    private func hasTimedOutInQueues(_ request: GroupRequest) -> Bool {
+        guard request.ticksWaited >= node.parkingTicks, let lastLedTick else { return false }
+        return node.ticks - lastLedTick < node.parkingTicks / 2
+    }
+}

@@ -1,0 +1,30 @@
+// Limits of the requests between a client and its groups, with their reasons.
+
+enum Limits {
+    /// Maximum parts of a request for several groups that one step submits.
+    static let partsPerStep = 128
+
+    /// Maximum concurrent requests per connection. Bounds the replies that can pile up while the
+    /// client is not reading.
+    static let runningMax = 128
+
+    /// Maximum bytes of requests that a connection buffers before it stops reading: enough for the
+    /// largest valid request, and one more.
+    static let bufferedRequestBytesMax = 64 * 1024 * 1024
+
+    /// Maximum forwarded requests in flight per connection: as many as the peer runs at once. More
+    /// would wait at the peer, where another client's request cannot overtake them.
+    static let forwardsInFlightMax = runningMax
+
+    /// The network cannot have held the request of a younger connection for long. Far below any
+    /// useful grace period.
+    static let newConnectionMilliseconds: UInt64 = 1_000
+
+    /// Maximum connections per reactor that nodes and operators may open beyond the client limit.
+    /// Sized for 31 other nodes with three per reactor, plus one per operator command.
+    static let reservedConnections = 128
+
+    /// Maximum connections per reactor that are on trial: beyond the client limit, and not yet
+    /// identified as a node or an operator.
+    static let trialsMax = 32
+}

@@ -1,0 +1,125 @@
+// The border between this module and a reactor (event loop) of the server, or the simulator.
+//
+//     bytes -> `ClientState` -> `RequestPipeline` -> `Plan` -> `Dispatcher` -> `GroupRequests`
+//              may it run?      when?                which     where, and   -> `ForwardQueue`
+//                                                    steps?    how often?
+//
+// In: `NodeView`, and the questions of `RequestHost`. Out: its commands, and `DispatchClient`.
+// The module must never read a clock, draw a random number, or depend on the order of a dictionary.
+
+package import Bytes
+package import Commands
+package import HoldfastWire
+package import Keyspace
+package import RaftCore
+package import Routing
+
+/// Whether clients must log in.
+package enum LoginRule: Sendable {
+    /// There are no users, and every client is served.
+    case notNeeded
+    /// There are no users yet, and only clients on this host are served.
+    case neededUnlessLocal
+    /// There are users, so clients must log in.
+    case needed
+    /// The node was removed from the cluster, so its list of users is no longer updated.
+    case removed
+    /// The node has just started, or is joining: its list of users may be outdated.
+    case unknown
+}
+
+/// What the clients of one reactor share. The reactor keeps it up to date.
+package final class NodeView {
+    package let groupCount: Int
+    package let clients: ClientTable
+    /// The reactor's index.
+    let index: Int
+    /// The cluster's number in the cursors of events.
+    let cluster: UInt64
+    /// Ticks for which a request may wait for a leader.
+    let parkingTicks: Int
+    /// Ticks after which a client may have given a request up.
+    let patienceTicks: Int
+
+    /// Ticks since the start.
+    package var ticks = 0
+    package var reader: RequestReader
+    /// `limits.expire-slack`, in milliseconds.
+    package var expireSlack = 0
+    package var loginRule = LoginRule.unknown
+    /// Whether database 0 is together; `nil` until that is known.
+    package var isTogether: Bool?
+    /// Whether groups are on chosen nodes, as of the last tick.
+    package var isPlaced = false
+    package var reserve = ConnectionReserve()
+    /// For the groups that are known to have receipts.
+    var forwardNumbers: [GroupID: ForwardNumbers] = [:]
+
+    package init(
+        reactor index: Int,
+        cluster: UInt64,
+        groupCount: Int,
+        parkingTicks: Int,
+        patienceTicks: Int,
+        tickMilliseconds: Int,
+        reader: RequestReader
+    ) {
+        self.index = index
+        self.cluster = cluster
+        self.groupCount = groupCount
+        self.parkingTicks = parkingTicks
+        self.patienceTicks = patienceTicks
+        self.reader = reader
+        clients = ClientTable(
+            PauseWatch(patience: patienceTicks, tickMilliseconds: tickMilliseconds)
+        )
+    }
+
+    /// Whether a request that arrived at `tick` may wait no longer: for a leader, the list of
+    /// users, or the place of database 0.
+    package func isOverdue(since tick: Int) -> Bool { ticks - tick > parkingTicks }
+
+    /// With `replicas`, only the databases in group 0 have key events: every node holds that group.
+    package func hasKeyEvents(in database: UInt8) -> Bool {
+        let scope = KeyScope(
+            database: database,
+            isTogether: isTogether == true,
+            groupCount: groupCount
+        )
+        return !isPlaced || scope.homeSlot == 0
+    }
+
+    func group(ofSlot slot: UInt16) -> GroupID {
+        GroupID(UInt16(HashSlot.group(of: slot, groupCount: groupCount)))
+    }
+}
+
+/// The rest of a node. A command may deliver its result before it returns.
+package protocol RequestHost: AnyObject {
+    var now: Instant { get }
+    var timeOfDay: MachineTime { get }
+    /// Whether the next tick comes too soon to notice the end of a connection before it.
+    var isTickNear: Bool { get }
+    /// The leaders of all groups, also of those that other reactors run.
+    var leaders: GroupDirectory { get }
+    func level(of group: GroupID) -> ClusterLevel
+    /// Whether a connected member runs a release that does not support `level`.
+    func hasMember(below level: ClusterLevel) -> Bool
+    /// Whether the node has the secret keys by which nodes recognize each other.
+    var hasClusterKeys: Bool { get }
+    var hasUsers: Bool { get }
+    var scriptSources: any ScriptSources { get }
+    func subscriberCount(of channel: ArraySlice<UInt8>) -> Int
+
+    /// Passes a step to this node's replica. Its result goes to `Dispatcher.receive`.
+    func submit(_ request: GroupRequest)
+    /// Passes a step to another node. Its result goes to `Dispatcher.forwarded`.
+    func forward(_ forward: Forward)
+    /// Returns the writes of these clients that wait in a `ForwardQueue`, or for a leader.
+    func withdrawWrites(of clients: Set<UInt64>)
+    /// Runs `work` on another thread, and answers the request with its result.
+    func reply(to target: ReplyTarget, with work: @escaping @Sendable () -> RESPValue)
+    /// Asks for a call of `ClientTable.beginTurn`.
+    func scheduleTurn()
+    func recordRefusedCommand(by user: [UInt8], from address: String)
+}
