@@ -72,8 +72,8 @@ let product = """
 /// What tests and scripts use, in Tests/Tools.
 let tools = """
     Checkers:
-    Simulation: Bytes Checkers HoldfastWire Keyspace PeerWire RaftCore Replica Routing \
-        StateMachine NIOCore
+    Simulation: Bytes Checkers Commands HoldfastWire Keyspace PeerWire RaftCore Replica Requests \
+        Routing StateMachine NIOCore
     simulate: Simulation ArgumentParser
     check-history: Checkers ArgumentParser
     chaos-client: HoldfastClient Logging

@@ -22,6 +22,9 @@ FLOORS = {
     "levelsRaised": 100, "operations": 30_000, "quorumReads": 2_500, "releasesChanged": 25, "rotated": 1_000,
     "sessionsExpired": 250, "simulatedSeconds": 3_000, "snapshotsCut": 500, "snapshotsInstalled": 50, "stalls": 100,
     "drops": 50, "returns": 10, "falseAlarms": 100, "followerReads": 1_000, "tornWrites": 10, "unknown": 500,
+    "answeredAfterLoss": 50, "requestFaults": 500, "replies": 15_000, "errorReplies": 500, "givenUp": 350,
+    "halfCloses": 350, "forwards": 5_000, "lostForwards": 250, "transactions": 700, "publications": 500,
+    "confirmations": 80,
 }
 
 

@@ -19,7 +19,9 @@ struct SabotageTests {
             options.duration = 15 * Time.second
             options.operations = 100
             change(&options)
-            if let failure = simulate(options).failure { return failure }
+            if let failure = Simulator(options: options, trace: nil).run().failure {
+                return failure
+            }
         }
         return nil
     }

@@ -50,6 +50,9 @@ package enum Counter: Int, CaseIterable, Sendable {
     /// Forwarded writes that got their reply although an attempt was lost.
     case answeredAfterLoss
     case leaseReads, quorumReads, followerReads, lapsedLeases
+    /// Events of `Cluster`, the simulation of requests.
+    case requestFaults, replies, errorReplies, givenUp, halfCloses, forwards, lostForwards
+    case transactions, publications, confirmations
     case histories
     /// Histories on which the linearizability search gave up.
     case undecided

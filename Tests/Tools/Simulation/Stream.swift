@@ -18,6 +18,7 @@ enum StreamPurpose: UInt64 {
     case membership
     case healing
     case aimed
+    case requests
 }
 
 /// A seeded random number generator.

@@ -32,6 +32,9 @@ struct Simulate: ParsableCommand {
     @Flag(help: "Continues after a failed seed.")
     var keepGoing = false
 
+    @Flag(help: "Runs only the simulation of requests, which is the shorter part of a seed.")
+    var onlyRequests = false
+
     func validate() throws {
         guard (seed == nil) != (seeds == nil) else {
             throw ValidationError("Give either --seed or --seeds.")
@@ -66,13 +69,13 @@ struct Simulate: ParsableCommand {
     }
 
     private func run(_ seed: UInt64) throws -> RunResult {
-        guard let trace else { return simulate(Options(seed: seed)) }
+        guard let trace else { return simulate(Options(seed: seed), onlyRequests: onlyRequests) }
         guard let file = fopen(trace, "w") else {
             throw ValidationError("\(trace) cannot be written.")
         }
         // Line-buffered, so that a trap does not lose the end of the trace.
         setvbuf(file, nil, _IOLBF, 0)
-        let result = simulate(Options(seed: seed)) { line in
+        let result = simulate(Options(seed: seed), onlyRequests: onlyRequests) { line in
             _ = fputs(line, file)
             _ = fputs("\n", file)
         }

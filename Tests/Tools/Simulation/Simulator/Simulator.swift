@@ -238,10 +238,16 @@ package struct RunResult: Sendable {
     package var nodes: Int
 }
 
-/// Runs a seed. Calls `trace` with one line for each event.
+/// Runs a seed: first a `Cluster`, then a `Simulator`. Calls `trace` with one line for each event.
 package func simulate(
     _ options: Options,
+    onlyRequests: Bool = false,
     trace: ((String) -> Void)? = nil
 ) -> RunResult {
-    Simulator(options: options, trace: trace).run()
+    let requests = Cluster(seed: options.seed, trace: trace).run()
+    guard requests.failure == nil, !onlyRequests else { return requests }
+    var result = Simulator(options: options, trace: trace).run()
+    result.counts.add(requests.counts)
+    result.fingerprint ^= requests.fingerprint
+    return result
 }

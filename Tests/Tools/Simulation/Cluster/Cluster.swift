@@ -1,0 +1,237 @@
+// Simulates the life of requests: clients send RESP to nodes with several groups, which run the
+// server's own module `Requests`. Disks and clocks have no faults here; `Simulator` has those.
+//
+//     faults    crashes, pauses, partitions, broken connections and transfers of leadership
+//     healing   no new faults, and no new visits
+//     healed    each request must get its reply, and no error
+//
+// This file has the run and the faults. `ClusterNode` is a process, `Visitor` a client, and
+// `ListHistory` checks the replies.
+//
+// It must never: use randomness except from its stream, or depend on the order of a dictionary.
+
+import Bytes
+import Commands
+import HoldfastWire
+import Keyspace
+import NIOCore
+import RaftCore
+import Replica
+import Requests
+import StateMachine
+
+final class Cluster {
+    // The server's defaults, except that requests wait less long.
+    static let tick = 50 * Time.millisecond
+    static let electionTicks = 10
+    static let patienceTicks = electionTicks / 2
+    static let parkingTicks = 40
+
+    private static let faultsEnd = 7 * Time.second
+    static let healedAt = faultsEnd + 2 * Time.second
+    private static let visitsEnd = healedAt + Time.second / 10
+    private static let end = visitsEnd + Time.second / 2
+
+    private enum Fault: CaseIterable { case crash, pause, stall, partition, reset, transfer }
+
+    let groupCount: Int
+    let isTogether: Bool
+    let hasSentinels: Bool
+    let reads: ReadRule
+    let pipelineMax: Int
+    private let seed: UInt64
+    let latencyMax: UInt64
+    private let faultWeights: [Int]
+    private let trace: ((String) -> Void)?
+
+    var random: Stream
+    var counts = Counts()
+    var history = ListHistory()
+    private(set) var now: UInt64 = 0
+    private var queue = EventQueue<() -> Void>()
+    private var failure: String?
+    private var fingerprint: UInt64 = 0
+
+    let ids: [NodeID]
+    /// The running processes.
+    private(set) var nodes: [NodeID: ClusterNode] = [:]
+    private var sockets: [Socket] = []
+    private var partition: (side: [NodeID], until: UInt64) = ([], 0)
+    /// For each group, the last entry that any node has applied.
+    private var applied: [LogIndex]
+    private let listReads = ListHistory.keys.compactMap {
+        Call([ArraySlice("GET".utf8), ArraySlice($0.utf8)]).map(Action.readKeys)
+    }
+
+    init(seed: UInt64, trace: ((String) -> Void)?) {
+        var random = Stream(seed: seed, .requests)
+        ids = (1...random.pick([3, 3, 5] as [UInt64])).map { NodeID($0) }
+        groupCount = random.between(2...3)
+        isTogether = random.oneIn(3)
+        hasSentinels = random.oneIn(4)
+        reads = random.oneIn(2) ? .quorum : .lease(driftPermille: 100)
+        pipelineMax = random.pick([3, 128, 128])
+        latencyMax = random.pick([1, 4, 8]) * Time.millisecond
+        faultWeights = Fault.allCases.map { _ in random.pick([1, 4, 16]) }
+        applied = Array(repeating: .zero, count: groupCount)
+        (self.seed, self.random, self.trace) = (seed, random, trace)
+    }
+
+    var hasFaults: Bool { now < Self.faultsEnd }
+    var isHealed: Bool { now >= Self.healedAt }
+    var hasVisits: Bool { now < Self.visitsEnd }
+
+    func run() -> RunResult {
+        log("\(ids.count) nodes, \(groupCount) groups, together \(isTogether), reads \(reads)")
+        for id in ids { start(id, from: Array(repeating: .init(), count: groupCount)) }
+        let visitors = (0..<6).map { Visitor(number: $0, in: self) }
+        for visitor in visitors { after(Time.second / 2, visitor.visit) }
+        after(Time.second * 3 / 4, injectFault)
+        while failure == nil, let (time, event) = queue.next(), time < Self.end {
+            now = time
+            event()
+        }
+        if visitors.contains(where: \.isWaiting) || nodes.values.contains(where: \.hasRequests) {
+            fail("a request has no reply after the healing")
+        }
+        if let violation = history.violation() { fail(violation) }
+        // Break the reference cycles.
+        for id in ids { nodes[id]?.stop() }
+        for socket in sockets { socket.receiver = nil }
+        queue = EventQueue()
+        return RunResult(
+            seed: seed,
+            failure: failure,
+            counts: counts,
+            simulated: now,
+            fingerprint: fingerprint,
+            nodes: ids.count
+        )
+    }
+
+    func after(_ delay: UInt64, _ event: @escaping () -> Void) {
+        queue.schedule(event, at: now + delay)
+    }
+
+    func milliseconds(_ range: ClosedRange<UInt64>) -> UInt64 {
+        random.between(range) * Time.millisecond
+    }
+
+    func fail(_ reason: String) {
+        guard failure == nil else { return }
+        failure = reason
+        log("FAILED \(reason)")
+    }
+
+    func log(_ line: @autoclosure () -> String) {
+        trace?("\(now / Time.microsecond) requests: \(line())")
+    }
+
+    /// Records the lists and the messages that a replica is the first to have applied.
+    func observe(_ replica: Replica, _ publications: [Publication]) {
+        let group = Int(replica.group.rawValue)
+        guard replica.applied > applied[group] else { return }
+        applied[group] = replica.applied
+        for (list, get) in listReads.enumerated() {
+            guard case .bulk(let value) = get.read(replica.machine.keyspace, now: .zero)
+            else { continue }
+            history.values[list] = Array(value)
+        }
+        // The others are key events.
+        for publication in publications where publication.message.first == UInt8(ascii: "<") {
+            counts[.publications] += 1
+            history.published(publication.message)
+        }
+    }
+
+    // MARK: Network
+
+    func latency() -> UInt64 { random.between(latencyMax / 8...latencyMax) }
+
+    /// Returns for how long a partition still separates two nodes. It never separates a client.
+    func separation(_ one: NodeID?, _ other: NodeID?) -> UInt64 {
+        guard now < partition.until, let one, let other,
+            partition.side.contains(one) != partition.side.contains(other)
+        else { return 0 }
+        return partition.until - now
+    }
+
+    func send(_ message: Message, in group: Int) {
+        guard separation(message.from, message.to) == 0, let node = nodes[message.to] else {
+            return
+        }
+        node.after(latency()) { node.receive(message, in: group) }
+    }
+
+    /// Opens a connection from a client, or from another node.
+    func connect(from source: ClusterNode?, to id: NodeID, _ port: ClientPort) -> Socket {
+        let node = nodes[id]
+        let (near, far) = (Socket(at: source, in: self), Socket(at: node, in: self))
+        (near.peer, far.peer) = (far, near)
+        near.sendsRequests = true
+        sockets += [near, far]
+        far.receiver = node.map { node in
+            { NodeConnection(far, port, at: node).receive($0) }
+        }
+        return near
+    }
+
+    func addToFingerprint(_ bytes: ByteBuffer) {
+        fingerprint = bytes.withUnsafeReadableBytes {
+            $0.reduce(SplitMix64.mix(fingerprint ^ now)) { $0 &* 257 &+ UInt64($1) }
+        }
+    }
+
+    // MARK: Faults
+
+    private func injectFault() {
+        guard hasFaults else { return }
+        after(milliseconds(20...600), injectFault)
+        guard let node = nodes[random.pick(ids)] else { return }
+        let fault = Fault.allCases[random.weighted(faultWeights)]
+        // Most faults wait for a turn with a client's write, which takes only milliseconds.
+        guard !random.oneIn(4) else { return inject(fault, at: node) }
+        node.onWrite = { [unowned self, unowned node] in
+            guard fault != .stall else { return inject(fault, at: node) }
+            guard let target = random.oneIn(2) ? node : nodes[random.pick(ids)] else { return }
+            after(random.below(3 * latencyMax)) { self.inject(fault, at: target) }
+        }
+    }
+
+    private func inject(_ fault: Fault, at node: ClusterNode) {
+        guard hasFaults, nodes[node.id] === node else { return }
+        let duration = min(milliseconds(50...2_500), Self.faultsEnd - now)
+        // Mostly a majority remains, so that a client's repeat can overtake its first attempt.
+        let isImpaired = now < partition.until || ids.contains { nodes[$0]?.isPaused ?? true }
+        guard !isImpaired || fault == .reset || fault == .transfer || random.oneIn(5) else {
+            return
+        }
+        counts[.requestFaults] += 1
+        log("\(fault) at \(node.id.rawValue), \(duration / Time.millisecond) ms")
+        switch fault {
+        case .crash: crash(node, for: duration)
+        case .pause: node.pause(for: duration)
+        case .stall: node.stall = (random.between(1...4), duration)
+        case .partition: partition = ([node.id, random.pick(ids)], now + duration)
+        case .reset:
+            for socket in sockets where socket.node === node && socket.peer?.node != nil {
+                socket.reset()
+            }
+        case .transfer: node.after(0) { node.transferGroups(to: self.random.pick(self.ids)) }
+        }
+    }
+
+    private func start(_ id: NodeID, from disks: [ClusterNode.Disk]) {
+        nodes[id] = ClusterNode(id, disks, in: self)
+    }
+
+    private func crash(_ node: ClusterNode, for duration: UInt64) {
+        nodes[node.id] = nil
+        for socket in sockets where socket.node === node { socket.close() }
+        node.stop()
+        for other in ids.compactMap({ nodes[$0] }) where separation(node.id, other.id) == 0 {
+            other.after(latency()) { other.replaceLeader(node.id) }
+        }
+        after(duration) { self.start(node.id, from: node.disks) }
+    }
+}

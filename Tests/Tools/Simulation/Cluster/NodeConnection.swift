@@ -1,0 +1,148 @@
+// Connects a socket to its `Dispatcher`, as the server's `ClientConnection` does, without logins
+// and limits on memory. All replies are in RESP3.
+
+import Commands
+import HoldfastWire
+import NIOCore
+import RaftCore
+import Requests
+
+final class NodeConnection: DispatchClient {
+    private let socket: Socket
+    private let node: ClusterNode
+    private let dispatcher: Dispatcher
+    private var parser = RequestParser()
+    private var output: [ByteBuffer] = []
+    private var holdsParsing = false
+    private var isQueued = false
+    private var isClosing = false
+    private(set) var hasInputEnded = false
+
+    init(_ socket: Socket, _ port: ClientPort, at node: ClusterNode) {
+        (self.socket, self.node) = (socket, node)
+        var origin = ClientOrigin(port: port)
+        origin.mayUseSentinels = port == .standalone && node.cluster.hasSentinels
+        origin.openedAt = node.now
+        dispatcher = Dispatcher(
+            ClientState(origin, node.view, node),
+            bounds: .init(requestsMax: node.cluster.pipelineMax, replyBytesMax: .max)
+        )
+        dispatcher.open(for: self)
+        socket.receiver = receive
+        node.connections.append(self)
+    }
+
+    private var pipeline: RequestPipeline { dispatcher.pipeline }
+    var hasRequests: Bool { !pipeline.isEmpty }
+    var isReading: Bool { socket.isReading }
+
+    var unstartedInput: Dispatcher.UnstartedInput {
+        isQueued || holdsParsing ? .requests : parser.bufferedBytes > 0 ? .partial : .none
+    }
+
+    func endpoint(of node: NodeID) -> (host: String, port: Int)? { ("", Int(node.rawValue)) }
+
+    func receive(_ segment: Socket.Segment) {
+        switch segment {
+        case .data(var bytes):
+            dispatcher.received(byteCount: bytes.readableBytes)
+            parser.feed(&bytes)
+            socket.isReading = wantsInput
+        case .end:
+            hasInputEnded = true
+            dispatcher.checkPresence()
+        case .reset: close()
+        }
+        serveLater()
+    }
+
+    private var wantsInput: Bool { !isClosing && (pipeline.hasCapacity || dispatcher.isListening) }
+
+    func serveLater() {
+        isQueued = true
+        node.scheduleTurn()
+    }
+
+    func serve() {
+        guard isQueued else { return }
+        while socket.receiver != nil, startNext() || parseNext() {}
+        isQueued = false
+        if hasInputEnded, !holdsParsing, pipeline.hasCapacity { closeWhenDone() }
+        if wantsInput { socket.isReading = true }
+    }
+
+    private func startNext() -> Bool {
+        switch dispatcher.advance(unsentBytes: 0) {
+        case .blocked: return false
+        case .advanced: break
+        case .local(.hello(let hello), let request):
+            dispatcher.state.greeted(as: hello.name)
+            answer(request, with: .ok)
+        case .local(let command, _): node.cluster.fail("no client sends \(command)")
+        }
+        return true
+    }
+
+    private func parseNext() -> Bool {
+        guard !isClosing, !holdsParsing, pipeline.hasCapacity,
+            case .request(let frame)? = parser.next()
+        else { return false }
+        let admission = dispatcher.state.admit(frame, readAt: node.view.ticks, now: node.now) {
+            _,
+            _ in .null
+        }
+        switch admission {
+        case .run(let request):
+            holdsParsing = request.holdsParsing
+            pipeline.append(request)
+        case .queued:
+            pipeline.append(answered: encode(.status("QUEUED")))
+            releaseReplies()
+        case .refuse, .hold: node.cluster.fail("a valid request is not admitted: \(admission)")
+        }
+        return true
+    }
+
+    func answer(_ request: Requests.ClientRequest, with reply: RESPValue) {
+        node.cluster.log(
+            "\(node.id.rawValue): connection \(dispatcher.id) answers "
+                + "\((0..<request.frame.count).map(request.frame.string)) with \(reply.brief)"
+        )
+        pipeline.finish(request.sequence, with: encode(reply))
+        releaseReplies()
+        if pipeline.isEmpty { holdsParsing = false }
+        if pipeline.hasWaiting || parser.bufferedBytes > 0 || !isReading || hasInputEnded {
+            serveLater()
+        }
+        node.scheduleTurn()
+    }
+
+    private func encode(_ reply: RESPValue) -> ByteBuffer {
+        var writer = ReplyWriter(
+            buffer: ByteBufferAllocator().buffer(capacity: 512),
+            version: .three
+        )
+        writer.value(reply)
+        return writer.buffer
+    }
+
+    private func releaseReplies() {
+        while let reply = pipeline.popReply() { output.append(reply) }
+    }
+
+    func flush() {
+        for reply in output { socket.send(.data(reply)) }
+        output = []
+        if isClosing, pipeline.isEmpty { close() }
+    }
+
+    func tick() { if holdsParsing { serveLater() } }
+
+    func closeWhenDone() { isClosing = true }
+
+    func close() {
+        dispatcher.close()
+        socket.close()
+        node.connections.removeAll { $0 === self }
+    }
+}

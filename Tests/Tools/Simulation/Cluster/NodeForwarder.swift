@@ -1,0 +1,81 @@
+// Connects a `ForwardQueue` to the cluster port of a peer, as the server's `Forwarder` does.
+
+import HoldfastWire
+import NIOCore
+import RaftCore
+import Requests
+
+final class NodeForwarder {
+    let lane: Forward.Lane
+    private unowned let node: ClusterNode
+    private var socket: Socket?
+    /// Whether the peer has replied to HELLO.
+    private var isOpen = false
+    private var queue = ForwardQueue()
+    private var parser = ReplyParser()
+    /// The tick at which the peer last sent something, or requests began to wait for it.
+    private var lastProgress = 0
+
+    init(_ lane: Forward.Lane, at node: ClusterNode) { (self.lane, self.node) = (lane, node) }
+
+    func send(_ forward: Forward) {
+        node.cluster.counts[.forwards] += 1
+        node.cluster.log("\(node.id.rawValue): forwards \(forward.target) to \(lane.peer.rawValue)")
+        if queue.isEmpty { lastProgress = node.view.ticks }
+        queue.append(
+            forward.bytes,
+            for: forward.target,
+            ticket: forward.ticket,
+            at: node.view.ticks
+        )
+        node.scheduleTurn()
+        guard socket == nil else { return }
+        socket = node.cluster.connect(from: node, to: lane.peer, .cluster)
+        socket?.receiver = receive
+        socket?.send(.data(ByteBuffer(string: "HELLO 3 SETNAME \(NodeNames.forwarder)\r\n")))
+    }
+
+    func flush() {
+        guard isOpen, queue.hasWaiting else { return }
+        node.checkForPause()
+        while let bytes = queue.takeNextToSend() { socket?.send(.data(bytes)) }
+    }
+
+    func tick() {
+        let expired = queue.expire(before: node.view.ticks - Cluster.parkingTicks)
+        let isAlive = node.silentTicks(of: lane.peer) <= Cluster.electionTicks
+        complete(expired, isOpen || isAlive ? .busy : .notDone)
+        let limit = Cluster.electionTicks + (isOpen && isAlive ? 2 * Cluster.parkingTicks : 0)
+        if node.view.ticks - lastProgress > limit { stopWaiting() }
+    }
+
+    func withdraw(_ clients: Set<UInt64>) { complete(queue.withdraw(clients), .notDone) }
+    func withdrawAll() { complete(queue.expire(before: .max), .notDone) }
+    func stopWaiting() { if !queue.isEmpty { disconnect() } }
+
+    private func receive(_ segment: Socket.Segment) {
+        guard case .data(var bytes) = segment else { return disconnect() }
+        parser.feed(&bytes)
+        lastProgress = node.view.ticks
+        while let reply = try? parser.next() {
+            if let target = queue.takeReplyTarget() { complete([target], .reply(reply)) }
+        }
+        guard !isOpen else { return node.scheduleTurn() }
+        isOpen = true
+        flush()
+    }
+
+    private func disconnect() {
+        socket.take()?.close()
+        (isOpen, parser) = (false, ReplyParser())
+        let (sent, unsent) = queue.removeAll()
+        node.cluster.log("\(node.id.rawValue): loses \(sent.count) at \(lane.peer.rawValue)")
+        node.cluster.counts[.lostForwards] += UInt64(sent.count)
+        complete(sent, .lost)
+        complete(unsent, .notDone)
+    }
+
+    private func complete(_ targets: [ReplyTarget], _ result: ForwardResult) {
+        for target in targets { node.view.clients[target.connection]?.forwarded(target, result) }
+    }
+}
