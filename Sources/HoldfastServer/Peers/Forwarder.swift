@@ -96,13 +96,14 @@ final class Forwarder {
 
     func withdrawAll() { complete(queue.expire(before: .max), .notDone) }
 
-    /// Returns all requests now: with TLS, closing waits for the peer, which is silent.
+    /// Returns all requests now. Those that were sent must not reach the peer later: their clients
+    /// may have given them up by then.
     func stopWaiting() {
         guard !queue.isEmpty else { return }
         let channel = channel
         if channel != nil { state = .idle }
+        channel?.reset()
         failAll()
-        channel?.close(promise: nil)
     }
 
     // MARK: The connection

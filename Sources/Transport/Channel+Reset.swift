@@ -1,0 +1,17 @@
+// Ends a connection so that nothing more of it can arrive.
+
+import Glibc
+package import NIOCore
+import NIOSSL
+
+extension Channel {
+    /// Closes at once, and discards the bytes that the kernel has not delivered. After a normal
+    /// close it would send them again when a partition heals. Call this on the channel's loop.
+    package func reset() {
+        _ = (self as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: 1, l_linger: 0))
+        // Closing below the TLS handler does not wait for the peer.
+        guard let tls = try? pipeline.syncOperations.context(handlerType: NIOSSLClientHandler.self)
+        else { return close(promise: nil) }
+        tls.close(promise: nil)
+    }
+}
