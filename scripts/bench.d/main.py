@@ -13,6 +13,7 @@ import api  # noqa: E402
 import bars  # noqa: E402
 import comparison  # noqa: E402
 import failover  # noqa: E402
+import freeze  # noqa: E402
 import gateway  # noqa: E402
 import growth  # noqa: E402
 import latency  # noqa: E402
@@ -57,7 +58,8 @@ def parse():
     for name in ("--all", "--clear", "--etcd", "--json"):
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
-    modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth)
+    modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth,
+               freeze)
     for module in modules:
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     kind.add_argument("--against", type=lambda text: pathlib.Path(text).absolute())

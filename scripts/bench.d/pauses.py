@@ -1,4 +1,4 @@
-"""Serial clients that record their longest pause, and the pauses after kill -9 of a node."""
+"""Serial clients that record their longest pause, and the pauses after kill -9 or SIGSTOP of a node."""
 import argparse
 import contextlib
 import http.client
@@ -109,8 +109,8 @@ def gateway_client(connection: http.client.HTTPConnection, sessions: list[str]) 
     return SerialClient(check)
 
 
-def kill(cluster: Cluster, victim: int, observer: int, sessions: list[str]) -> dict[str, float]:
-    """Kills the node with the index `victim`, while clients use the node `observer`."""
+def kill(cluster: Cluster, victim: int, observer: int, sessions: list[str], how: signal.Signals) -> dict[str, float]:
+    """Kills or freezes the node with the index `victim`, while clients use the node `observer`."""
     # One user in each group that the victim leads.
     users = [
         next(number for number in itertools.count() if first <= slot_of(f"user{number}") <= last)
@@ -129,7 +129,9 @@ def kill(cluster: Cluster, victim: int, observer: int, sessions: list[str]) -> d
         stack.enter_context(in_background(validations, logins, checks))
         time.sleep(BEFORE_SECONDS)
         process, began = cluster.processes[victim], time.monotonic()
-        os.kill(process, signal.SIGKILL)
+        os.kill(process, how)
+        if how == signal.SIGSTOP:
+            stack.callback(os.kill, process, signal.SIGCONT)
         # A serial client can wait for one group after the other, so its longest pause may be shorter than the outage.
         for user in users:
             probe.complete(user)
@@ -143,8 +145,8 @@ def kill(cluster: Cluster, victim: int, observer: int, sessions: list[str]) -> d
     }
 
 
-def after_kills(options: argparse.Namespace, rounds: int) -> dict[str, dict[str, Any]]:
-    """Kills one node in each round. Returns the median, the worst and all values of each figure."""
+def after_kills(options: argparse.Namespace, rounds: int, how: signal.Signals = signal.SIGKILL) -> dict[str, dict[str, Any]]:
+    """Kills or freezes one node in each round. Returns the median, the worst and all values of each figure."""
     configuration = options.together + "\ngateway: {trusted-proxies: [127.0.0.1]}\n"
     results = []
     with running(Cluster(options.binaries, options.work, "failover", configuration)) as cluster:
@@ -152,9 +154,10 @@ def after_kills(options: argparse.Namespace, rounds: int) -> dict[str, dict[str,
         sessions = create_sessions(cluster.standalone_port)
         for number in range(rounds):
             victim = number % 3
-            results.append(kill(cluster, victim, (victim + 1 + number // 3 % 2) % 3, sessions))
-            say(f"n{victim + 1} killed: " + ", ".join(f"{name} {value}" for name, value in results[-1].items()))
-            cluster.run("start", f"n{victim + 1}")
+            results.append(kill(cluster, victim, (victim + 1 + number // 3 % 2) % 3, sessions, how))
+            say(f"n{victim + 1} got {how.name}: " + ", ".join(f"{name} {value}" for name, value in results[-1].items()))
+            if how == signal.SIGKILL:
+                cluster.run("start", f"n{victim + 1}")
             cluster.wait_until_balanced()
     figures = {name: [result[name] for result in results] for name in results[0]}
     return {
