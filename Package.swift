@@ -166,7 +166,7 @@ if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
 if Context.environment["HOLDFAST_PURE"] == "1" {
     keepOnly(
         "simulate check-history BytesTests KeyspaceTests PeerWireTests RaftCoreTests ReplicaTests "
-            + "RoutingTests StateMachineTests"
+            + "RequestsTests RoutingTests StateMachineTests"
     )
     package.traits = []
     package.dependencies = zip(package.dependencies, packages).compactMap { dependency, known in

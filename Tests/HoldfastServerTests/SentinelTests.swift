@@ -63,6 +63,15 @@ struct SentinelTests {
         }
     }
 
+    @Test("a connection has few patterns, and short ones")
+    mutating func patterns() {
+        let refusal = "ERR the Sentinel port takes at most 8 patterns, of 256 bytes together"
+        check(ask("PSUBSCRIBE " + String(repeating: "?", count: 257)), refusal)
+        check(ask("PSUBSCRIBE a b c d e f g h")?.hasSuffix("h 8"), true)
+        check(ask("PSUBSCRIBE a"), "psubscribe a 8")
+        check(ask("PSUBSCRIBE i"), refusal)
+    }
+
     @Test("subscribers of the channel or of a pattern learn of a new master")
     mutating func subscriptions() {
         let old = SentinelView.Server(runID: "b", host: "db2", port: 7202)

@@ -3,7 +3,7 @@
 //
 //     waiting -> running -> answered; replies leave from the front
 //
-// A pipeline behaves as if its requests ran one after the other (docs/decisions/0003):
+// A request sees the writes before it, and none after it (docs/decisions/0003):
 //
 //   - reads run beside reads and writes beside writes; a read waits for the writes before it, and a
 //     write for the reads;
