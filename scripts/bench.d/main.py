@@ -12,6 +12,7 @@ import against  # noqa: E402
 import api  # noqa: E402
 import bars  # noqa: E402
 import comparison  # noqa: E402
+import counts  # noqa: E402
 import failover  # noqa: E402
 import freeze  # noqa: E402
 import gateway  # noqa: E402
@@ -55,10 +56,13 @@ def parse():
     parser.add_argument("--reads", choices=["quorum", "lease"])
     parser.add_argument("--redisraft", type=lambda text: pathlib.Path(text).absolute())
     parser.add_argument("--plot", type=pathlib.Path)
+    parser.add_argument("--only", choices=["kernel", "user"])
+    parser.add_argument("--match")
+    parser.add_argument("--keep", type=pathlib.Path)
     for name in ("--all", "--clear", "--etcd", "--json"):
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
-    modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth,
+    modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth, counts,
                freeze)
     for module in modules:
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
@@ -73,6 +77,8 @@ def parse():
         parser.error("--seconds is only for the comparison, --against and --bars")
     if options.plot and options.module is not latency:
         parser.error("--plot needs --latency")
+    if (options.only or options.match or options.keep) and options.module is not counts:
+        parser.error("--only, --match and --keep need --counts")
     return options
 
 
