@@ -92,6 +92,7 @@ package struct ByteReader: Sendable {
     }
 
     /// Reads `count` bytes, which share the input's storage.
+    @inline(__always)
     package mutating func readBytes(count: Int) throws(DecodeError) -> ArraySlice<UInt8> {
         guard count >= 0, remaining >= count else { throw .truncated }
         defer { position += count }
@@ -102,6 +103,15 @@ package struct ByteReader: Sendable {
     package mutating func readLengthPrefixed(limit: Int) throws(DecodeError) -> ArraySlice<UInt8> {
         let count = try readCount(limit: limit)
         return try readBytes(count: count)
+    }
+
+    /// Skips so many strings that each begin with a varint length.
+    package mutating func skipLengthPrefixed(_ strings: Int) throws(DecodeError) {
+        for _ in 0..<strings {
+            let count = try readVarint()
+            guard count <= remaining else { throw .truncated }
+            position += Int(count)
+        }
     }
 
     /// Reads all remaining bytes.
@@ -116,16 +126,15 @@ package struct ByteReader: Sendable {
     }
 
     @inline(__always)
-    private mutating func readFixedWidth<T: FixedWidthInteger>(
+    private mutating func readFixedWidth<T: FixedWidthInteger & BitwiseCopyable>(
         _ type: T.Type
     ) throws(DecodeError) -> T {
         let width = MemoryLayout<T>.size
         guard remaining >= width else { throw .truncated }
-        var value: T = 0
-        for offset in 0..<width {
-            value |= T(truncatingIfNeeded: bytes[position + offset]) << T(offset * 8)
+        defer { position += width }
+        let offset = position - bytes.startIndex
+        return bytes.withUnsafeBytes {
+            T(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: T.self))
         }
-        position += width
-        return value
     }
 }

@@ -52,7 +52,7 @@ package struct ByteWriter: Sendable {
 
     package mutating func writeLengthPrefixed(_ slice: ArraySlice<UInt8>) {
         writeCount(slice.count)
-        bytes.append(contentsOf: slice)
+        if !slice.isEmpty { bytes.append(contentsOf: slice) }
     }
 
     /// Overwrites four bytes, for lengths and checksums that are known only later.

@@ -15,7 +15,7 @@ package struct CommandIndex: Sendable {
         guard let name = Self.packed(name) else { return nil }
         var (low, high) = (0, entries.count)
         while low < high {
-            let middle = (low + high) / 2
+            let middle = (low &+ high) >> 1
             if entries[middle].name == name { return entries[middle].position }
             if entries[middle].name < name { low = middle + 1 } else { high = middle }
         }

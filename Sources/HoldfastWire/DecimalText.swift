@@ -1,9 +1,9 @@
 // Parses signed 64-bit decimal numbers as strictly as Redis's `string2ll`: no whitespace, no plus
-// sign, no leading zeros. Each number has exactly one representation.
+// sign, no leading zeros. Each number has exactly one representation. Also writes them.
 
 package enum DecimalText {
     /// Length of the longest number, `Int64.min` with its sign.
-    static let byteCountMax = 20
+    package static let byteCountMax = 20
 
     /// Returns the number in `text`; `nil` if it is not a valid number.
     package static func parse(_ text: ArraySlice<UInt8>) -> Int64? {
@@ -37,5 +37,41 @@ package enum DecimalText {
         // Reject 9223372036854775808, which is `Int64.max + 1`.
         if value == .min { return nil }
         return -value
+    }
+
+    /// Writes a number, and returns its length. May overwrite `byteCountMax` bytes.
+    @inline(__always)
+    package static func write(_ number: Int64, to text: UnsafeMutableRawBufferPointer) -> Int {
+        precondition(text.count >= byteCountMax)
+        guard number < 0 else { return write(number.magnitude, to: text, at: 0) }
+        text[0] = UInt8(ascii: "-")
+        return write(number.magnitude, to: text, at: 1)
+    }
+
+    /// Writes eight digits at a time, and returns their end.
+    private static func write(
+        _ number: UInt64,
+        to text: UnsafeMutableRawBufferPointer,
+        at start: Int
+    )
+        -> Int
+    {
+        let (high, low) = number.quotientAndRemainder(dividingBy: 100_000_000)
+        let start = high == 0 ? start : write(high, to: text, at: start)
+        let digits = eightDigits(of: low)
+        let leadingZeros = high == 0 ? min(7, digits.trailingZeroBitCount / 8) : 0
+        let characters = (digits | 0x3030_3030_3030_3030) &>> (8 &* leadingZeros)
+        text.storeBytes(of: characters.littleEndian, toByteOffset: start, as: UInt64.self)
+        return start &+ 8 &- leadingZeros
+    }
+
+    /// Returns one digit in each byte, the first in the lowest. Each step halves all groups of
+    /// digits at once: the multiplications and shifts divide them by 100, then by 10.
+    private static func eightDigits(of number: UInt64) -> UInt64 {
+        let fours = number / 10_000 | (number % 10_000) << 32
+        let hundreds = (fours &* 10_486) >> 20 & 0x7f_0000_007f
+        let twos = hundreds | (fours &- hundreds &* 100) << 16
+        let tens = (twos &* 103) >> 10 & 0xf_000f_000f_000f
+        return tens | (twos &- tens &* 10) << 8
     }
 }

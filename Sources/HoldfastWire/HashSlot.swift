@@ -56,17 +56,12 @@ extension Collection<UInt8> {
 /// CRC-16/XMODEM: polynomial 0x1021, no reflection, starts at 0.
 enum CRC16 {
     /// Updates the checksum `start` with `bytes`.
-    static func update(_ start: UInt16, _ bytes: some Sequence<UInt8>) -> UInt16 {
-        let table = table
-        var crc = start
-        for byte in bytes { crc = step(crc, byte, table) }
-        return crc
-    }
-
-    /// Updates the checksum `crc` with one byte.
-    @inline(__always)
-    static func step(_ crc: UInt16, _ byte: UInt8, _ table: [UInt16]) -> UInt16 {
-        crc << 8 ^ table[Int(UInt8(truncatingIfNeeded: crc >> 8) ^ byte)]
+    static func update(_ start: UInt16, _ bytes: some Collection<UInt8>) -> UInt16 {
+        table.withUnsafeBufferPointer { table in
+            bytes.indices.reduce(start) { crc, index in
+                crc << 8 ^ table[Int(UInt8(truncatingIfNeeded: crc >> 8) ^ bytes[index])]
+            }
+        }
     }
 
     /// The contribution of each value of the top byte.

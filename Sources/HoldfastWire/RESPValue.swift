@@ -67,6 +67,9 @@ package struct RESPPair: Hashable, Sendable {
         if case .bulk(let key) = otherKey { key.count } else { name?.utf8CodeUnitCount ?? 0 }
     }
 
+    var integer: Int64? { if case .integer(let number) = value { number } else { nil } }
+    var string: ArraySlice<UInt8>? { if case .bulk(let bytes) = value { bytes } else { nil } }
+
     package init(key: RESPValue, value: RESPValue) {
         (name, otherKey, self.value) = (nil, key, value)
     }
@@ -83,6 +86,7 @@ package struct RESPPair: Hashable, Sendable {
 
     /// Returns whether the key is the byte string `text`.
     package func hasKey(_ text: String) -> Bool {
+        guard keySize == text.utf8.count else { return false }
         if let name { return name.withUTF8Buffer { $0.elementsEqual(text.utf8) } }
         return if case .bulk(let key) = otherKey { key.elementsEqual(text.utf8) } else { false }
     }

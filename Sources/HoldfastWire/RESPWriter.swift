@@ -27,21 +27,21 @@ struct RESPWriter {
         // Unsafe buffers have no bounds checks in release builds, so check once here.
         precondition(bytes.count - end >= Self.lineBytesMax, "not enough reserved space")
         put(UInt8(ascii: type))
-        if number < 0 { put(UInt8(ascii: "-")) }
-        var rest = number.magnitude
-        var digitCount = 1
-        // `bound` cannot overflow: it stops at 10^19, which fits in 64 bits and exceeds every
-        // magnitude.
-        var bound: UInt64 = 10
-        while rest >= bound {
-            digitCount += 1
-            bound *= 10
+        if 0...9 ~= number {
+            put(UInt8(ascii: "0") + UInt8(number))
+        } else {
+            end &+= DecimalText.write(number, to: .init(rebasing: bytes[end...]))
         }
-        for index in stride(from: end + digitCount - 1, through: end, by: -1) {
-            bytes[index] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
-            rest /= 10
+        lineEnd()
+    }
+
+    /// Writes a line with a type byte and a text, in which CR and LF become spaces.
+    mutating func line(_ type: Unicode.Scalar, _ text: UnsafeBufferPointer<UInt8>) {
+        precondition(bytes.count - end >= text.count + 3, "not enough reserved space")
+        put(UInt8(ascii: type))
+        for byte in text {
+            put(byte == UInt8(ascii: "\r") || byte == UInt8(ascii: "\n") ? UInt8(ascii: " ") : byte)
         }
-        end += digitCount
         lineEnd()
     }
 
@@ -63,7 +63,7 @@ struct RESPWriter {
 
     private mutating func put(_ byte: UInt8) {
         bytes[end] = byte
-        end += 1
+        end &+= 1
     }
 }
 

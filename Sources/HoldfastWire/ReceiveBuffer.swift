@@ -11,7 +11,7 @@ import NIOCore
 
 /// The bytes of a stream that are received and not yet consumed. Indexes start at 0.
 struct ReceiveBuffer: Sendable {
-    private var bytes = ByteBuffer()
+    private(set) var bytes = ByteBuffer()
     /// Number of leftover bytes that `compact` has copied; for tests.
     private(set) var movedBytes = 0
 

@@ -147,23 +147,21 @@ package struct ReplyWriter: Sendable {
             for element in elements { self.value(element) }
         case .map(let pairs):
             map(pairs.count)
-            for index in pairs.indices { entry(pairs[index]) }
+            for index in pairs.indices { entry(index, of: pairs) }
         }
     }
 
+    /// Takes an index, because a copy of a pair costs as much as its encoding.
     @inline(__always)
-    private mutating func entry(_ entry: borrowing RESPPair) {
-        guard let name = entry.name else {
-            value(entry.key)
-            return value(entry.value)
-        }
-        switch entry.value {
-        case .bulk(let bytes): pair(name, bytes)
-        case .integer(let number): pair(name, number)
-        default:
+    private mutating func entry(_ index: Int, of pairs: [RESPPair]) {
+        if let name = pairs[index].name {
+            if let number = pairs[index].integer { return pair(name, number) }
+            if let bytes = pairs[index].string { return pair(name, bytes) }
             bulk(name)
-            value(entry.value)
+        } else {
+            value(pairs[index].key)
         }
+        value(pairs[index].value)
     }
 
     /// Writes a verbatim string. Falls back to a bulk string in RESP2, or if `format` is not three
@@ -178,17 +176,8 @@ package struct ReplyWriter: Sendable {
     }
 
     private mutating func line(_ type: Unicode.Scalar, _ text: String) {
-        buffer.writeInteger(UInt8(ascii: type))
-        if text.utf8.contains(where: Self.endsLine) {
-            buffer.writeBytes(text.utf8.map { Self.endsLine($0) ? UInt8(ascii: " ") : $0 })
-        } else {
-            buffer.writeString(text)
-        }
-        buffer.writeLineEnd()
-    }
-
-    private static func endsLine(_ byte: UInt8) -> Bool {
-        byte == UInt8(ascii: "\r") || byte == UInt8(ascii: "\n")
+        var text = text
+        text.withUTF8 { text in buffer.writeRESP(bytesMax: text.count + 3) { $0.line(type, text) } }
     }
 
     /// Formats a number as Redis does: whole numbers without a decimal point, and its own names for

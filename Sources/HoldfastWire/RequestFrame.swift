@@ -33,7 +33,8 @@ package struct RequestFrame: Sendable {
 
     /// Creates a request from its arguments; at least one.
     package init(arguments: [[UInt8]]) {
-        var bytes = ByteBuffer()
+        let expectedBytes = arguments.reduce(RESPWriter.lineBytesMax) { $0 + $1.count + 7 }
+        var bytes = ByteBufferAllocator().buffer(capacity: expectedBytes)
         var ranges: [ArgumentRange] = []
         ranges.reserveCapacity(arguments.count)
         bytes.writeRESPLine("*", Int64(arguments.count))

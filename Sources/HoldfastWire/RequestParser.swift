@@ -7,6 +7,8 @@
 //     *2\r\n   $3\r\n   GET\r\n   $1\r\n   k\r\n
 //     idle     length   payload   length   payload   -> back to idle
 //
+// A short array that has arrived in one piece needs no states (`ShortArray`).
+//
 // An inline command is one line, and is read entirely in `idle`. A protocol error or an HTTP
 // request leads to `failed`, which is final.
 //
@@ -72,8 +74,9 @@ package struct RequestParser: Sendable {
     /// Creates a parser for a new connection.
     package init(limits: RequestLimits = RequestLimits()) { self.limits = limits }
 
-    /// Received bytes that `next()` has not returned yet.
-    package var bufferedBytes: Int { input.count }
+    /// Received bytes that `next()` has not returned yet. Stored, because another module would copy
+    /// the parser to call a getter.
+    package private(set) var bufferedBytes = 0
 
     /// Leftover bytes that `ReceiveBuffer.compact` has copied. Lets a test check that copying is
     /// linear.
@@ -83,11 +86,13 @@ package struct RequestParser: Sendable {
     package mutating func feed(_ bytes: inout ByteBuffer) {
         input.append(&bytes)
         if case .failed = state { input = ReceiveBuffer() }
+        bufferedBytes = input.count
     }
 
     /// Returns the next request or error; `nil` if more bytes are needed, and always after a
     /// `protocolError` or `webRequest`.
     package mutating func next() -> ParsedRequest? {
+        defer { bufferedBytes = input.count }
         while true {
             switch advance() {
             case .progressed: continue
@@ -109,6 +114,7 @@ package struct RequestParser: Sendable {
             skipError = error
             argumentRanges = []
             dropParsed()
+            bufferedBytes = input.count
             return true
         }
     }
@@ -135,6 +141,12 @@ package struct RequestParser: Sendable {
     private mutating func readHeader() -> Step {
         guard input.count > 0 else { return .incomplete }
         guard input.byte(at: 0) == UInt8(ascii: "*") else { return readInline() }
+        if let array = input.bytes.withUnsafeReadableBytes({ ShortArray(startOf: $0, limits) }) {
+            searchOffset = 0
+            return .finished(
+                .request(RequestFrame(bytes: input.slice(array.end), ranges: array.ranges))
+            )
+        }
         // The error texts are those of Redis, which calls an array a "multibulk" or "mbulk".
         switch readNumber() {
         case .incomplete: return .incomplete

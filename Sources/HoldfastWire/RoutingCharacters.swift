@@ -69,16 +69,17 @@ enum RoutingCharacters {
     /// A test checks that all 16,384 slots are covered. Computed once per process, in 262,144
     /// steps.
     static let table: [UInt32] = {
-        let crcTable = CRC16.table
         var table = [UInt32](repeating: unset, count: HashSlot.count)
         var packed: UInt32 = 0
         for first in alphabet {
-            let crcAfterFirst = CRC16.step(0, first, crcTable)
+            let crcAfterFirst = CRC16.update(0, CollectionOfOne(first))
             for second in alphabet {
-                let crcAfterSecond = CRC16.step(crcAfterFirst, second, crcTable)
+                let crcAfterSecond = CRC16.update(crcAfterFirst, CollectionOfOne(second))
                 for third in alphabet {
                     let slot = Int(
-                        HashSlot.slot(ofChecksum: CRC16.step(crcAfterSecond, third, crcTable))
+                        HashSlot.slot(
+                            ofChecksum: CRC16.update(crcAfterSecond, CollectionOfOne(third))
+                        )
                     )
                     if table[slot] == unset { table[slot] = packed }
                     packed += 1

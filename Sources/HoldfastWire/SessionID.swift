@@ -72,13 +72,19 @@ package struct SessionID: Sendable {
             guard values[Int(text[index])] != RoutingCharacters.noDigit else { return nil }
         }
         guard RoutingCharacters.slot(of: text) == handle.slot else { return nil }
-        self.init(handle: handle, secret: Array(text[Self.secretStart...]))
+        self.init(
+            handle: handle,
+            secret: Array(UnsafeRawBufferPointer(rebasing: text[Self.secretStart...]))
+        )
     }
 
     /// The complete id, for the session's holder only.
     package var text: String {
-        handle.text + "." + String(decoding: secret, as: UTF8.self)
+        String(decoding: ascii, as: UTF8.self)
     }
+
+    /// The same as bytes.
+    package var ascii: [UInt8] { handle.ascii + CollectionOfOne(UInt8(ascii: ".")) + secret }
 }
 
 extension SessionID: Equatable {

@@ -39,6 +39,7 @@ package struct ReplyFootprint: Sendable {
             pairs += map.count
             add(count: map.count, isNested: isNested) { all, index in
                 all.bytes += map[index].keySize
+                guard map[index].integer == nil else { return }
                 all.add(map[index].value, isNested: true)
             }
         default: break

@@ -77,6 +77,47 @@ import Testing
         #expect(counts.requests > 5_000 && counts.refusals > 1_000 && counts.errors > 5_000)
     }
 
+    /// An array that arrives byte by byte is never complete at its header, so the states read it.
+    @Test func `a short array is read as the parser's states read it`() {
+        var chance = Chance(seed: 0x5407)
+        var shortCount = 0
+        for _ in 0..<Self.rounds / 2 {
+            let limits = RequestLimits(
+                argumentBytesMax: 1 + chance.below(300),
+                argumentsMax: 1 + chance.below(12),
+                inlineBytesMax: 1 + chance.below(300),
+                requestBytesMax: 1 + chance.below(300)
+            )
+            let stream = Self.garbage(&chance) { chance in
+                encoded((0..<chance.below(5)).map { _ in chance.bytes(chance.below(13)) })
+            }
+            if stream.withUnsafeBytes({ ShortArray(startOf: $0, limits) }) != nil {
+                shortCount += 1
+            }
+            let whole = requests(of: [stream], limits: limits)
+            #expect(whole == requests(of: stream.map { [$0] }, limits: limits))
+        }
+        #expect(shortCount > 500)
+    }
+
+    @Test func `numbers are written as the standard library writes them`() {
+        var chance = Chance(seed: 0xd161)
+        var numbers: [Int64] = [.min, .max]
+        for power in sequence(first: 1 as Int64, next: { $0 &* 10 }).prefix(19) {
+            numbers += [power - 1, power, -power]
+        }
+        // Each value of both groups of four digits.
+        for group in 0..<Int64(10_000) { numbers.append(group * 10_001) }
+        for _ in 0..<Self.rounds {
+            numbers.append(Int64(bitPattern: chance.next()) >> chance.below(64))
+        }
+        for number in numbers {
+            var text = [UInt8](repeating: 0xff, count: DecimalText.byteCountMax)
+            let count = text.withUnsafeMutableBytes { DecimalText.write(number, to: $0) }
+            #expect(String(decoding: text[..<count], as: UTF8.self) == String(number))
+        }
+    }
+
     @Test func `random replies`() {
         var chance = Chance(seed: 0x5eed)
         let limits = ReplyLimits(
