@@ -71,12 +71,12 @@ package final class Endpoint: Sendable {
         var arguments = command
         arguments.reserveCapacity(8)
         var keyPosition = 0
-        for (member, value) in zip(members, values) {
-            if let value {
-                try member.append(value, to: &arguments)
-            } else if let fallback = member.fallback, let keyword = member.keyword {
+        for index in members.indices {
+            if let value = values[index] {
+                try members[index].append(value, to: &arguments)
+            } else if let fallback = members[index].fallback, let keyword = members[index].keyword {
                 arguments += [Array(keyword.utf8), Array(fallback.utf8)]
-            } else if case .key = member.kind {
+            } else if case .key = members[index].kind {
                 keyPosition = arguments.count
             }
         }

@@ -13,17 +13,22 @@ struct JSONOutput {
     mutating func write(_ value: RESPValue) {
         switch value {
         case .bulk(let text): write(bytes: text)
-        case .integer(let number): bytes += String(number).utf8
+        case .integer(let number):
+            withUnsafeTemporaryAllocation(byteCount: DecimalText.byteCountMax, alignment: 1) {
+                text in
+                let count = DecimalText.write(number, to: text)
+                bytes += UnsafeRawBufferPointer(rebasing: text[..<count])
+            }
         case .boolean(let flag): write(raw: flag ? "true" : "false")
         case .array(let values):
-            write(raw: "[")
+            put("[")
             for value in values {
                 write(value)
-                write(raw: ",")
+                put(",")
             }
             close("]")
         case .map(let pairs):
-            write(raw: "{")
+            put("{")
             for pair in pairs { write(pair) }
             close("}")
         default: write(raw: "null")
@@ -31,34 +36,35 @@ struct JSONOutput {
     }
 
     private mutating func write(_ pair: RESPPair) {
-        write(raw: "\"")
+        put("\"")
         let start = bytes.count
         pair.appendKey(to: &bytes)
         for index in start..<bytes.count where bytes[index] == UInt8(ascii: "-") {
             bytes[index] = UInt8(ascii: "_")
         }
-        write(raw: "\":")
+        put("\"")
+        put(":")
         switch pair.value {
         case .map(let fields) where pair.hasKey("fields"): write(fields: fields)
         // RESP2 has no Booleans.
         case .integer(1) where pair.hasKey("rotate") || pair.hasKey("refresh"): write(raw: "true")
         default: write(pair.value)
         }
-        write(raw: ",")
+        put(",")
     }
 
     /// Writes an object. A name that is not UTF-8 cannot be its key, so such fields follow it.
     private mutating func write(fields: [RESPPair]) {
         var others: [RESPValue] = []
-        write(raw: "{")
+        put("{")
         for field in fields {
             guard case .bulk(let name) = field.key, write(text: name) else {
                 others.append(.map([.init("name", field.key), .init("value", field.value)]))
                 continue
             }
-            write(raw: ":")
+            put(":")
             write(field.value)
-            write(raw: ",")
+            put(",")
         }
         close("}")
         guard !others.isEmpty else { return }
@@ -74,9 +80,9 @@ struct JSONOutput {
     /// Writes a quoted text. Returns `false`, and writes nothing, if the bytes are not UTF-8.
     private mutating func write(text: ArraySlice<UInt8>) -> Bool {
         if text.allSatisfy({ 0x20...0x7e ~= $0 && $0 != 0x22 && $0 != 0x5c }) {
-            bytes.append(0x22)
+            put("\"")
             bytes.append(contentsOf: text)
-            bytes.append(0x22)
+            put("\"")
             return true
         }
         guard let string = String(validating: text, as: UTF8.self) else { return false }
@@ -84,13 +90,16 @@ struct JSONOutput {
         return true
     }
 
+    @inline(__always)
+    private mutating func put(_ symbol: Unicode.Scalar) { bytes.append(UInt8(ascii: symbol)) }
+
     private mutating func write(raw text: StaticString) {
         text.withUTF8Buffer { bytes.append(contentsOf: $0) }
     }
 
     /// Ends an object or a list, replacing the comma after its last element.
-    private mutating func close(_ bracket: StaticString) {
+    private mutating func close(_ bracket: Unicode.Scalar) {
         if bytes.last == UInt8(ascii: ",") { bytes.removeLast() }
-        write(raw: bracket)
+        put(bracket)
     }
 }

@@ -73,7 +73,7 @@ struct Member: Sendable {
         guard case .object(let given) = object else {
             throw Problem(.invalidMember, "\(name) must be an object")
         }
-        var values = [JSONInput?](repeating: nil, count: members.count)
+        var values = members.indices.map { _ in JSONInput?.none }
         for (key, value) in given {
             guard
                 let index = members.firstIndex(where: {
@@ -163,7 +163,7 @@ struct Member: Sendable {
     private func checkKind(ofToken text: ArraySlice<UInt8>) throws(Problem) {
         let cause: String
         switch kind {
-        case .id where RefreshSecret(parsing: text) != nil:
+        case .id where text.withUnsafeBytes({ RefreshSecret(parsing: $0) }) != nil:
             cause = "is a refresh token, but must be a session's id"
         case .refreshToken where SessionID(parsing: text) != nil:
             cause = "is a session's id, but must be its refresh token"

@@ -25,8 +25,8 @@ struct HttpRoutesTests {
 
     @Test("a session check during startup has the headers that overwrite forged ones")
     func startupHeaders() throws {
-        let routes = HttpRoutes(HttpServer(connectionsMax: 1, RecordedLog().logger))
-        let reply = try routes.reply(to: .get("/auth/nginx"), on: EmbeddedEventLoop()).wait()
+        let server = HttpServer(connectionsMax: 1, RecordedLog().logger)
+        let reply = try server.reply(to: .get("/auth/nginx"), on: EmbeddedEventLoop()).wait()
         let headers = reply.headers.map { "\($0.0): \($0.1)" }
         #expect(reply.status == .serviceUnavailable)
         #expect(headers == ["X-Session-Subject: -", "X-Session-Handle: -", "X-Session-Level: -"])
@@ -57,5 +57,13 @@ struct HttpRoutesTests {
         #expect(reason(.removed, .monitor).isEmpty)
         #expect(reason(.unknown, .admin).contains("try later"))
         #expect(reason(.unknown, .checker).isEmpty)
+    }
+}
+
+extension HttpServer {
+    func reply(to request: HttpRequest, on loop: any EventLoop) -> EventLoopFuture<HttpReply> {
+        let reply = loop.makePromise(of: HttpReply.self)
+        HttpExchange(request, at: self, on: loop) { reply.succeed($0) }.start()
+        return reply.futureResult
     }
 }

@@ -20,7 +20,7 @@ struct LargeWorkTests {
         let request = try HttpRequest.get("/auth/nginx", cookie)
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let wasAnsweredAtOnce = try await loop.flatSubmit {
-            let reply = HttpRoutes(server).reply(to: request, on: loop)
+            let reply = server.reply(to: request, on: loop)
             var isAnswered = false
             reply.assumeIsolated().whenSuccess { _ in isAnswered = true }
             return reply.map { [isAnswered] _ in isAnswered }

@@ -37,8 +37,9 @@ struct PasswordCheckTests {
     private func logIn(_ credentials: String) async throws -> String? {
         let header = "Authorization: Basic " + Data(credentials.utf8).base64EncodedString()
         let readings = HttpLogin.readings(of: try .get("/", header), from: .formEncodedBasic, users)
-        guard case .accepted(let user) = try await HttpLogin.logIn(readings, users, on: loop).get()
-        else { return nil }
+        let outcome = loop.makePromise(of: HttpLogin.Outcome.self)
+        HttpLogin.logIn(readings, users, on: loop) { outcome.succeed($0) }
+        guard case .accepted(let user) = try await outcome.futureResult.get() else { return nil }
         return String(decoding: user.name, as: UTF8.self)
     }
 

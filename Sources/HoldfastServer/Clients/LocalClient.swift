@@ -25,33 +25,29 @@ final class LocalClient: Sendable {
         reactors.first { $0.loop === loop } ?? reactors[0]
     }
 
-    /// Runs a command, and returns its reply, or the reason why there is none within
-    /// `limit`. A write without a reply may still take effect. The future never fails.
+    /// Runs a command. `done` gets its reply, on the reactor, or the reason why there is none
+    /// within `limit`. A write without a reply may still take effect.
     func call(
         _ arguments: [[UInt8]],
         within limit: Duration,
-        for caller: Caller? = nil,
-        on loop: any EventLoop
-    ) -> EventLoopFuture<LocalCall.Outcome> {
-        let frame = RequestFrame(arguments: arguments)
-        let reactor = reactor(of: loop)
-        let result = loop.makePromise(of: LocalCall.Outcome.self)
+        for exchange: HttpExchange? = nil,
+        done: @escaping @Sendable (LocalCall.Outcome) -> Void
+    ) {
+        let (frame, caller) = (RequestFrame(arguments: arguments), exchange?.request.caller)
+        let reactor = exchange.map { self.reactor(of: $0.loop) } ?? reactors[0]
         if reactor.loop.inEventLoop {
-            LocalCall(frame, limit, caller, result, reactor).start()
+            LocalCall(frame, limit, caller, done, reactor).start()
         } else {
-            reactor.loop.execute { LocalCall(frame, limit, caller, result, reactor).serveLater() }
+            reactor.loop.execute { LocalCall(frame, limit, caller, done, reactor).serveLater() }
         }
-        return result.futureResult
     }
 
     /// Runs a command, and returns its reply; throws if there is none within `limit`.
     func send(_ arguments: [String], within limit: Duration) async throws(ProbeError) -> RESPValue {
-        let result = try? await call(
-            arguments.map { Array($0.utf8) },
-            within: limit,
-            on: reactors[0].loop
-        ).get()
-        return try (result ?? .failure(LocalCall.stopping)).get()
+        let outcome: LocalCall.Outcome = await withCheckedContinuation { result in
+            call(arguments.map { Array($0.utf8) }, within: limit) { result.resume(returning: $0) }
+        }
+        return try outcome.get()
     }
 
     /// Runs `body` on the reactor that owns a group.
@@ -86,18 +82,18 @@ final class LocalCall: DispatchClient, TurnTaker {
     /// `nil` once a timer is set for it.
     private var deadline: NIODeadline?
     /// `nil` once the call has ended.
-    private var result: EventLoopPromise<Outcome>?
+    private var done: ((Outcome) -> Void)?
 
     fileprivate init(
         _ frame: RequestFrame,
         _ limit: Duration,
         _ caller: Caller?,
-        _ result: EventLoopPromise<Outcome>,
+        _ done: @escaping (Outcome) -> Void,
         _ reactor: Reactor
     ) {
         self.frame = frame
         self.caller = caller
-        self.result = result
+        self.done = done
         self.reactor = reactor
         deadline = .now() + TimeAmount(limit)
         let state = ClientState(ClientOrigin(port: .standalone), reactor.view, reactor)
@@ -118,8 +114,8 @@ final class LocalCall: DispatchClient, TurnTaker {
     func serveLater() { reactor.serveLater(self, isBusy: false) }
 
     func serve(at now: Instant) -> Bool {
-        if let frame = frame.take(), result != nil { admit(frame, at: now) }
-        guard result != nil else { return false }
+        if let frame = frame.take(), done != nil { admit(frame, at: now) }
+        guard done != nil else { return false }
         switch dispatcher.advance(unsentBytes: 0) {
         case .blocked, .advanced: break
         case .local(.reply(let reply), let request):
@@ -173,7 +169,7 @@ final class LocalCall: DispatchClient, TurnTaker {
         else { return }
         deadline = nil
         reactor.loop.assumeIsolatedUnsafeUnchecked().scheduleTask(deadline: due) { [self] in
-            guard result != nil else { return }
+            guard done != nil else { return }
             measure(RESPValue(.unknown("no reply in time")))
             end(.failure(ProbeError(description: "no reply in time")))
         }
@@ -209,7 +205,7 @@ final class LocalCall: DispatchClient, TurnTaker {
     /// Returns the outcome to the caller. A later reply is dropped.
     private func end(_ outcome: Outcome) {
         dispatcher.close()
-        result.take()?.succeed(outcome)
+        done.take()?(outcome)
     }
 }
 

@@ -20,20 +20,13 @@ struct ApiRoutes {
         type: "application/json"
     )
 
-    private let server: HttpServer
-    private let request: HttpRequest
-    private let loop: any EventLoop
+    let exchange: HttpExchange
 
-    init(_ server: HttpServer, _ request: HttpRequest, on loop: any EventLoop) {
-        (self.server, self.request, self.loop) = (server, request, loop)
-    }
+    private var request: HttpRequest { exchange.request }
 
-    static func serves(_ path: String) -> Bool {
-        path.utf8.starts(with: "/v1/".utf8) || path == "/v1"
-    }
+    static func serves(_ path: String) -> Bool { path.hasPrefix("/v1/") || path == "/v1" }
 
-    /// Returns the reply; the future never fails.
-    func reply() -> EventLoopFuture<HttpReply> {
+    func start() {
         do throws(Problem) {
             if let endpoint = Endpoint.byPath[request.path] { return try call(endpoint) }
             if let endpoint = OAuthEndpoint(rawValue: request.path) { return try call(endpoint) }
@@ -43,34 +36,34 @@ struct ApiRoutes {
             guard request.method == "GET" || request.method == "HEAD" else {
                 throw Problem(.wrongMethod, "use GET")
             }
-            return loop.makeSucceededFuture(Self.document)
+            answer(Self.document)
         } catch {
-            return refuse(error)
+            refuse(error)
         }
     }
 
-    private func call(_ endpoint: Endpoint) throws(Problem) -> EventLoopFuture<HttpReply> {
+    private func call(_ endpoint: Endpoint) throws(Problem) {
         let node = try check(type: "application/json")
         let keys = request.headers["Idempotency-Key"].filter { !$0.isEmpty }
         guard keys.count <= 1 else {
             throw Problem(.malformedRequest, "the request has two Idempotency-Keys")
         }
         // The body is read only after the login.
-        return run(at: node, endpoint.access, .basic) { () throws(Problem) in
+        run(at: node, endpoint.access, .basic) { () throws(Problem) in
             try endpoint.arguments(body: request.body, key: keys.first, secrets: SystemSecrets())
         } body: { reply throws(Problem) in
             try endpoint.body(for: reply, hasKey: !keys.isEmpty)
         }
     }
 
-    private func call(_ endpoint: OAuthEndpoint) throws(Problem) -> EventLoopFuture<HttpReply> {
+    private func call(_ endpoint: OAuthEndpoint) throws(Problem) {
         let node = try check(type: "application/x-www-form-urlencoded")
         let form = try Form(request.body)
         var source = HttpLogin.Source.formEncodedBasic
         if let name = try form.value("client_id"), let password = try form.value("client_secret") {
             source = .given((name, password))
         }
-        return run(at: node, endpoint.access, source) { () throws(Problem) in
+        run(at: node, endpoint.access, source) { () throws(Problem) in
             try endpoint.arguments(form)
         } body: { reply throws(Problem) in
             try endpoint.body(for: reply)
@@ -98,7 +91,7 @@ struct ApiRoutes {
                 "send 'Content-Type: \(type)', in UTF-8 and not compressed"
             )
         }
-        guard let node = server.node else {
+        guard let node = exchange.server.node else {
             throw Problem(.unavailable, "the node is starting; nothing was done")
         }
         return node
@@ -110,19 +103,17 @@ struct ApiRoutes {
         _ source: HttpLogin.Source,
         arguments: @escaping @Sendable () throws(Problem) -> [[UInt8]],
         body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
-    ) -> EventLoopFuture<HttpReply> {
-        HttpLogin(node.context).check(request, access, from: source, on: loop).flatMap { decision in
+    ) {
+        HttpLogin(node.context).check(request, access, from: source, on: exchange.loop) {
+            decision in
             if case .refused(let refusal) = decision { return refuse(Problem(refusal)) }
-            return LargeWork.run(if: request.mustLeaveLoop, for: loop) {
+            LargeWork.run(if: request.mustLeaveLoop) {
                 do throws(Problem) {
-                    return node.client.call(
-                        try arguments(),
-                        within: Limits.apiTimeout,
-                        for: request.caller,
-                        on: loop
-                    ).flatMap { reply(for: $0, at: node.context, body) }
+                    node.client.call(try arguments(), within: Limits.apiTimeout, for: exchange) {
+                        reply(for: $0, at: node.context, body)
+                    }
                 } catch {
-                    return refuse(error)
+                    refuse(error)
                 }
             }
         }
@@ -132,7 +123,7 @@ struct ApiRoutes {
         for result: LocalCall.Outcome,
         at node: NodeContext,
         _ body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
-    ) -> EventLoopFuture<HttpReply> {
+    ) {
         let value =
             switch result {
             case .success(let reply): reply
@@ -140,20 +131,23 @@ struct ApiRoutes {
             }
         // Its JSON takes about as much again.
         let reservation = value.isLarge ? ReplyReservation(bytes: 2 * value.size, at: node) : nil
-        return LargeWork.run(if: reservation != nil, for: loop) {
+        LargeWork.run(if: reservation != nil) {
             do throws(Problem) {
                 var reply = HttpReply(json: try body(value))
                 reservation?.resize(to: reply.body.capacity)
                 reply.reservation = reservation
-                return loop.makeSucceededFuture(reply)
+                answer(reply)
             } catch {
-                return refuse(error)
+                refuse(error)
             }
         }
     }
 
-    private func refuse(_ problem: Problem) -> EventLoopFuture<HttpReply> {
-        loop.makeSucceededFuture(HttpReply(problem, at: request.path))
+    private func refuse(_ problem: Problem) { answer(HttpReply(problem, at: request.path)) }
+
+    private func answer(_ reply: HttpReply) {
+        exchange.server.countApiReply(reply.status)
+        exchange.answer(reply)
     }
 }
 
@@ -200,6 +194,7 @@ extension HttpRequest {
         guard types.count == 1,
             headers["Content-Encoding"].allSatisfy({ $0.equals(ignoringCase: "identity") })
         else { return false }
+        if types[0].equals(ignoringCase: type) { return true }
         let parts = types[0].split(separator: UInt8(ascii: ";")).map(\.trimmed)
         guard parts.first?.equals(ignoringCase: type) == true else { return false }
         let namesOtherCharset = parts.dropFirst().contains { parameter in

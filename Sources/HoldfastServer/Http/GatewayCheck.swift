@@ -16,33 +16,25 @@
 import ClusterConfig
 import ClusterStatus
 import HoldfastWire
-import NIOCore
 import RaftCore
 
-struct GatewayCheck {
+final class GatewayCheck: Sendable {
     private let observed: ObservedNode
-    private let request: HttpRequest
-    private let loop: any EventLoop
+    private let exchange: HttpExchange
     private let start = MonotonicClock.now()
     private let settings: Gateway
 
-    init(
-        _ observed: ObservedNode,
-        _ settings: Gateway,
-        _ request: HttpRequest,
-        on loop: any EventLoop
-    ) {
-        self.settings = settings
-        self.observed = observed
-        self.request = request
-        self.loop = loop
+    init(_ observed: ObservedNode, _ settings: Gateway, _ exchange: HttpExchange) {
+        (self.observed, self.settings, self.exchange) = (observed, settings, exchange)
     }
+
+    private var request: HttpRequest { exchange.request }
 
     /// Whether the request comes from a proxy that need not log in.
     var isFromTrustedProxy: Bool { settings.trusts(ArraySlice(request.address.utf8)) }
 
     /// Answers a trusted or authenticated proxy, relying on its headers for the browser's address.
-    func reply() -> EventLoopFuture<HttpReply> {
+    func run() {
         let cookies = request.cookies(named: settings.cookie)
         // An application may use bearer tokens of its own beside the cookie.
         let bearers = request.bearerTokens.filter {
@@ -53,13 +45,13 @@ struct GatewayCheck {
         // With different cookies of one name, there is no way to tell which is the application's.
         guard let id = ids.first, ids.allSatisfy({ $0 == id }) else {
             let reason = ids.isEmpty ? "no session" : "several sessions"
-            return loop.makeSucceededFuture(
+            return exchange.answerCheck(
                 Self.refusal(.unauthorized, reason, isBearer ? "invalid_request" : nil)
             )
         }
         if isBearer, RefreshSecret(parsing: id) != nil {
             let reason = "this is a refresh token; present the id"
-            return loop.makeSucceededFuture(Self.refusal(.unauthorized, reason, "invalid_token"))
+            return exchange.answerCheck(Self.refusal(.unauthorized, reason, "invalid_token"))
         }
         let (wait, level) = (request.wait ?? settings.wait, request.requiredLevel)
         var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
@@ -70,21 +62,16 @@ struct GatewayCheck {
         if let agent = request.headers["User-Agent"].first, !agent.isEmpty {
             arguments += [Array("AGENT".utf8), Array(agent)]
         }
-        return observed.client.call(
-            arguments,
-            within: .milliseconds(wait),
-            for: request.caller,
-            on: loop
-        )
-        .flatMap { result in
+        observed.client.call(arguments, within: .milliseconds(wait), for: exchange) {
+            [self] result in
             let (reply, isRotationDue) = judge(result, requiring: level, isBearer: isBearer)
             let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
             // Rotate only if at least half of the time for the check is left. Otherwise a later
             // request does it.
             guard isRotationDue, settings.rotates, elapsed < wait / 2 else {
-                return loop.makeSucceededFuture(reply)
+                return exchange.answerCheck(reply)
             }
-            return rotate(id, in: reply, within: .milliseconds(wait - elapsed))
+            rotate(id, in: reply, within: .milliseconds(wait - elapsed))
         }
     }
 
@@ -137,24 +124,19 @@ struct GatewayCheck {
         return reply
     }
 
-    /// Adds a cookie with a new id to `reply`. If that is lost, the browser keeps its old id: that
+    /// Sends `reply` with a new id as cookie. If that is lost, the browser keeps its old id: that
     /// stays valid as long as the policy allows, and the next request gets the same new one.
-    private func rotate(
-        _ id: ArraySlice<UInt8>,
-        in reply: HttpReply,
-        within limit: Duration
-    ) -> EventLoopFuture<HttpReply> {
+    private func rotate(_ id: ArraySlice<UInt8>, in reply: HttpReply, within limit: Duration) {
         let arguments =
             ["SESSION", "ROTATE"].map { Array($0.utf8) } + [Array(id)]
             + ["GRACE", "600"].map { Array($0.utf8) }
-        return observed.client.call(arguments, within: limit, for: request.caller, on: loop).map {
-            result in
-            guard case .success(let value) = result, let newID = ReplyFields(value).text("id")
-            else { return reply }
+        observed.client.call(arguments, within: limit, for: exchange) { [self] result in
             var reply = reply
-            let cookie = "\(settings.cookie)=\(newID); \(settings.cookieAttributes)"
-            reply.headers.append(("Set-Cookie", cookie))
-            return reply
+            if case .success(let value) = result, let newID = ReplyFields(value).text("id") {
+                let cookie = "\(settings.cookie)=\(newID); \(settings.cookieAttributes)"
+                reply.headers.append(("Set-Cookie", cookie))
+            }
+            exchange.answerCheck(reply)
         }
     }
 

@@ -23,6 +23,8 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     private let server: HttpServer
     private let connection: HttpConnection
     private let channel: any Channel
+    private let loop: any EventLoop
+    private let socket: ChannelPipeline.SynchronousOperations
     private let address: String
     private let isLocal: Bool
     private var parser = HttpParser()
@@ -45,6 +47,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     init(_ server: HttpServer, _ channel: any Channel) {
         self.server = server
         self.channel = channel
+        (loop, socket) = (channel.eventLoop, channel.pipeline.syncOperations)
         connection = HttpConnection(channel, at: MonotonicClock.now())
         address = channel.remoteAddress?.ipAddress ?? ""
         isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", address)
@@ -106,16 +109,16 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     private func readIfNeeded() {
         guard needsRead, !hasInputEnded else { return }
         needsRead = false
-        channel.read()
+        socket.read()
     }
 
     /// Waits for a turn of the reactor, so that many requests do not hold its heartbeats back.
     private func serveLater() {
         guard !isQueued else { return }
         isQueued = true
-        if reactor == nil { reactor = server.node?.client.reactor(of: channel.eventLoop) }
+        if reactor == nil { reactor = server.node?.client.reactor(of: loop) }
         if let reactor, !reactor.isStopped { return reactor.serveLater(self, isBusy: false) }
-        channel.eventLoop.assumeIsolatedUnsafeUnchecked().execute { _ = self.serve(at: .zero) }
+        loop.assumeIsolatedUnsafeUnchecked().execute { _ = self.serve(at: .zero) }
     }
 
     func serve(at now: Instant) -> Bool {
@@ -148,34 +151,32 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
         readIfNeeded()
     }
 
-    private func answer(_ parsed: HttpRequest) {
+    private func answer(_ request: consuming HttpRequest) {
         // A large request waits for a thread even if its connection closes, so it is counted apart
         // from the connection.
-        let largeBytes = parsed.isLarge ? parsed.byteCount : 0
+        let largeBytes = request.isLarge ? request.byteCount : 0
         if largeBytes > 0 {
             _ = server.connections.hold(parser.bufferedBytes, for: connection)
             guard server.connections.changeLargeBytes(by: largeBytes) else {
                 server.connections.changeLargeBytes(by: -largeBytes)
-                return refuse(Self.tooManyLargeRequests, at: parsed.path)
+                return refuse(Self.tooManyLargeRequests, at: request.path)
             }
         }
-        var request = parsed
         request.address = address
         request.isLocal = isLocal
         request.caller = caller
         request.servedAt = MonotonicClock.now()
         isAnswering = true
-        connection.enter(.answering)
+        connection.enter(.answering, at: request.servedAt)
         let (keepsAlive, hasBody) = (request.keepsAlive, request.method != "HEAD")
-        HttpRoutes(server).reply(to: request, on: channel.eventLoop)
-            .assumeIsolatedUnsafeUnchecked().whenSuccess { reply in
-                if largeBytes > 0 { self.server.connections.changeLargeBytes(by: -largeBytes) }
-                if !keepsAlive || self.server.isStopping { self.isFinishing = true }
-                self.send(
-                    reply.encoded(keepsAlive: !self.isFinishing, hasBody: hasBody),
-                    keeping: reply.reservation
-                )
-            }
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        HttpExchange(request, at: server, on: loop) { [server] reply in
+            let handler = bound.value
+            if largeBytes > 0 { server.connections.changeLargeBytes(by: -largeBytes) }
+            if !keepsAlive || server.isStopping { handler.isFinishing = true }
+            let bytes = reply.encoded(keepsAlive: !handler.isFinishing, hasBody: hasBody)
+            handler.send(bytes, keeping: reply.reservation)
+        }.start()
     }
 
     /// Sends the reply to a request that cannot be read, and closes the sending side. Closing both
@@ -191,7 +192,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     }
 
     private func send(_ reply: ByteBuffer, keeping reservation: ReplyReservation? = nil) {
-        channel.writeAndFlush(reply).assumeIsolatedUnsafeUnchecked().whenComplete { _ in
+        socket.writeAndFlush(NIOAny(reply)).assumeIsolatedUnsafeUnchecked().whenComplete { _ in
             reservation?.resize(to: 0)
             if self.hasFailed {
                 self.connection.enter(.reading)
@@ -201,5 +202,4 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
             if self.parser.bufferedBytes > 0 { self.serveLater() } else { self.serve() }
         }
     }
-
 }

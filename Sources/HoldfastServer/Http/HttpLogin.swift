@@ -53,38 +53,36 @@ struct HttpLogin {
     /// Decides whether the sender of `request` has `access`.
     func check(_ request: HttpRequest, _ access: Access) async -> Decision {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        return (try? await check(request, access, on: loop).get()) ?? Self.challenge
+        return await withCheckedContinuation { result in
+            check(request, access, on: loop) { result.resume(returning: $0) }
+        }
     }
 
-    /// Decides whether the sender of `request` has `access`. The future never fails.
+    /// Does the same, and calls `done` at once, or on `loop` after a slow password check.
     func check(
         _ request: HttpRequest,
         _ access: Access,
         from source: Source = .basic,
-        on loop: any EventLoop
-    ) -> EventLoopFuture<Decision> {
+        on loop: any EventLoop,
+        done: @escaping @Sendable (Decision) -> Void
+    ) {
         let error = Self.outdatedUsersError(
             rule: node.users.rule,
             access: access,
             isRemoteWithoutUsers: !node.users.isLoginRequired && !request.isLocal
         )
-        if let error {
-            return loop.makeSucceededFuture(.refused(HttpReply(.serviceUnavailable, error + "\n")))
-        }
-        guard node.users.isLoginRequired else {
-            return loop.makeSucceededFuture(checkWithoutUsers(request, access))
-        }
+        if let error { return done(.refused(HttpReply(.serviceUnavailable, error + "\n"))) }
+        guard node.users.isLoginRequired else { return done(checkWithoutUsers(request, access)) }
         let readings = Self.readings(of: request, from: source, node.users)
-        guard !readings.isEmpty else { return loop.makeSucceededFuture(Self.challenge) }
-        let address = request.address
-        return Self.logIn(readings, node.users, on: loop).map { outcome in
+        guard !readings.isEmpty else { return done(Self.challenge) }
+        Self.logIn(readings, node.users, on: loop) { [address = request.address] outcome in
             switch outcome {
-            case .accepted(let user): return checkRole(of: user, address, access)
+            case .accepted(let user): done(checkRole(of: user, address, access))
             case .refused:
                 node.recordDenial(.loginRefused, from: address)
-                return Self.challenge
+                done(Self.challenge)
             case .tooMany:
-                return .refused(HttpReply(.serviceUnavailable, "too many logins wait; try later\n"))
+                done(.refused(HttpReply(.serviceUnavailable, "too many logins wait; try later\n")))
             }
         }
     }
@@ -99,16 +97,18 @@ struct HttpLogin {
         return decoded == raw ? readings : [decoded] + readings
     }
 
-    /// Finds the user of any of the readings. The future never fails.
-    static func logIn(_ readings: [Reading], _ users: UserDirectory, on loop: any EventLoop)
-        -> EventLoopFuture<Outcome>
-    {
+    /// Finds the user of any of the readings.
+    static func logIn(
+        _ readings: [Reading],
+        _ users: UserDirectory,
+        on loop: any EventLoop,
+        done: @escaping @Sendable (Outcome) -> Void
+    ) {
         // A wrong reading is refused slowly, and must not delay the right one at each request.
         for (name, password) in readings {
-            guard let user = users.recognize(name, password) else { continue }
-            return loop.makeSucceededFuture(.accepted(user))
+            if let user = users.recognize(name, password) { return done(.accepted(user)) }
         }
-        return checkInTurn(readings[...], users, on: loop)
+        checkInTurn(readings[...], users, on: loop, done)
     }
 
     /// Returns the error if the request needs a current list of users and the node has none.
@@ -148,20 +148,18 @@ struct HttpLogin {
     private static func checkInTurn(
         _ readings: ArraySlice<Reading>,
         _ users: UserDirectory,
-        on loop: any EventLoop
-    ) -> EventLoopFuture<Outcome> {
-        guard let (name, password) = readings.first else {
-            return loop.makeSucceededFuture(.refused)
+        on loop: any EventLoop,
+        _ done: @escaping @Sendable (Outcome) -> Void
+    ) {
+        guard let (name, password) = readings.first else { return done(.refused) }
+        @Sendable func checked(_ user: User?) {
+            guard let user else { return checkInTurn(readings.dropFirst(), users, on: loop, done) }
+            done(.accepted(user))
         }
-        let user: EventLoopFuture<User?>
         switch users.check(name, password, on: loop) {
-        case .checked(let found): user = loop.makeSucceededFuture(found)
-        case .later(let answer): user = answer
-        case .tooMany: return loop.makeSucceededFuture(.tooMany)
-        }
-        return user.flatMap { user in
-            guard let user else { return checkInTurn(readings.dropFirst(), users, on: loop) }
-            return loop.makeSucceededFuture(.accepted(user))
+        case .checked(let user): checked(user)
+        case .later(let user): user.whenComplete { checked(try? $0.get()) }
+        case .tooMany: done(.tooMany)
         }
     }
 

@@ -51,7 +51,9 @@ struct HttpHeaders: Sendable {
 
     /// The values of all fields with this name.
     subscript(name: StaticString) -> [ArraySlice<UInt8>] {
-        fields.compactMap { $0.name.equals(ignoringCase: name) ? $0.value : nil }
+        fields.indices.compactMap {
+            fields[$0].name.equals(ignoringCase: name) ? fields[$0].value : nil
+        }
     }
 
     /// Returns the elements of the comma-separated lists in all fields with this name.
@@ -114,19 +116,21 @@ struct HttpReply: Sendable {
     func encoded(keepsAlive: Bool, hasBody: Bool) -> ByteBuffer {
         var bytes = ByteBufferAllocator().buffer(capacity: 448 + body.readableBytes)
         bytes.writeStaticString(status.line)
-        func write(_ name: String, _ value: String) {
+        bytes.writeStaticString("\r\nContent-Type: ")
+        bytes.writeString(type)
+        bytes.writeStaticString("\r\nContent-Length: ")
+        bytes.writeString(String(body.readableBytes))
+        bytes.writeStaticString("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff")
+        for (name, value) in headers {
             bytes.writeStaticString("\r\n")
             bytes.writeString(name)
             bytes.writeStaticString(": ")
             bytes.writeString(value)
         }
-        write("Content-Type", type)
-        write("Content-Length", String(body.readableBytes))
-        bytes.writeStaticString("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff")
-        for (name, value) in headers { write(name, value) }
         // A client of HTTP/1.0 keeps the connection only if the reply says so.
-        write("Connection", keepsAlive ? "keep-alive" : "close")
-        bytes.writeStaticString("\r\n\r\n")
+        bytes.writeStaticString(
+            keepsAlive ? "\r\nConnection: keep-alive\r\n\r\n" : "\r\nConnection: close\r\n\r\n"
+        )
         if hasBody { bytes.writeImmutableBuffer(body) }
         return bytes
     }
@@ -164,8 +168,11 @@ extension ArraySlice<UInt8> {
     /// Compares with `word`, ignoring the case of ASCII letters.
     func equals(ignoringCase word: StaticString) -> Bool {
         func lowercased(_ byte: UInt8) -> UInt8 { 0x41...0x5a ~= byte ? byte | 0x20 : byte }
-        return count == word.utf8CodeUnitCount
-            && word.withUTF8Buffer { elementsEqual($0) { lowercased($0) == lowercased($1) } }
+        guard count == word.utf8CodeUnitCount else { return false }
+        return indices.allSatisfy { index in
+            let (byte, other) = (self[index], word.utf8Start[index &- startIndex])
+            return byte == other || lowercased(byte) == lowercased(other)
+        }
     }
 
     /// Parses digits; `nil` for anything else, also for a sign. Returns `Int.max` on an overflow,

@@ -104,13 +104,10 @@ struct HttpParser {
     }
 
     private mutating func finish() -> HttpRequest {
-        let complete = request
-        (stage, request, trailerBytes, expectsContinue) = (
-            .requestLine, HttpRequest(path: ""), 0, false
-        )
+        (stage, trailerBytes, expectsContinue) = (.requestLine, 0, false)
         // An idle connection holds no buffer.
         if start == input.count { (input, start, searched) = ([], 0, 0) }
-        return complete
+        return exchange(&request, with: HttpRequest(path: ""))
     }
 
     /// Takes a line, and returns its range in `input` without its end, which is CR LF or LF; `nil`
@@ -161,7 +158,7 @@ struct HttpParser {
     private mutating func readRequestLine(_ line: ArraySlice<UInt8>) throws(Failure) {
         guard let (method, rest) = line.cut(at: " "), let (target, version) = rest.cut(at: " "),
             Self.isToken(method), !target.isEmpty,
-            version.elementsEqual("HTTP/1.1".utf8) || version.elementsEqual("HTTP/1.0".utf8)
+            Self.versions.contains(version)
         else { throw Failure(reason: "this port speaks HTTP/1.1") }
         isVersion11 = version.last == UInt8(ascii: "1")
         var (path, query) = target.cut(at: "?") ?? (target, [])
@@ -241,6 +238,7 @@ struct HttpParser {
         !bytes.isEmpty && bytes.allSatisfy { 0x21...0x7e ~= $0 }
     }
 
+    private static let versions = ["HTTP/1.1", "HTTP/1.0"].map { ArraySlice($0.utf8) }
     private static let longRequestLine = largeHead("the request line exceeds \(headLimit)")
     private static let longHead = largeHead("the request line and the headers exceed \(headLimit)")
     private static let manyFields = largeHead("the headers exceed \(Limits.httpFieldsMax) fields")

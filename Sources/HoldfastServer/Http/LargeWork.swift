@@ -3,7 +3,6 @@
 // an event loop it would delay the session checks of all its connections.
 
 import HoldfastWire
-import NIOCore
 import NIOPosix
 import Synchronization
 
@@ -17,15 +16,9 @@ enum LargeWork {
     }()
 
     /// Runs `work` on another thread if it `isLarge`, otherwise at once.
-    static func run<Value: Sendable>(
-        if isLarge: Bool,
-        for loop: any EventLoop,
-        _ work: @escaping @Sendable () -> EventLoopFuture<Value>
-    ) -> EventLoopFuture<Value> {
-        guard isLarge else { return work() }
-        let result = loop.makePromise(of: Value.self)
-        threads.submit { _ in work().cascade(to: result) }
-        return result.futureResult
+    @inline(__always)
+    static func run(if isLarge: Bool, _ work: @escaping @Sendable () -> Void) {
+        if isLarge { threads.submit { _ in work() } } else { work() }
     }
 }
 

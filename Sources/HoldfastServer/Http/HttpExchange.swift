@@ -9,34 +9,39 @@
 import Commands
 import NIOCore
 
-struct HttpRoutes {
-    private let server: HttpServer
+/// A request that waits for its reply. Any thread may work on it.
+final class HttpExchange: Sendable {
+    let request: HttpRequest
+    let server: HttpServer
+    let loop: any EventLoop
+    private let deliver: @Sendable (HttpReply) -> Void
 
-    init(_ server: HttpServer) { self.server = server }
-
-    /// Returns the reply; the future never fails.
-    func reply(to request: HttpRequest, on loop: any EventLoop) -> EventLoopFuture<HttpReply> {
-        LargeWork.run(if: request.isLarge, for: loop) { route(request, on: loop) }
+    /// `deliver` gets the reply once, on `loop`.
+    init(
+        _ request: HttpRequest,
+        at server: HttpServer,
+        on loop: any EventLoop,
+        deliver: @escaping @Sendable (HttpReply) -> Void
+    ) {
+        (self.request, self.server, self.loop, self.deliver) = (request, server, loop, deliver)
     }
 
-    private func route(
-        _ request: HttpRequest,
-        on loop: any EventLoop
-    ) -> EventLoopFuture<HttpReply> {
+    func start() { LargeWork.run(if: request.isLarge) { self.route() } }
+
+    func answer(_ reply: HttpReply) {
+        if loop.inEventLoop { deliver(reply) } else { loop.execute { self.deliver(reply) } }
+    }
+
+    func answerCheck(_ reply: HttpReply) {
+        server.countCheck(reply.status)
+        answer(reply)
+    }
+
+    private func route() {
         // A check or a call of the API precedes every page, so neither starts a task.
-        if ApiRoutes.serves(request.path) {
-            return ApiRoutes(server, request, on: loop).reply().map { reply in
-                server.countApiReply(reply.status)
-                return reply
-            }
-        }
-        guard Self.isCheck(request.path) else {
-            return loop.makeFutureWithTask { await reply(to: request) }
-        }
-        return checkSession(request, on: loop).map { reply in
-            server.countCheck(reply.status)
-            return reply
-        }
+        if ApiRoutes.serves(request.path) { return ApiRoutes(exchange: self).start() }
+        if Self.isCheck(request.path) { return checkSession() }
+        Task { answer(await reply()) }
     }
 
     private static func isCheck(_ path: String) -> Bool {
@@ -47,7 +52,7 @@ struct HttpRoutes {
         }
     }
 
-    private func reply(to request: HttpRequest) async -> HttpReply {
+    private func reply() async -> HttpReply {
         guard ["/livez", "/readyz", "/auth/ready"].contains(request.path) else {
             return await DashboardRoutes(server).reply(to: request)
         }
@@ -60,23 +65,20 @@ struct HttpRoutes {
         }
     }
 
-    private func checkSession(
-        _ request: HttpRequest,
-        on loop: any EventLoop
-    ) -> EventLoopFuture<HttpReply> {
+    private func checkSession() {
         guard let (observed, gateway) = server.nodeAndGateway else {
-            return loop.makeSucceededFuture(GatewayCheck.unavailable("starting"))
+            return answerCheck(GatewayCheck.unavailable("starting"))
         }
-        let check = GatewayCheck(observed, gateway, request, on: loop)
-        if check.isFromTrustedProxy { return check.reply() }
-        return HttpLogin(observed.context).check(request, .checker, on: loop).flatMap { decision in
+        let check = GatewayCheck(observed, gateway, self)
+        if check.isFromTrustedProxy { return check.run() }
+        HttpLogin(observed.context).check(request, .checker, on: loop) { [self] decision in
             guard case .refused(let refusal) = decision else {
-                return LargeWork.run(if: request.mustLeaveLoop, for: loop) { check.reply() }
+                return LargeWork.run(if: request.mustLeaveLoop) { check.run() }
             }
             // Reply 503: with 401 or 403 the proxy would send its users to the login page, although
             // the proxy is at fault.
             let reason = String(buffer: refusal.body).dropLast()
-            return loop.makeSucceededFuture(
+            answerCheck(
                 GatewayCheck.unavailable(
                     "this proxy is not in gateway.trusted-proxies, and was refused: \(reason)"
                 )
