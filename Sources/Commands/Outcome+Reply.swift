@@ -104,7 +104,8 @@ extension SessionEnd {
 extension SessionInfo {
     /// A map that describes the session. It includes the id and the refresh token, if given.
     func reply(id: SessionID?, token: RefreshSecret? = nil) -> RESPValue {
-        var pairs: [RESPPair] = id.map { [.init("id", .text($0.text))] } ?? []
+        var pairs: [RESPPair] = []
+        if let id { pairs.append(.init("id", .bulk(id.ascii[...]))) }
         pairs += [
             .init("handle", .handle(handle)), .init("subject", .bulk(subject)),
             .init("version", .number(version)), .init("created-at", .time(createdAt)),

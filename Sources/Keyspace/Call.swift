@@ -50,9 +50,10 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     package init(_ command: RedisCommand, _ frame: RequestFrame, valueBytesMax: Int) {
         precondition(command.syntax.shape.allows(frame.count))
         let size = (0..<frame.count).reduce(4 * frame.count) { $0 + frame.byteCount($1) }
-        let bytes = [UInt8](unsafeUninitializedCapacity: size) { buffer, end in
-            let all = UnsafeMutableRawBufferPointer(buffer)
-            end = 4 * frame.count
+        // The other initializers of `Array` look its type up at run time, at three times the cost.
+        var bytes = [UInt8](repeatElement(0, count: size))
+        bytes.withUnsafeMutableBytes { all in
+            var end = 4 * frame.count
             for index in 0..<frame.count {
                 let free = UnsafeMutableRawBufferPointer(rebasing: all[end...])
                 frame.copy(index, to: free)

@@ -131,7 +131,7 @@ extension Keyspace {
     }
 
     /// The memory of the marks that these writes may leave.
-    package func markBytes(of calls: some Sequence<Call>) -> Int {
+    package func markBytes(of calls: [Call]) -> Int {
         calls.reduce(0) { bytes, call in
             guard isImporting(call.database), call.command.isWrite,
                 !call.command.flags.contains(.imports)

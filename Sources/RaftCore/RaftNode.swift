@@ -30,6 +30,9 @@
 /// The consensus state of one group on one node.
 package struct RaftNode: Sendable {
     package let configuration: RaftConfiguration
+    /// An existential makes the compiler pass this struct, and each that contains it, by address.
+    /// Otherwise it copies all their kilobytes for each call of a method that does not mutate.
+    private let passedByAddress: (any Sendable)? = nil
 
     // Persistent state (figure 2). In memory it can be ahead of the disk; `Durability` tracks the
     // difference.

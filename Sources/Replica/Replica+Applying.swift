@@ -175,6 +175,17 @@ extension Replica {
             stepsBeforeTurn &-= max(0, charge - (machine.steps &- before))
             return outcome
         }
+        passToDriver(command, &entry, &effects)
+        return nil
+    }
+
+    /// Not inlined: the compiler would copy the state machine for short commands too.
+    @inline(never)
+    private mutating func passToDriver(
+        _ command: Command,
+        _ entry: inout EntryInProgress,
+        _ effects: inout ReplicaEffects
+    ) {
         var copy = machine
         copy.publications = entry.publishes ? [] : nil
         effects.longCommand = LongCommand(
@@ -184,7 +195,6 @@ extension Replica {
             machine: copy
         )
         entry.isWaiting = true
-        return nil
     }
 
     /// Continues the session validations that waited for the entry that was just applied.

@@ -32,10 +32,10 @@ struct WaitingRequest: Sendable {
     var arrivedAtTick: Int
 }
 
-/// The answer to a request. The largest case is boxed, because each answer is moved several times.
+/// The answer to a request. The large cases are boxed, because each answer is moved several times.
 package enum Answer: Sendable {
     /// The write is committed and applied, with this outcome.
-    case applied(Outcome)
+    indirect case applied(Outcome)
     /// The state machine can be read now: no newer write was acknowledged anywhere when the read
     /// arrived. If `validUntil` is set, the read relies on a lease: read the state machine, then
     /// check the node's clock. If the lease has expired, resubmit the request instead of replying.

@@ -3,28 +3,30 @@
 // connections are in the middle of a pipeline. Newcomers go first, so that a single request does
 // not wait behind long pipelines.
 
-import NIOCore
+public import NIOCore
 
+/// Inlinable, because generic code is not specialized across modules otherwise.
+@usableFromInline
 package struct FairQueue<Element> {
     /// Maximum newcomers served in a row while busy connections wait: a steady stream of short
     /// requests must not starve long pipelines.
-    private static var newcomersMax: Int { 8 }
+    @inlinable static var newcomersMax: Int { 8 }
 
-    private var newcomers = CircularBuffer<Element>()
-    private var busy = CircularBuffer<Element>()
-    private var newcomersInRow = 0
+    @usableFromInline var newcomers = CircularBuffer<Element>()
+    @usableFromInline var busy = CircularBuffer<Element>()
+    @usableFromInline var newcomersInRow = 0
 
     package init() {}
 
-    package var isEmpty: Bool { newcomers.isEmpty && busy.isEmpty }
+    @inlinable package var isEmpty: Bool { newcomers.isEmpty && busy.isEmpty }
 
     /// Adds a connection at the end of its queue. A connection that `isBusy` has running requests.
-    package mutating func add(_ element: Element, isBusy: Bool) {
+    @inlinable package mutating func add(_ element: Element, isBusy: Bool) {
         if isBusy { busy.append(element) } else { newcomers.append(element) }
     }
 
     /// Removes and returns the connection that is served next.
-    package mutating func next() -> Element? {
+    @inlinable package mutating func next() -> Element? {
         if newcomersInRow < Self.newcomersMax || busy.isEmpty, let newcomer = newcomers.popFirst() {
             newcomersInRow += 1
             return newcomer

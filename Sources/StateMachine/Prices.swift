@@ -147,7 +147,8 @@ extension Command {
 
     /// The commands of an EXEC, or the effects of a script.
     package var transaction: Transaction? {
-        switch unwrapped {
+        switch self {
+        case .forwarded(let command, _), .limited(let command, _): command.transaction
         case .transaction(let transaction), .script(let transaction, _): transaction
         default: nil
         }
@@ -160,7 +161,8 @@ extension Command {
 
     /// The size of the strings that a client can make large.
     package var byteCount: Int {
-        switch unwrapped {
+        switch self {
+        case .forwarded(let command, _), .limited(let command, _): command.byteCount
         case .call(let call): call.byteCount
         case .transaction(let transaction): transaction.byteCount
         case .script(let effects, let reply): effects.byteCount + reply.count

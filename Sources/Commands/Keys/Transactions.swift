@@ -83,9 +83,11 @@ package struct ClientTransaction: Sendable {
 
     package init() {}
 
-    /// About the memory of the watched keys and the queued commands.
+    /// About the memory of the watched keys and the queued commands. `mutating` spares a copy.
     package var memoryBytes: Int {
-        program.transaction.byteCount + 160 * (count + watched.count + program.valueCount)
+        mutating get {
+            program.transaction.byteCount + 160 * (count + watched.count + program.valueCount)
+        }
     }
 
     package mutating func begin() throws(ErrorReply) {

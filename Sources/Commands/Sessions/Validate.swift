@@ -60,6 +60,8 @@ extension RequestReader {
 }
 
 extension Validation {
+    private static let valid = RESPValue.text("valid")
+
     /// `now` is the leader's clock.
     fileprivate func reply(with fields: FieldSelection, now: MachineTime) -> RESPValue {
         if case .valid(let session) = status { return reply(valid: session, fields, now: now) }
@@ -75,7 +77,7 @@ extension Validation {
         let login = oldIDLogin.map(session.login.limited) ?? session.login
         let methods = login.methods ?? session.methods
         var pairs: [RESPPair] = [
-            .init("status", .text("valid")), .init("subject", .bulk(session.subject)),
+            .init("status", Self.valid), .init("subject", .bulk(session.subject)),
             .init("handle", .handle(session.handle)), .init("version", .number(session.version)),
             .init("created-at", .time(session.createdAt)),
             .init("idle-expires-at", .time(session.idleExpiresAt)),

@@ -38,6 +38,8 @@ final class ClientConnection: DispatchClient, TurnTaker {
 
     let reactor: Reactor
     let channel: any Channel
+    /// The channel's reads and writes, without its checks for other threads.
+    let socket: ChannelPipeline.SynchronousOperations
     let state: ClientState
     let dispatcher: Dispatcher
     let pipeline: RequestPipeline
@@ -60,6 +62,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     init(_ channel: any Channel, _ port: ClientPort, _ reactor: Reactor) {
         self.reactor = reactor
         self.channel = channel
+        socket = channel.pipeline.syncOperations
         var origin = ClientOrigin(port: port)
         origin.address = channel.remoteAddress?.ipAddress ?? ""
         origin.isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", origin.address)
@@ -138,7 +141,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
                     && parser.bufferedBytes < Limits.listenedBytesMax
         else { return }
         isReading = true
-        channel.read()
+        socket.read()
     }
 
     // MARK: Serving
@@ -306,7 +309,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     func flush() {
         isFlushPending = false
         guard phase != .closed else { return }
-        output.send(to: channel, for: self)
+        output.send(to: self)
         if countedBytes > 0 || output.unsentBytes > 0 { countMemory() }
         // Unsent replies may have blocked requests. Resume them unless the socket is full.
         if pipeline.hasWaiting, channel.isWritable { serveLater() }

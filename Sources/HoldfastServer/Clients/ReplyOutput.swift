@@ -89,39 +89,34 @@ final class ReplyOutput {
     }
 
     /// Sends the next slice of the backlog, if the last one is gone, and after it the newest bytes.
-    func send(to channel: any Channel, for connection: ClientConnection) {
+    func send(to connection: ClientConnection) {
         if hasBacklog, unconfirmedBytes == 0 {
-            send(
-                backlog.takeSlice(bytesMax: Limits.sliceBytes, at: node.ticks),
-                to: channel,
-                connection
-            )
+            send(backlog.takeSlice(bytesMax: Limits.sliceBytes, at: node.ticks), to: connection)
         }
         guard !hasBacklog, encodedBytes > 0 else { return }
-        send(writer.buffer, to: channel, connection)
+        send(writer.buffer, to: connection)
         // Reuse only a small buffer, so that idle connections hold little memory.
         if writer.buffer.storageCapacity == Limits.replyBytesKept {
             writer.buffer.clear()
         } else {
-            writer.buffer = channel.allocator.buffer(capacity: Limits.replyBytesKept)
+            writer.buffer = ByteBufferAllocator().buffer(capacity: Limits.replyBytesKept)
         }
     }
 
-    private func send(_ bytes: ByteBuffer, to channel: any Channel, _ connection: ClientConnection)
-    {
+    private func send(_ bytes: ByteBuffer, to connection: ClientConnection) {
         unwatchedBytes += bytes.readableBytes
         // A client that has not logged in sends its next request only when its replies are gone.
         guard client.isBeforeLogin || hasBacklog || unwatchedBytes >= Limits.uncountedBytes
-        else { return channel.writeAndFlush(bytes, promise: nil) }
+        else { return connection.socket.writeAndFlush(NIOAny(bytes), promise: nil) }
         let count = unwatchedBytes
         unwatchedBytes = 0
         unconfirmedBytes += count
-        let promise = channel.eventLoop.makePromise(of: Void.self)
+        let promise = connection.channel.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenSuccess {
             self.unconfirmedBytes -= count
             if self.hasBacklog { connection.flushLater() }
             connection.serveLater()
         }
-        channel.writeAndFlush(bytes, promise: promise)
+        connection.socket.writeAndFlush(NIOAny(bytes), promise: promise)
     }
 }

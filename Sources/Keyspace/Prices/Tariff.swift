@@ -7,8 +7,17 @@ import HoldfastWire
 /// The price of a command as a function of its arguments and of the state.
 struct Tariff: Sendable {
     let price: @Sendable (inout Forecast, Call) -> Price
+    /// Whether the price can have steps.
+    private(set) var hasSteps = true
 
     init(_ price: @escaping @Sendable (inout Forecast, Call) -> Price) { self.price = price }
+
+    /// Returns the tariff of a command that only produces a reply of so many bytes.
+    static func reply(_ bytes: @escaping @Sendable (inout Forecast, Call) -> Int) -> Tariff {
+        var tariff = Tariff { Price(reply: bytes(&$0, $1)) }
+        tariff.hasSteps = false
+        return tariff
+    }
 
     static func + (left: Tariff, right: Tariff) -> Tariff {
         Tariff { left.price(&$0, $1) + right.price(&$0, $1) }
@@ -21,23 +30,21 @@ extension Tariff {
     private static let element = KeyspaceLimits.elementBytes
 
     /// Returns a number or a word.
-    static let lookup = Tariff { _, _ in Price() }
+    static let lookup = reply { _, _ in 0 }
 
     /// Returns up to two numbers for each argument.
-    static let lookupEach = Tariff { _, call in Price(reply: 3 * element * call.count) }
+    static let lookupEach = reply { _, call in 3 * element * call.count }
 
     /// Returns the string of each key.
-    static let values = Tariff { forecast, call in
+    static let values = reply { forecast, call in
         let bytes = call.keyPositions.reduce(0) { $0 + forecast[call.key($1)].value }
-        return Price(reply: min(bytes, KeyspaceLimits.replyBytes) + element * (call.count - 1))
+        return min(bytes, KeyspaceLimits.replyBytes) + element * (call.count - 1)
     }
 
     /// Returns the value of each field. One field may be named many times.
-    static let fields = Tariff { forecast, call in
+    static let fields = reply { forecast, call in
         let longest = min(forecast[call.key(1)].memberBytes, KeyspaceLimits.valueBytes)
-        return Price(
-            reply: min(longest * (call.count - 2), KeyspaceLimits.replyBytes) + element * call.count
-        )
+        return min(longest * (call.count - 2), KeyspaceLimits.replyBytes) + element * call.count
     }
 
     /// Visits all members of all keys. Those of several keys are also compared.

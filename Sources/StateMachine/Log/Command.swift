@@ -38,7 +38,7 @@ package enum Command: Equatable, Sendable {
     indirect case user(UserCommand)
 
     /// Any Redis command that writes. Requires level 3.
-    case call(Call)
+    indirect case call(Call)
     /// The commands between MULTI and EXEC. This and the next two cases require level 3.
     indirect case transaction(Transaction)
     /// What a script has done at the leader. A forwarded one has its reply in RESP, for a repeat.

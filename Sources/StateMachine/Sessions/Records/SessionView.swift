@@ -170,7 +170,7 @@ package struct SessionView: Equatable, Sendable {
     /// Returns a reader positioned after the first `strings` strings.
     private func reader(after strings: Int) -> ByteReader {
         var reader = ByteReader(payload[SessionLayout.strings...])
-        for _ in 0..<strings { _ = readString(&reader) }
+        try? reader.skipLengthPrefixed(strings)
         return reader
     }
 
