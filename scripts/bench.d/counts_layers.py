@@ -86,6 +86,7 @@ def summarize(path: pathlib.Path) -> Counter[str]:
             row["rt/rel"] += count
         elif name.startswith("clock_gettime"):
             row["clocks"] += count
-        elif name == "swift_job_run" or name.endswith("SSL_do_handshake"):
+        elif name in ("swift_job_run", "__nptl_deallocate_tsd") or name.endswith("SSL_do_handshake"):
+            # A task, the end of an idle thread, or a new connection.
             row["background"] += count
     return row

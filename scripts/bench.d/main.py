@@ -62,8 +62,8 @@ def parse():
     for name in ("--all", "--clear", "--etcd", "--json"):
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
-    modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth, counts,
-               freeze)
+    modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth,
+               freeze, counts)
     for module in modules:
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     kind.add_argument("--against", type=lambda text: pathlib.Path(text).absolute())
