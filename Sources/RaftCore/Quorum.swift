@@ -28,7 +28,7 @@ package struct Quorum: Hashable, Sendable {
     package func reached<Value: Comparable>(by values: some Collection<Value>) -> Value? {
         precondition(values.count == members.count)
         // A lazy collection would copy a member's whole progress for each comparison.
-        let values = Array(values)
+        let values = values.map { $0 }
         guard let new = reached(by: values, size: newSize, in: .new) else { return nil }
         guard let oldSize else { return new }
         return reached(by: values, size: oldSize, in: .old).map { min($0, new) }

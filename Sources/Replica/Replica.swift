@@ -265,16 +265,23 @@ package struct Replica: Sendable {
         runPass(at: now, &effects)
         // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
         // a second pass so that this work does not wait for the next turn.
-        if proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported || canAskLeader {
-            runPass(at: now, &effects)
-        }
+        if needsSecondPass { runPass(at: now, &effects) }
         if !machine.keyspace.isSettled {
             machine.settle(steps: tuning.stepsPerTurnMax - (machine.steps &- stepsBeforeTurn))
         }
         if isBetweenEntries { startSnapshotIfDue(&effects) }
         effects.redirect = parkedRequests.count == 0 ? remoteLeader : nil
-        effects.isUnfinished =
-            applied < committed && currentEntry?.isWaiting != true || proposals.hasQueued
+        effects.isUnfinished = isUnfinished
+    }
+
+    // Not inlined: the compiler would copy the replica for these conditions.
+
+    @inline(never) private var needsSecondPass: Bool {
+        proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported || canAskLeader
+    }
+
+    @inline(never) private var isUnfinished: Bool {
+        applied < committed && currentEntry?.isWaiting != true || proposals.hasQueued
             || barriers.hasQueued || !machine.keyspace.isSettled
     }
 
@@ -378,10 +385,10 @@ package struct Replica: Sendable {
 
     /// Passes on the effects that only concern the driver.
     private mutating func forwardRaftEffects(_ effects: inout ReplicaEffects) {
-        effects.send.append(contentsOf: raftEffects.send)
-        effects.changes.append(contentsOf: raftEffects.changes)
-        effects.fetch.append(contentsOf: raftEffects.fetch)
-        effects.chunks.append(contentsOf: raftEffects.chunks)
+        if !raftEffects.send.isEmpty { effects.send += raftEffects.send }
+        if !raftEffects.changes.isEmpty { effects.changes += raftEffects.changes }
+        if !raftEffects.fetch.isEmpty { effects.fetch += raftEffects.fetch }
+        if !raftEffects.chunks.isEmpty { effects.chunks += raftEffects.chunks }
         if raftEffects.isSnapshotWanted { snapshots.requestReplacement() }
         if let batch = raftEffects.persist { effects.persist = batch }
         if let leadership = raftEffects.leadership { effects.leadership = leadership }

@@ -99,7 +99,7 @@ extension Reactor {
             group.isDirty = false
             // A leader writes the clock's time into its log, so from now on the clock must not
             // jump.
-            if !clock.isSteady, group.replica.isLeader { clock.markSteady() }
+            if !clock.isSteady, group.replica.inspect({ $0.isLeader }) { clock.markSteady() }
             // Of placed groups only the first is on every node.
             group.replica.publishesSince = isPlaced && group.id.rawValue > 0 ? nil : publishesSince
             group.replica.memoryLimit = memoryLimit(of: group)
