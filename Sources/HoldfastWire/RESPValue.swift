@@ -56,7 +56,7 @@ extension RESPValue {
 /// One entry of a map.
 package struct RESPPair: Hashable, Sendable {
     /// The key, if it is a literal: a reply with many pairs then allocates nothing for their keys.
-    let name: StaticString?
+    package let name: StaticString?
     private let otherKey: RESPValue
     package var value: RESPValue
 
@@ -76,12 +76,6 @@ package struct RESPPair: Hashable, Sendable {
 
     package init(_ name: StaticString, _ value: RESPValue) {
         (self.name, otherKey, self.value) = (name, .null, value)
-    }
-
-    /// Appends the key, if it is a byte string.
-    package func appendKey(to bytes: inout [UInt8]) {
-        if let name { return name.withUTF8Buffer { bytes.append(contentsOf: $0) } }
-        if case .bulk(let key) = otherKey { bytes.append(contentsOf: key) }
     }
 
     /// Returns whether the key is the byte string `text`.

@@ -27,8 +27,9 @@ struct RESPWriter {
         // Unsafe buffers have no bounds checks in release builds, so check once here.
         precondition(bytes.count - end >= Self.lineBytesMax, "not enough reserved space")
         put(UInt8(ascii: type))
-        if 0...9 ~= number {
-            put(UInt8(ascii: "0") + UInt8(number))
+        if 0...99 ~= number {
+            if number > 9 { put(UInt8(ascii: "0") + UInt8(number) / 10) }
+            put(UInt8(ascii: "0") + UInt8(number) % 10)
         } else {
             end &+= DecimalText.write(number, to: .init(rebasing: bytes[end...]))
         }

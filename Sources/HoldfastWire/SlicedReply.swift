@@ -40,6 +40,7 @@ package struct ReplyFootprint: Sendable {
             add(count: map.count, isNested: isNested) { all, index in
                 all.bytes += map[index].keySize
                 guard map[index].integer == nil else { return }
+                if let string = map[index].string { return all.bytes += string.count }
                 all.add(map[index].value, isNested: true)
             }
         default: break

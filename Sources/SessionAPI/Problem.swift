@@ -117,6 +117,6 @@ extension RESPValue {
     var json: [UInt8] {
         var output = JSONOutput()
         output.write(self)
-        return output.bytes
+        return output.finish()
     }
 }

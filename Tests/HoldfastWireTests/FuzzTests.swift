@@ -102,7 +102,7 @@ import Testing
 
     @Test func `numbers are written as the standard library writes them`() {
         var chance = Chance(seed: 0xd161)
-        var numbers: [Int64] = [.min, .max]
+        var numbers: [Int64] = [.min, .max] + Array(-100...100)
         for power in sequence(first: 1 as Int64, next: { $0 &* 10 }).prefix(19) {
             numbers += [power - 1, power, -power]
         }
@@ -115,6 +115,9 @@ import Testing
             var text = [UInt8](repeating: 0xff, count: DecimalText.byteCountMax)
             let count = text.withUnsafeMutableBytes { DecimalText.write(number, to: $0) }
             #expect(String(decoding: text[..<count], as: UTF8.self) == String(number))
+            var line = ByteBuffer()
+            line.writeRESPLine(":", number)
+            #expect(String(buffer: line) == ":\(number)\r\n")
         }
     }
 

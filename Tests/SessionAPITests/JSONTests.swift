@@ -1,5 +1,6 @@
 // Tests reading and writing JSON and forms, with Foundation as the reference.
 
+import Bytes
 import Foundation
 import HoldfastWire
 import TestKit
@@ -48,6 +49,24 @@ struct JSONTests {
             var arguments: [[UInt8]] = []
             try Member("m", .bytes(nil), "").append(try JSONInput(parsing: json), to: &arguments)
             #expect(arguments == [bytes])
+        }
+    }
+
+    @Test("a map of any length is written as its `JSON` value is")
+    func maps() {
+        var random = SeededRandom(5)
+        for count in 0..<200 {
+            var pairs: [RESPPair] = []
+            var members: [(key: String, value: JSON)] = []
+            for _ in 0..<count % 20 {
+                let number = Int64(random.below(2_000) - 1_000) << random.below(54)
+                let text = String(repeating: "a", count: random.below(3 * count))
+                pairs.append(RESPPair("expires-at", .integer(number)))
+                pairs.append(RESPPair(key: .text("-" + text), value: .text(text)))
+                members.append(("expires_at", .integer(number)))
+                members.append(("_" + text, .text(text)))
+            }
+            #expect(RESPValue.map(pairs).json == Array(JSON.object(members).encoded.utf8))
         }
     }
 

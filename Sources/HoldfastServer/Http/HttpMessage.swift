@@ -51,9 +51,11 @@ struct HttpHeaders: Sendable {
 
     /// The values of all fields with this name.
     subscript(name: StaticString) -> [ArraySlice<UInt8>] {
-        fields.indices.compactMap {
-            fields[$0].name.equals(ignoringCase: name) ? fields[$0].value : nil
+        var values: [ArraySlice<UInt8>] = []
+        for index in fields.indices where fields[index].name.count == name.utf8CodeUnitCount {
+            if fields[index].name.equals(ignoringCase: name) { values.append(fields[index].value) }
         }
+        return values
     }
 
     /// Returns the elements of the comma-separated lists in all fields with this name.
