@@ -27,12 +27,12 @@ private final class FullSocket: ChannelOutboundHandler {
 
 @Suite("Clients that have not logged in")
 struct BeforeLoginTests {
-    private let bench: Bench
+    private let bench: TestNode
     private let value = String(repeating: "x", count: 50_000)
     /// The start of a request with a value of twice that size.
     private let start = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000\r\n"
 
-    init() throws { bench = try Bench(peers: [5, 6]) }
+    init() throws { bench = try TestNode(peers: [5, 6]) }
 
     @Test(
         "a large request is dropped as it arrives, and the connection stays usable",

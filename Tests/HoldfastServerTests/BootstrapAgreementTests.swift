@@ -79,7 +79,7 @@ struct BootstrapAgreementTests {
     @Test("until all agree, the groups ignore the messages of peers")
     func deafness() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        let bench = try Bench(peers: [23, 33], isBootstrapping: true)
+        let bench = try TestNode(peers: [23, 33], isBootstrapping: true)
         #expect(bench.reactor.isBootstrapping)
         let group = try #require(bench.reactor.groups[0])
         let request = VoteRequest(last: .origin, isTransfer: true)
@@ -95,6 +95,6 @@ struct BootstrapAgreementTests {
         bench.reactor.received(message, for: GroupID(0), at: Instant(1))
         #expect(group.replica.raft.term == Term(1))
         // A node without others waits for nobody.
-        #expect(try !Bench(isBootstrapping: true).reactor.isBootstrapping)
+        #expect(try !TestNode(isBootstrapping: true).reactor.isBootstrapping)
     }
 }

@@ -14,11 +14,11 @@ import Testing
 
 @Suite("A busy leader")
 struct BusyLeaderTests {
-    private let bench: Bench
+    private let bench: TestNode
     private let parking: Int
 
     init() throws {
-        bench = try Bench(peers: [5, 6])
+        bench = try TestNode(peers: [5, 6])
         parking = bench.node.configuration.timing.parkingTicks
     }
 

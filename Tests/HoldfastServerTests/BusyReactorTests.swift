@@ -26,7 +26,7 @@ struct BusyReactorTests {
 
     @Test("a turn serves a share of each pipeline, and a newcomer before them")
     func shares() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         let reactor = bench.reactor
         let channels = (0..<50).map { _ in EmbeddedChannel(loop: bench.loop) }
         let connections = channels.map { reactor.open($0, .cluster) }
@@ -58,7 +58,7 @@ struct BusyReactorTests {
     @Test("sockets are read between the turns of a long pipeline")
     func sockets() async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let bench = try Bench(loops: [loop])
+        let bench = try TestNode(loops: [loop])
         let reactor = bench.reactors[1]
         let count = 20_000
         try await SilentServer.with(on: loop) { server in
@@ -77,7 +77,7 @@ struct BusyReactorTests {
 
     @Test("a closed connection is no longer served")
     func closed() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         let channel = EmbeddedChannel(loop: bench.loop)
         let connection = bench.reactor.open(channel, .cluster)
         var bytes = ByteBuffer(string: "PING\r\n")
@@ -96,7 +96,7 @@ struct ForwarderTests {
     @Test("a request on a connection without replies is returned in time")
     func silence() async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let bench = try Bench(peers: [23], loops: [loop])
+        let bench = try TestNode(peers: [23], loops: [loop])
         try await SilentServer.with(on: loop) { server in
             // This connection stands for the client; nothing is written to it.
             let client = try await ClientBootstrap(group: loop)

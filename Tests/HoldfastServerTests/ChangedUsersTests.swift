@@ -14,9 +14,9 @@ import Testing
 
 @Suite("Connections after a change of the users")
 struct ChangedUsersTests {
-    private let bench: Bench
+    private let bench: TestNode
 
-    init() throws { bench = try Bench(peers: [5, 6]) }
+    init() throws { bench = try TestNode(peers: [5, 6]) }
 
     /// Starts a write, queues a read behind it, changes the users, and then answers the write.
     private func changeUsersDuringWrite() throws -> String {

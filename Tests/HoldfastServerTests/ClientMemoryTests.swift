@@ -50,7 +50,7 @@ struct ClientMemoryTests {
 
     @Test("large and small replies keep their order, and go out in slices")
     func slices() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         bench.receive("GET a\r\nGET b\r\nGET c\r\nGET d\r\n")
         let replies: [RESPValue] = [
             .integer(1), .bulk(Self.value), .integer(2), .array([.bulk(Self.value), .null]),
@@ -71,7 +71,7 @@ struct ClientMemoryTests {
 
     @Test("stored values count as a client's once it has left them unread for a while")
     func unread() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         bench.reactor.limits.memoryBytesMax = 1
         bench.receive("GET a\r\n")
         bench.complete(
@@ -87,7 +87,7 @@ struct ClientMemoryTests {
 
     @Test("a client that reads has longer, but not for ever")
     func reading() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         bench.receive("GET a\r\n")
         let reply = RESPValue.array(Array(repeating: .bulk(Self.value), count: 200))
         bench.complete(bench.target(0), with: reply)
@@ -101,7 +101,7 @@ struct ClientMemoryTests {
 
     @Test("subscribers share a message, and its delivery can pause after each of them")
     func message() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         let subscribers = (2...101 as ClosedRange<UInt64>).map { id in
             let channel = EmbeddedChannel(loop: bench.loop)
             let connection = ClientConnection(channel, .cluster, bench.reactor)

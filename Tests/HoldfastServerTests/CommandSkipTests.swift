@@ -45,7 +45,7 @@ private final class Directory {
     var configuration: ClusterConfiguration
 
     init(first: FirstStart = .bootstrap) throws {
-        configuration = try Bench.configuration(peers: [4])
+        configuration = try TestNode.configuration(peers: [4])
         let store = try recovery(first).open(path, words.logger).store
         let batch = PersistBatch(
             mark: PersistMark(hardStateTerm: Term(1), last: position(3)),

@@ -12,7 +12,7 @@ import Testing
 @Suite("Labels of errors")
 struct ErrorLabelTests {
     /// Sends requests, answers the last one as its group would, and returns the output.
-    private func run(_ requests: String, answer: RESPValue, _ bench: Bench) throws -> String {
+    private func run(_ requests: String, answer: RESPValue, _ bench: TestNode) throws -> String {
         bench.receive(requests)
         bench.complete(bench.target(bench.connection.pipeline.front), with: answer)
         return try bench.written()
@@ -26,7 +26,7 @@ struct ErrorLabelTests {
         ]
     )
     func script(text: String) throws {
-        let bench = try Bench(peers: [5, 6])
+        let bench = try TestNode(peers: [5, 6])
         let output = try run("EVAL return 0\r\n", answer: .array([.error(text)]), bench)
         #expect(output == "-\(text)\r\n")
         #expect(bench.node.report().errors == ["SCRIPT": 1])
@@ -40,7 +40,7 @@ struct ErrorLabelTests {
         ]
     )
     func memory(requests: String) throws {
-        let bench = try Bench(peers: [5, 6])
+        let bench = try TestNode(peers: [5, 6])
         #expect(try run(requests + "\r\n", answer: .error("OOM full"), bench).contains("OOM full"))
         #expect(bench.node.report().errors == ["OOM": 1])
     }
@@ -48,7 +48,7 @@ struct ErrorLabelTests {
     @Test("the words of an older node's scripts are not passed on")
     func olderNode() throws {
         let info = InfoReply("errors:ERR=1,OOM=2,sess:secret=3,job=4,SCRIPT=5\r\n")
-        let report = NodeReport(of: try Bench.configuration().nodes[0], info)
+        let report = NodeReport(of: try TestNode.configuration().nodes[0], info)
         #expect(report.errors == ["ERR": 1, "OOM": 2, "OTHER": 7, "SCRIPT": 5])
     }
 

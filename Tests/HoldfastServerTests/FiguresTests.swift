@@ -21,7 +21,7 @@ struct FiguresTests {
     func counted(name: String) throws {
         let count: UInt64 = name == "app" ? 1 : 0
         let errors: [String: UInt64] = name == "app" ? ["ERR": 1, "OVERLOADED": 1] : [:]
-        let bench = try Bench(peers: [5, 6])
+        let bench = try TestNode(peers: [5, 6])
         bench.receive("HOLDFAST NONCE\r\nHELLO 2 SETNAME \(name)\r\nnonsense\r\nGET a\r\n")
         bench.complete(bench.target(3), with: .error("OVERLOADED"))
         #expect(try bench.written().hasSuffix("-OVERLOADED\r\n"))
@@ -34,7 +34,7 @@ struct FiguresTests {
 
     @Test("a probe that must log in counts no error, but a wrong password does")
     func beforeLogin() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         bench.reactor.view.loginRule = .needed
         bench.receive("HELLO 2 SETNAME \(NodeNames.probe)\r\nINFO\r\n")
         bench.receive("AUTH \(NodeNames.user) wrong\r\n")

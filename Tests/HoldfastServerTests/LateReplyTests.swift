@@ -18,7 +18,7 @@ import Testing
 struct LateReplyTests {
     @Test("replies keep the order of the requests, and only the first to each counts")
     func order() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         bench.receive("GET a\r\nGET b\r\nGET c\r\n")
         for (sequence, text) in [(0 as UInt64, "A"), (2, "C"), (0, "again"), (2, "again")] {
             bench.complete(bench.target(sequence), with: .text(text))
@@ -33,7 +33,7 @@ struct LateReplyTests {
 
     @Test("the reactor keeps a read whose lease has ended, and submits it again")
     func reactor() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         bench.receive("GET k\r\n")
         let group = try #require(bench.submitted.first).group
         bench.answer(.readable(validUntil: .zero), in: group)
@@ -44,7 +44,7 @@ struct LateReplyTests {
 
     @Test("the reads of a turn share an answer, and a later read does not")
     func shared() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         bench.receive("GET a\r\nGET a\r\n")
         bench.queue(.noLeader, to: 99, in: GroupID(1))
         bench.receive("GET a\r\n")
@@ -57,7 +57,7 @@ struct LateReplyTests {
         arguments: [("VALIDATE", ""), ("VALIDATE", " NOTOUCH"), ("GET", "")]
     )
     func validate(command: String, options: String) throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         let bytes = [UInt8](repeating: 7, count: SessionID.randomByteCount)
         let id = SessionID.mint(randomBytes: bytes, slot: 0).text
         bench.receive("SESSION \(command) \(id)\(options)\r\n")
@@ -84,7 +84,7 @@ struct LateReplyTests {
 struct PartReplyTests {
     @Test("a write that only some groups execute has an unknown outcome, and names the cause")
     func partialWrite() throws {
-        let bench = try Bench(peers: [5, 6])
+        let bench = try TestNode(peers: [5, 6])
         bench.receive("HOLDFAST POLICY SET web IDLE 60\r\n")
         let refusal = RESPValue(.notDone("TRYAGAIN busy"))
         bench.complete(bench.submitted[0].target, with: .ok)

@@ -25,7 +25,7 @@ private final class Directory {
     let group = GroupID(0)
 
     init(peers: [Int] = []) throws {
-        configuration = try Bench.configuration(peers: peers)
+        configuration = try TestNode.configuration(peers: peers)
         let node = try open()
         var encoder = SnapshotEncoder(node.replicas[0].machine)
         var sections: [[UInt8]] = []

@@ -21,7 +21,7 @@ import Testing
 
 private let peer = NodeID(2)
 
-extension Bench {
+extension TestNode {
     fileprivate func hello(of id: NodeID) -> Hello {
         Hello(
             cluster: node.configuration.cluster,
@@ -88,7 +88,7 @@ struct PeerTests {
     @Test("a reactor uses the peer's version at the time of the update, not an outdated one")
     func versions() throws {
         let second = EmbeddedEventLoop()
-        let bench = try Bench(peers: [23], loops: [second])
+        let bench = try TestNode(peers: [23], loops: [second])
         let link = try #require(bench.reactors[1].peers.link(to: peer))
         #expect(link.version == .v1)
         _ = try bench.connect(peer)
@@ -105,7 +105,7 @@ struct PeerTests {
 
     @Test("before its hello, a connection may buffer little and stay only for a while")
     func beforeHello() throws {
-        let bench = try Bench(peers: [23])
+        let bench = try TestNode(peers: [23])
         let (large, silent) = (try bench.connect(nil), try bench.connect(nil))
         let known = try bench.connect(peer)
         for socket in [large, known] {
@@ -121,7 +121,7 @@ struct PeerTests {
 
     @Test("a node that is added to a restored cluster belongs to it, also after a restart")
     func adoption() throws {
-        let bench = try Bench(first: .join)
+        let bench = try TestNode(first: .join)
         let admissions = bench.node.admissions
         #expect(bench.node.hello.origin == .joining)
         var hello = bench.hello(of: peer)
@@ -149,8 +149,8 @@ struct PeerTests {
 
     @Test("a node with members reports that it belongs to a cluster")
     func noAdoption() throws {
-        #expect(try Bench().node.hello.origin == .bootstrapped)
-        let bench = try Bench(first: .join)
+        #expect(try TestNode().node.hello.origin == .bootstrapped)
+        let bench = try TestNode(first: .join)
         let group = try #require(bench.reactor.groups[0])
         bench.reactor.membershipChanged(
             Membership(bootstrap: bench.node.configuration.nodes),
@@ -167,7 +167,7 @@ struct PeerTests {
 
     @Test("the record of a restore is read back, and a changed file is refused")
     func restoreRecord() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         let record = RestoreRecord(
             fingerprint: .max,
             backup: .init(
@@ -191,7 +191,7 @@ struct PeerTests {
     @Test("a reactor uses the members at the time of the update")
     func members() throws {
         let second = EmbeddedEventLoop()
-        let bench = try Bench(peers: [23, 33], loops: [second])
+        let bench = try TestNode(peers: [23, 33], loops: [second])
         let all = bench.node.configuration.nodes
         let group = try #require(bench.reactor.groups[0])
         bench.reactor.membershipChanged(Membership(bootstrap: Array(all[0...1])), group)
@@ -207,7 +207,7 @@ struct PeerTests {
     @Test("all reactors learn that a peer's disk is full, and only from the peer itself")
     func condition() throws {
         let second = EmbeddedEventLoop()
-        let bench = try Bench(peers: [23, 33], loops: [second])
+        let bench = try TestNode(peers: [23, 33], loops: [second])
         let links = try bench.reactors.map { try #require($0.peers.link(to: peer)) }
         let socket = try bench.connect(peer)
         var encoder = FrameEncoder(cluster: bench.node.configuration.cluster, version: .latest)
@@ -231,7 +231,7 @@ struct PeerTests {
     @Test("two peers that agree on the time set the clocks of all reactors")
     func time() throws {
         let second = EmbeddedEventLoop()
-        let bench = try Bench(peers: [23, 33], loops: [second])
+        let bench = try TestNode(peers: [23, 33], loops: [second])
         let time = WallClock.now().millisecondsSince1970 - 7_200_000
         for id in [peer, NodeID(3)] {
             let socket = try bench.connect(id)
@@ -250,7 +250,7 @@ struct PeerTests {
 
     @Test("a peer that is refused repeatedly is logged once, and each peer separately")
     func refusals() throws {
-        let bench = try Bench(peers: [23, 33])
+        let bench = try TestNode(peers: [23, 33])
         let misled = { (id: NodeID) in
             Message(from: id, to: NodeID(9), term: Term(1), body: .timeoutNow)
         }
@@ -275,7 +275,7 @@ struct PeerTests {
 
     @Test("a repeated event is logged again when the interval has passed")
     func interval() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         let admissions = bench.node.admissions
         let start = Instant(1)
         #expect(admissions.shouldLog(.refusal, of: peer, at: start))
@@ -289,7 +289,7 @@ struct PeerTests {
 
     @Test("a node without a known address is answered on the connection of its latest request")
     func stranger() throws {
-        let bench = try Bench(peers: [23])
+        let bench = try TestNode(peers: [23])
         let nine = NodeID(9)
         #expect(bench.reactor.peers.link(to: nine) == nil)
         let answers = [
@@ -331,7 +331,7 @@ struct PeerTests {
         "a peer may answer on a connection of this node, after a hello; nothing is sent back there"
     )
     func answerOnLink() throws {
-        let bench = try Bench(peers: [23])
+        let bench = try TestNode(peers: [23])
         let link = try #require(bench.reactor.peers.link(to: peer))
         let vote = Message.Body.voteResponse(VoteResponse(granted: true))
         let answer = Message(from: peer, to: bench.node.id, term: Term(1), body: vote)
@@ -357,7 +357,7 @@ struct PeerTests {
     func unsupportedByPeer() async throws {
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         try await SilentServer.with(on: loops.next()) { server in
-            let bench = try Bench(peers: [server.port], loops: [loops.next()])
+            let bench = try TestNode(peers: [server.port], loops: [loops.next()])
             let reactor = bench.reactors[1]
             try await reactor.loop.submit { reactor.peers.link(to: peer)?.tick() }.get()
             try await server.received.get()

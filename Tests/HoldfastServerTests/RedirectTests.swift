@@ -13,10 +13,10 @@ import Testing
 
 @Suite("Redirects of a follower")
 struct RedirectTests {
-    private let bench: Bench
+    private let bench: TestNode
 
     init() throws {
-        bench = try Bench(peers: [5, 6])
+        bench = try TestNode(peers: [5, 6])
         for case let group? in bench.reactor.groups { group.requests.redirectTarget = NodeID(2) }
     }
 

@@ -13,7 +13,7 @@ struct RemovalTests {
 
     @Test("a removal is not reported while it may be undone, nor after it was undone")
     func takenBack() throws {
-        let bench = try Bench(peers: [23])
+        let bench = try TestNode(peers: [23])
         let group = try #require(bench.reactor.groups[0])
         let members = group.replica.raft.membership
         let others = Membership(
@@ -36,7 +36,7 @@ struct RemovalTests {
     @Test("a removal is reported when it is applied, once")
     func applied() throws {
         // Its groups have no members, so the applied membership does not contain this node.
-        let bench = try Bench(first: .join)
+        let bench = try TestNode(first: .join)
         let group = try #require(bench.reactor.groups[0])
         bench.reactor.membershipChanged(.none, group)
         #expect(group.memberState == .unknown)
@@ -49,7 +49,7 @@ struct RemovalTests {
 
     @Test("a removal that other nodes reported is logged once, and again after a return")
     func told() throws {
-        let bench = try Bench()
+        let bench = try TestNode()
         let group = try #require(bench.reactor.groups[0])
         let members = group.replica.raft.membership
         for times in 1...2 {

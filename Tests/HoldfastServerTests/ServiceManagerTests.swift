@@ -44,7 +44,7 @@ struct ServiceManagerTests {
     @Test("the watchdog is fed only while every event loop runs, and only by the watched process")
     func watchdog() throws {
         let socket = NotifySocket(isAbstract: true)
-        let bench = try Bench(loops: [EmbeddedEventLoop()])
+        let bench = try TestNode(loops: [EmbeddedEventLoop()])
         var variables = ["NOTIFY_SOCKET": socket.name, "WATCHDOG_USEC": "1000000"]
         var watch = ServiceWatch(bench.node, manager(variables))
         var time: UInt64 = 0

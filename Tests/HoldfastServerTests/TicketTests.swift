@@ -14,11 +14,11 @@ import Testing
 
 @Suite("Tickets of forwarded writes")
 struct TicketTests {
-    private let bench: Bench
+    private let bench: TestNode
     private var connection: ClientConnection { bench.connection }
 
     init() throws {
-        bench = try Bench(peers: [5, 6])
+        bench = try TestNode(peers: [5, 6])
         for group: UInt16 in 0...1 {
             bench.reactor.view.forwardNumbers[GroupID(group)] = ForwardNumbers(sender: 7)
         }

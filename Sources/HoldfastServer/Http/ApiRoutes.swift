@@ -24,6 +24,7 @@ struct ApiRoutes {
 
     private var request: HttpRequest { exchange.request }
 
+    /// The parser has percent-encoded all bytes of `path` other than ASCII.
     static func serves(_ path: String) -> Bool { path.hasPrefix("/v1/") || path == "/v1" }
 
     func start() {

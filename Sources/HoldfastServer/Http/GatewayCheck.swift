@@ -25,7 +25,9 @@ final class GatewayCheck: Sendable {
     private let settings: Gateway
 
     init(_ observed: ObservedNode, _ settings: Gateway, _ exchange: HttpExchange) {
-        (self.observed, self.settings, self.exchange) = (observed, settings, exchange)
+        self.observed = observed
+        self.settings = settings
+        self.exchange = exchange
     }
 
     private var request: HttpRequest { exchange.request }

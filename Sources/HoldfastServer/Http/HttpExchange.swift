@@ -23,7 +23,10 @@ final class HttpExchange: Sendable {
         on loop: any EventLoop,
         deliver: @escaping @Sendable (HttpReply) -> Void
     ) {
-        (self.request, self.server, self.loop, self.deliver) = (request, server, loop, deliver)
+        self.request = request
+        self.server = server
+        self.loop = loop
+        self.deliver = deliver
     }
 
     func start() { LargeWork.run(if: request.isLarge) { self.route() } }

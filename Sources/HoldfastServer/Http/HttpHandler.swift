@@ -47,7 +47,8 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     init(_ server: HttpServer, _ channel: any Channel) {
         self.server = server
         self.channel = channel
-        (loop, socket) = (channel.eventLoop, channel.pipeline.syncOperations)
+        loop = channel.eventLoop
+        socket = channel.pipeline.syncOperations
         connection = HttpConnection(channel, at: MonotonicClock.now())
         address = channel.remoteAddress?.ipAddress ?? ""
         isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", address)

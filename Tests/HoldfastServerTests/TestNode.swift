@@ -18,7 +18,7 @@ import Transport
 @testable import HoldfastServer
 @testable import Requests
 
-final class Bench {
+final class TestNode {
     let directory: String
     let channel = EmbeddedChannel()
     let node: NodeContext

@@ -1,0 +1,82 @@
+// Calls within the process, and the scripts of clients that have gone.
+
+import Bytes
+import ClusterStatus
+import HoldfastWire
+import NIOConcurrencyHelpers
+import NIOCore
+import NIOEmbedded
+import RaftCore
+import StateMachine
+import TestKit
+import Testing
+
+@testable import HoldfastServer
+@testable import Replica
+@testable import Requests
+
+@Suite("Calls for HTTP clients")
+struct LocalCallTests {
+    private let bench: TestNode
+    private let large = RESPValue.bulk(ArraySlice(repeating: 1, count: 10_000))
+
+    init() throws { bench = try TestNode(peers: [5, 6]) }
+
+    /// Returns the call's reply, if its group gives `answer`.
+    private func call(_ text: String, answer: RESPValue, for caller: Caller = Caller())
+        -> RESPValue?
+    {
+        var request = HttpRequest(path: "/")
+        request.caller = caller
+        let server = HttpServer(connectionsMax: 1, bench.words.logger)
+        let exchange = HttpExchange(request, at: server, on: bench.loop) { _ in }
+        let reply = NIOLockedValueBox<RESPValue?>(nil)
+        let arguments = text.split(separator: " ").map { Array($0.utf8) }
+        LocalClient(bench.reactors).call(arguments, within: .seconds(3_600), for: exchange) {
+            outcome in
+            reply.withLockedValue { $0 = try? outcome.get() }
+        }
+        // The request was read long ago, so a write first listens for the end of its connection.
+        for _ in 0..<2 { bench.reactor.view.clients.tick() }
+        for step in bench.submitted { bench.complete(step.target, with: answer) }
+        return reply.withLockedValue { $0 }
+    }
+
+    @Test("while too many large replies wait, only large reads are refused")
+    func largeReplies() {
+        let held = ReplyReservation(
+            bytes: HoldfastServer.Limits.httpLargeRepliesBytesMax + 1,
+            at: bench.node
+        )
+        #expect(call("GET a", answer: large)?.asError?.code == "OVERLOADED")
+        #expect(call("GET a", answer: .null) == .null)
+        #expect(call("GETDEL a", answer: large) == large)
+        held.resize(to: 0)
+        #expect(call("GET a", answer: large) == large)
+        #expect(bench.reactor.view.clients.count == 1)
+    }
+
+    @Test("a late write of a client that has left reaches no group")
+    func givenUp() {
+        let caller = Caller()
+        caller.hasLeft.withLockedValue { $0 = true }
+        #expect(call("SET a 1", answer: .ok, for: caller)?.asError?.code == "UNAVAILABLE")
+        #expect(bench.submitted.isEmpty)
+    }
+}
+
+@Suite("Scripts that wait at their leader")
+struct ScriptRunnerTests {
+    @Test("a script does not run once its client has gone", arguments: [false, true])
+    func withdrawn(hasGone: Bool) throws {
+        let bench = try TestNode()
+        bench.receive("EVAL \"return redis.call('set', KEYS[1], 1)\" 1 a\r\n")
+        let group = bench.reactor.localGroup(GroupID(1))
+        _ = group.replica.machine.apply(.raiseLevel(.latest))
+        bench.answer(.readable(validUntil: nil), in: group.id)
+        if hasGone { bench.reactor.closed(bench.connection) }
+        bench.reactor.view.clients.beginTurn(of: bench.reactor)
+        try #require(group.scripts).runNext()
+        #expect(group.requests.table.count == (hasGone ? 0 : 1))
+    }
+}
