@@ -58,18 +58,26 @@ package enum JSON: Sendable, ExpressibleByDictionaryLiteral, ExpressibleByArrayL
 
     /// Quotes and escapes `text` as a JSON string.
     package static func quote(_ text: String) -> String {
-        var quoted = "\""
+        let backslash = UInt8(ascii: "\\")
+        var quoted = [UInt8(ascii: "\"")]
+        quoted.reserveCapacity(text.utf8.count + 2)
         for scalar in text.unicodeScalars {
-            if scalar == "\"" || scalar == "\\" {
-                quoted += "\\\(scalar)"
-            } else if TerminalText.isTerminalControl(scalar) {
-                for unit in String(scalar).utf16 {
-                    quoted += "\\u" + unit.hexadecimal
+            guard TerminalText.isTerminalControl(scalar) else {
+                if scalar == "\"" || scalar == "\\" { quoted.append(backslash) }
+                UTF8.encode(scalar) { quoted.append($0) }
+                continue
+            }
+            // A value can consist of such characters, so none of them makes a string.
+            UTF16.encode(scalar) { unit in
+                quoted.append(backslash)
+                quoted.append(UInt8(ascii: "u"))
+                for shift in stride(from: 12, through: 0, by: -4) {
+                    let digit = UInt8(unit >> shift & 15)
+                    quoted.append(digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10))
                 }
-            } else {
-                quoted.unicodeScalars.append(scalar)
             }
         }
-        return quoted + "\""
+        quoted.append(UInt8(ascii: "\""))
+        return String(decoding: quoted, as: UTF8.self)
     }
 }

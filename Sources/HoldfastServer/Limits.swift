@@ -55,6 +55,8 @@ enum Limits {
     /// Ticks after which such a turn passes to the next client, and if its request runs.
     static let largeRequestTicks = 10
     static let busyLargeRequestTicks = 100
+    /// Ticks without a byte after which its client is closed: several retransmissions.
+    static let stalledRequestTicks = 40
     /// Ticks after which the stored values in a client's unsent replies count as its own: if it
     /// reads nothing, and if it reads.
     static let sharedReplyTicks = 20

@@ -77,6 +77,8 @@ struct ReceiveBuffer: Sendable {
         guard let slice = bytes.readSlice(length: count) else {
             preconditionFailure("the parser has counted these bytes")
         }
+        // The parser may not be asked again before the next bytes arrive.
+        if self.count == 0 { bytes = ByteBuffer() }
         return slice
     }
 

@@ -21,7 +21,7 @@ enum Limits {
     static let newConnectionMilliseconds: UInt64 = 1_000
 
     /// Maximum connections per reactor that nodes and operators may open beyond the client limit.
-    /// Sized for 31 other nodes with three per reactor, plus one per operator command.
+    /// Sized for 31 other nodes with four per reactor, plus one per operator command.
     static let reservedConnections = 128
 
     /// Maximum connections per reactor that are on trial: beyond the client limit, and not yet

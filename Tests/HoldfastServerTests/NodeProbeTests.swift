@@ -1,3 +1,4 @@
+import CNIOLinux
 import ClusterConfig
 import Glibc
 import HoldfastWire

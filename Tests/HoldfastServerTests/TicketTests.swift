@@ -113,6 +113,15 @@ struct TicketTests {
         )
     }
 
+    @Test(
+        "only a transaction that may return much leaves the connection of the logins",
+        arguments: [("EXPIRE a 5", Forward.Lane.Kind.writes), ("MGET a a", .largeTransactions)]
+    )
+    func lanes(command: String, kind: Forward.Lane.Kind) {
+        bench.receive("MULTI\r\nHSET a f 1\r\n\(command)\r\nEXEC\r\n")
+        #expect(bench.submitted.map { Forward.Lane(to: NodeID(2), for: $0.action).kind } == [kind])
+    }
+
     @Test("only a node may send an envelope")
     func notFromClients() throws {
         bench.receive("FORWARDED 12345678abc SET a 1\r\n")

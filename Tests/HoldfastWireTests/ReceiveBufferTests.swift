@@ -7,6 +7,15 @@ import Testing
 
 @Suite("The buffer of received bytes")
 struct ReceiveBufferTests {
+    @Test("it keeps nothing after its last message")
+    func idle() {
+        var buffer = ReceiveBuffer()
+        var read = ByteBuffer(repeating: 1, count: 1 << 20)
+        buffer.append(&read)
+        _ = buffer.slice(1 << 20)
+        #expect(buffer.storageBytes == 0)
+    }
+
     @Test("it does not keep consumed bytes, although it never runs empty")
     func steadyStream() {
         var buffer = ReceiveBuffer()

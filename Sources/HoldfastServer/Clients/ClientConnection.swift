@@ -53,6 +53,8 @@ final class ClientConnection: DispatchClient, TurnTaker {
     private(set) var hasInputEnded = false
     /// Whether a read of the socket is requested.
     private(set) var isReading = false
+    /// The tick of the latest such request.
+    private var readTick = 0
     /// Whether the connection is in the reactor's `turnOrder`, and in its `unflushed`.
     private var isQueued = false
     private var isFlushPending = false
@@ -95,6 +97,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     // MARK: Reading
 
     func received(_ bytes: inout ByteBuffer) {
+        guard phase != .closed else { return }
         dispatcher.received(byteCount: bytes.readableBytes)
         parser.feed(&bytes)
         if parser.bufferedBytes >= Limits.readAheadMax { countMemory() }
@@ -141,6 +144,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
                     && parser.bufferedBytes < Limits.listenedBytesMax
         else { return }
         isReading = true
+        readTick = reactor.ticks
         socket.read()
     }
 
@@ -250,8 +254,21 @@ final class ClientConnection: DispatchClient, TurnTaker {
         // What waits for the node must be checked again.
         if reactor.view.loginRule == .unknown || hold != nil { serveLater() }
         if output.hasBacklog { countMemory() }
-        if isShortOfMemory, pipeline.running(pipeline.front) != nil {
+        guard isShortOfMemory else { return }
+        if pipeline.running(pipeline.front) != nil {
             reactor.largeRequests.extendTurn(of: id, at: reactor.ticks)
+        } else if isReading, pipeline.isEmpty, unstartedInput == .partial,
+            parser.bufferedBytes >= Limits.largeRequestBytes,
+            reactor.ticks - readTick > Limits.stalledRequestTicks
+        {
+            reactor.node.logger.warning(
+                "closed a client that stalls within a large request, because memory is short",
+                metadata: ["client": "\(remoteEndpoint)", "bytes": "\(heldBytes)"]
+            )
+            reactor.node.clientMemory.withLockedValue { $0.evict(clientID) }
+            close(
+                with: .notDone("OVERLOADED memory is short, and the rest of this request is late")
+            )
         }
     }
 
@@ -356,9 +373,14 @@ final class ClientConnection: DispatchClient, TurnTaker {
                 "is-node": "\(state.isFromNode)",
             ]
         )
-        let error = ErrorReply.notDone(
-            "OVERLOADED the clients of this node hold more than \(limit) bytes, and this one most"
+        close(
+            with: .notDone(
+                "OVERLOADED the clients of this node hold more than \(limit) bytes, and this one most"
+            )
         )
+    }
+
+    private func close(with error: ErrorReply) {
         // With replies outstanding, the client would take the error for one of them.
         if pipeline.isEmpty, output.unsentBytes == 0 {
             refuse(.invalid(error))
@@ -387,6 +409,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
         phase = .closed
         dispatcher.close()
         output.discard()
+        parser = RequestParser(limits: parser.limits)
         channel.close(promise: nil)
     }
 

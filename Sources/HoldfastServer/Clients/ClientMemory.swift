@@ -1,7 +1,8 @@
 // Bounds the memory that all RESP clients together make a node hold: requests, open transactions,
 // subscriptions, and replies that are not sent yet.
 //
-//     above half of the limit    clients that hold much wait, and large reads slow down
+//     above half of the limit    clients that hold much wait, and large reads slow down;
+//                                a client that stalls within a large request is closed
 //     above the limit            the client that holds most is closed
 //
 // It is apart from the limit on data, so that a client that does not read cannot stop the logins.
@@ -33,14 +34,16 @@ struct ClientMemory: Sendable {
         bytes += count - (held[client] ?? 0)
         held[client] = count > 0 ? count : nil
         var evicted: [ClientID] = []
-        while bytes > limit, let (largest, count) = held.max(by: { $0.value < $1.value }) {
-            held[largest] = nil
-            closing.insert(largest)
-            bytes -= count
+        while bytes > limit, let largest = held.max(by: { $0.value < $1.value })?.key {
+            evict(largest)
             evicted.append(largest)
         }
-        evictedCount += evicted.count
         return evicted
+    }
+
+    mutating func evict(_ client: ClientID) {
+        bytes -= held.removeValue(forKey: client) ?? 0
+        if closing.insert(client).inserted { evictedCount += 1 }
     }
 
     mutating func closed(_ client: ClientID) {

@@ -104,11 +104,7 @@ extension Dispatcher {
         step.place = .forwarded(leader)
         let frame = step.operation.forwarded(for: request.frame)
         if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
-        let lane = Forward.Lane(
-            peer: leader,
-            isForWrites: step.isWrite,
-            isForScripts: step.operation.action.isScript
-        )
+        let lane = Forward.Lane(to: leader, for: step.operation.action)
         host.forward(
             Forward(lane: lane, bytes: frame.bytes, target: step.target, ticket: step.ticket)
         )

@@ -1,17 +1,36 @@
 // What a `Dispatcher` passes to the connection to another node, and what comes back.
 
+import Commands
 package import HoldfastWire
+import Keyspace
 package import NIOCore
 package import RaftCore
+import StateMachine
 
 /// A step on its way to another node.
 package struct Forward {
     /// The connection that carries it. A peer replies in order, and no read should wait for a disk,
-    /// and no write for a queue of scripts.
+    /// and no login for a queue of scripts or for megabytes of replies.
     package struct Lane: Hashable, Sendable {
-        package var peer: NodeID
-        package var isForWrites: Bool
-        package var isForScripts: Bool
+        /// The last two run alone on their client's connection, so they overtake none of its
+        /// writes.
+        enum Kind { case reads, writes, scripts, largeTransactions }
+
+        package let peer: NodeID
+        let kind: Kind
+
+        init(to peer: NodeID, for action: Action) {
+            self.peer = peer
+            kind =
+                switch action {
+                case .script: .scripts
+                case .write(.transaction(let transaction), _)
+                where transaction.mayReturnSeveralValues: .largeTransactions
+                default: action.isWrite ? .writes : .reads
+                }
+        }
+
+        package var isForWrites: Bool { kind != .reads }
     }
 
     package var lane: Lane
@@ -29,4 +48,14 @@ package enum ForwardResult {
     case busy
     /// The connection broke after the request was sent.
     case lost
+}
+
+extension Transaction {
+    fileprivate var mayReturnSeveralValues: Bool {
+        var bytes = 0
+        return calls.contains { call in
+            bytes += Forecast.price(of: call, in: nil).reply
+            return bytes >= 2 * KeyspaceLimits.valueBytes
+        }
+    }
 }
