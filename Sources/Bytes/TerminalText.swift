@@ -35,6 +35,7 @@ package enum TerminalText {
     /// non-joiner are exempt, because some scripts and emoji need them.
     package static func isTerminalControl(_ scalar: Unicode.Scalar) -> Bool {
         if (0x20...0x7e).contains(scalar.value) { return false }
+        if scalar.isASCII { return true }
         switch scalar.properties.generalCategory {
         case .control, .lineSeparator, .paragraphSeparator: return true
         case .format: return scalar.value != 0x200c && scalar.value != 0x200d

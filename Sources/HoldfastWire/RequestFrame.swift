@@ -32,8 +32,14 @@ package struct RequestFrame: Sendable {
     }
 
     /// Creates a request from its arguments; at least one.
-    package init(arguments: [[UInt8]]) {
-        let expectedBytes = arguments.reduce(RESPWriter.lineBytesMax) { $0 + $1.count + 7 }
+    package init(arguments: [[UInt8]]) { self.init(encoding: arguments) }
+
+    package init(slices: [ArraySlice<UInt8>]) { self.init(encoding: slices) }
+
+    package init(buffers: [UnsafeRawBufferPointer]) { self.init(encoding: buffers) }
+
+    private init(encoding arguments: [some Collection<UInt8>]) {
+        let expectedBytes = arguments.reduce(2 * RESPWriter.lineBytesMax) { $0 + $1.count + 12 }
         var bytes = ByteBufferAllocator().buffer(capacity: expectedBytes)
         var ranges: [ArgumentRange] = []
         ranges.reserveCapacity(arguments.count)

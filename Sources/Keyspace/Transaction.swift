@@ -151,7 +151,9 @@ extension Keyspace {
             return quote.writes.steps + quote.reads.steps
         }
         let least = transaction.calls.reduce(0) { $0 + $1.steps + $1.count * Steps.record }
-        return least > limit || steps(in: nil) <= limit ? least : max(least, steps(in: self))
+        guard least <= limit, steps(in: nil) > limit else { return least }
+        let looking = transaction.pricingWeight * 4 * Steps.record
+        return looking > limit ? looking : max(least, steps(in: self))
     }
 
     /// Returns the error for a transaction whose writes exceed the budget; `nil` if they fit.

@@ -189,6 +189,8 @@ package struct FrameEncoder: Sendable {
         let checksum = CRC32C.checksum(scratch.bytes[Frame.prefixBytes...])
         scratch.overwrite(checksum, at: 4)
         buffer.writeBytes(scratch.bytes)
+        // Each link of each reactor would keep its largest frame.
+        if count > AppendPacer.largeBytes { scratch = ByteWriter(capacity: 4_096) }
     }
 }
 

@@ -64,6 +64,8 @@ package struct Evaluation: Sendable {
 }
 
 private final class Run {
+    private static let largeCallBytes = 256 * 1024
+
     var sandbox: Sandbox
     private let program: Program
     private let reader: RequestReader
@@ -102,7 +104,9 @@ private final class Run {
     }
 
     private func run(_ script: Script) throws(ErrorReply) -> RESPValue {
-        try Lua.run(script, limits) { [self] frame throws(ErrorReply) in
+        // A call cannot be interrupted, and copying a large one can use up the rest of the time.
+        let deadline = script_processor_time() + UInt64(limits.milliseconds) * 1_000_000
+        return try Lua.run(script, limits) { [self] frame throws(ErrorReply) in
             let call: Call
             do throws(ErrorReply) {
                 switch try reader.read(fromScript: frame, in: program) {
@@ -117,6 +121,9 @@ private final class Run {
             }
             guard !script.isReadOnly || !call.command.isWrite else {
                 return .error("ERR Write commands are not allowed from read-only scripts.")
+            }
+            if call.byteCount > Self.largeCallBytes, script_processor_time() > deadline {
+                throw limits.outOfTime
             }
             return try sandbox.run(call)
         }

@@ -44,7 +44,8 @@ package final class Lua {
 
     /// Throws if the script does not compile.
     package static func check(_ script: Script) throws(ErrorReply) {
-        _ = try Lua(ScriptLimits()) { _ in .null }.run(script, onlyCompiles: true)
+        let withoutValues = Script(sum: script.sum, source: script.source)
+        _ = try Lua(ScriptLimits()) { _ in .null }.run(withoutValues, onlyCompiles: true)
     }
 
     private func run(_ script: Script, onlyCompiles: Bool) throws(ErrorReply) -> RESPValue {
@@ -67,7 +68,9 @@ package final class Lua {
                 memory_max: limits.bytes,
                 context: Unmanaged.passUnretained(self).toOpaque(),
                 call: { Lua.of($0).call(UnsafeBufferPointer(start: $1, count: $2)) },
-                sha1: { Lua.of($0).keep(Array(SystemSecrets().sum(ofScript: $1.array).utf8)) }
+                sha1: {
+                    Lua.of($0).keep(Array(SystemSecrets().sum(ofScript: Array($1.buffer)).utf8))
+                }
             )
             return script_run(&request)
         }
@@ -85,7 +88,7 @@ package final class Lua {
             return .error("\(message) script: \(script.sum), on @user_script:\(result.line).")
         case .invalid: throw ErrorReply("ERR Error compiling script (new function): \(message)")
         case .out_of_time:
-            throw .notDone("ERR the script ran for more than \(limits.milliseconds) ms")
+            throw limits.outOfTime
         case .out_of_memory:
             throw .notDone("ERR the script needed more than \(limits.bytes) bytes of memory")
         case .no_timer:
@@ -116,7 +119,7 @@ package final class Lua {
             let reply =
                 arguments.isEmpty
                 ? .error("ERR Please specify at least one argument for this redis lib call")
-                : try handler(RequestFrame(arguments: arguments.map(\.array)))
+                : try handler(RequestFrame(buffers: arguments.map(\.buffer)))
             guard reply.size <= limits.bytes / 4 else {
                 throw .notDone("ERR a command's reply is too large for a script")
             }
@@ -144,6 +147,7 @@ package final class Lua {
     ) -> Result {
         // The last byte gives even empty values an address.
         var all: [UInt8] = []
+        all.reserveCapacity(values.reduce(1) { $0 + $1.count })
         for value in values { all += value }
         all.append(0)
         return all.withUnsafeBytes { bytes in
@@ -159,7 +163,7 @@ package final class Lua {
 }
 
 extension script_bytes {
-    fileprivate var array: [UInt8] { Array(UnsafeRawBufferPointer(start: start, count: count)) }
+    fileprivate var buffer: UnsafeRawBufferPointer { .init(start: start, count: count) }
 }
 
 extension RESPValue {
@@ -179,4 +183,8 @@ extension RESPValue {
         guard let value = try? parser.next() else { return nil }
         self = value
     }
+}
+
+extension ScriptLimits {
+    var outOfTime: ErrorReply { .notDone("ERR the script ran for more than \(milliseconds) ms") }
 }

@@ -56,10 +56,10 @@ extension KeyedOperation {
         }
         let (bytes, size) = (writer.bytes, 2_000)
         let parts = stride(from: 0, to: bytes.count, by: size).map {
-            Array(bytes[$0...].prefix(size))
+            bytes[$0...].prefix(size)
         }
         return RequestFrame(
-            arguments: ["HOLDFAST", "RUN", "\(slot)"].map { Array($0.utf8) } + parts
+            slices: ["HOLDFAST", "RUN", "\(slot)"].map { ArraySlice($0.utf8) } + parts
         )
     }
 }

@@ -349,8 +349,9 @@ final class ClientConnection: DispatchClient, TurnTaker {
     }
 
     private var heldBytes: Int {
-        // A parsed request has a copy of its arguments.
-        parser.bufferedBytes + 2 * pipeline.requestBytes + pipeline.count * Limits.requestBytes
+        // A parsed request has a copy of its arguments, and a forwarded one another.
+        parser.bufferedBytes + (state.isFromNode ? 2 : 3) * pipeline.requestBytes + pipeline.count
+            * Limits.requestBytes
             + state.transactionBytes + subscriptions.memoryBytes + dispatcher.planBytes
             + pipeline.replyBytes + output.heldBytes
     }

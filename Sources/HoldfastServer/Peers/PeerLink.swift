@@ -45,6 +45,7 @@ final class PeerLink {
     private unowned let reactor: Reactor
     private var state = State.idle(retryIn: 0)
     private var encoder: FrameEncoder
+    private var pacer = AppendPacer()
     /// The frames that wait for the next `flush`.
     private var buffer = ByteBuffer()
     /// Sent before `buffer`: the hello, heartbeats and their responses.
@@ -140,6 +141,20 @@ final class PeerLink {
     func send(_ message: Message, group: GroupID) {
         (lastUsed, hasSent) = (reactor.ticks, true)
         guard case .open(let channel) = state, channel.isWritable else { return }
+        guard pacer.hold(message, of: group) else { return encode(message, group: group) }
+        if !reactor.pacedLinks.contains(where: { $0 === self }) { reactor.pacedLinks.append(self) }
+    }
+
+    /// Encodes the next large append. Returns whether more are waiting.
+    func sendLargeAppend() -> Bool {
+        let messages = pacer.release()
+        if case .open(let channel) = state, channel.isWritable {
+            for (message, group) in messages { encode(message, group: group) }
+        }
+        return !pacer.isEmpty
+    }
+
+    private func encode(_ message: Message, group: GroupID) {
         switch encoder.encode(message, group: group, into: &buffer) {
         case .written, .deferred: break
         case .unsupportedByPeer:
@@ -318,6 +333,7 @@ final class PeerLink {
 
     private func discardUnsent() {
         encoder.discardDeferred()
+        pacer = AppendPacer()
         buffer.clear()
         urgent.clear()
         sentLowOnSpace = nil

@@ -43,10 +43,7 @@ extension Reactor {
         clock.read(wall: WallClock.now(), at: start)
         checkForPause(at: start)
         view.clients.beginTurn(of: self)
-        serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
-        if !scriptOrder.isEmpty {
-            runScripts(until: MonotonicClock.now().advanced(by: Limits.scriptTime))
-        }
+        takeNewWork(at: start)
         let isComplete = endTurns(at: clock.time)
         sendToPeersAndDisk()
         writeAnswers(at: clock.time)
@@ -58,12 +55,30 @@ extension Reactor {
         isInTurn = false
         guard
             !turnOrder.isEmpty || isBehind || !dirtyGroups.isEmpty || !scriptOrder.isEmpty
-                || !unflushed.isEmpty || view.clients.needsTurn
+                || !unflushed.isEmpty || view.clients.needsTurn || !pacedLinks.isEmpty
         else { return }
         // The event loop drains its task queue before it polls sockets. Without a pause, busy
         // clients would starve the messages from peers.
         isTurnScheduled = true
         loop.scheduleTask(in: Limits.turnPause) { self.turn() }
+    }
+
+    /// Serves connections and runs scripts, or encodes a large append. Each of the three can copy
+    /// megabytes beyond its time limit, and then has the turn to itself.
+    private func takeNewWork(at start: Instant) {
+        if hasServedLast, let link = pacedLinks.popFirst() {
+            hasServedLast = false
+            if link.sendLargeAppend() { pacedLinks.append(link) }
+            return
+        }
+        hasServedLast = true
+        if !areScriptsDue {
+            serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
+        }
+        guard !scriptOrder.isEmpty else { return }
+        let now = MonotonicClock.now()
+        areScriptsDue = !areScriptsDue && now > start.advanced(by: 2 * Limits.servingTime)
+        if !areScriptsDue { runScripts(until: now.advanced(by: Limits.scriptTime)) }
     }
 
     // MARK: Clients

@@ -66,6 +66,8 @@ final class Reactor: @unchecked Sendable {
     var dirtyGroups: [LocalGroup] = []
     /// Groups with scripts that may run.
     var scriptOrder = CircularBuffer<ScriptRunner>()
+    /// Whether the last turn had no time left for them.
+    var areScriptsDue = false
     var scriptBrake = ScriptBrake()
     var messages = DeliveryQueue()
     var longReads = LongReads()
@@ -79,6 +81,10 @@ final class Reactor: @unchecked Sendable {
     var turnOrder = FairQueue<any TurnTaker>()
     /// Connections with replies to write out.
     var unflushed = CircularBuffer<ClientConnection>()
+    /// Links with large appends that are not encoded yet.
+    var pacedLinks = CircularBuffer<PeerLink>()
+    /// Whether the last turn has served connections, and not such a link.
+    var hasServedLast = true
     var diskBatches: [DiskBatch] = []
     /// Data for the other reactors, by reactor index. It is passed on when the turn ends.
     var outgoing: [Outbox]
