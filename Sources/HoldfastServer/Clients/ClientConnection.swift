@@ -376,7 +376,8 @@ final class ClientConnection: DispatchClient, TurnTaker {
         )
         close(
             with: .notDone(
-                "OVERLOADED the clients of this node hold more than \(limit) bytes, and this one most"
+                "OVERLOADED the clients of this node hold more than \(limit) bytes, "
+                    + "and this one most"
             )
         )
     }
