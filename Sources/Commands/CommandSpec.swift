@@ -40,6 +40,8 @@ package struct CommandRow: Sendable {
         static var runsInScripts: Traits { Traits(rawValue: 2) }
         /// A subscriber gets its reply in the form of a message.
         package static var pings: Traits { Traits(rawValue: 4) }
+        /// It validates an id, and needs no step for that (`Lookup`).
+        static var looksUpSession: Traits { Traits(rawValue: 8) }
     }
 
     package private(set) var traits: Traits = []
@@ -130,7 +132,7 @@ package final class CommandSpec: Sendable {
     init(_ row: CommandRow, group: String, number: Int, subcommands: [CommandSpec] = []) {
         (self.row, self.group, self.number, self.subcommands) = (row, group, number, subcommands)
         usesKeys = row.traits.contains(.usesKeys)
-        handling = row.redis?.handling ?? .plain
+        handling = row.redis?.handling ?? (row.traits.contains(.looksUpSession) ? .lookup : .plain)
         access = row.access
         subcommandIndex = CommandIndex(subcommands.map(\.name))
     }

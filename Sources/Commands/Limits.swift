@@ -29,6 +29,8 @@ package struct RequestBounds: Sendable {
     package static let rememberSecondsMin = Int64(Limits.tombstoneFloor.count / 1_000)
     /// The default number of sessions, or of events per group, in one reply.
     package static let pageDefault = 100
+    /// The sessions of a subject with more are listed on another thread. Each takes a microsecond.
+    static let listedInTurnMax = 256
     /// Maximum lease of a lock: ten minutes, enough for the work of any one request.
     package static let leaseMillisecondsMax: Int64 = 600_000
     /// Maximum idle or absolute timeout, in seconds: a hundred years. Longer ones are errors.

@@ -69,8 +69,8 @@ package indirect enum Action: Sendable {
     case readTransaction(Transaction)
     /// A program with scripts, and its identity if it was forwarded.
     case script(Program, Envelope?)
-    /// Any other read.
-    case read(@Sendable (StateMachine) -> RESPValue, suitsFollower: Bool = false)
+    /// Any other read; with the subject, if it lists its sessions.
+    case read(@Sendable (StateMachine) -> RESPValue, subject: [UInt8]? = nil)
     /// `reply` also gets the leader's clock.
     case validate(ValidateSession, reply: @Sendable (Validation, MachineTime) -> RESPValue)
     /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
@@ -81,7 +81,7 @@ package indirect enum Action: Sendable {
         switch self {
         case .readKeys(let call): call.suitsFollower
         case .readTransaction(let transaction): transaction.calls.allSatisfy(\.suitsFollower)
-        case .read(_, let suitsFollower): suitsFollower
+        case .read(_, let subject): subject != nil
         case .validate: true
         case .write, .script, .backup: false
         }
@@ -98,11 +98,14 @@ package indirect enum Action: Sendable {
 }
 
 extension Action {
-    /// Whether this is a read of keys that may take too long for an event loop.
-    package func isLong(in keyspace: Keyspace) -> Bool {
+    /// Whether this is a read that may take too long for an event loop.
+    package func isLong(in machine: StateMachine) -> Bool {
         switch self {
-        case .readKeys(let call): keyspace.isLong(reading: call)
-        case .readTransaction(let transaction): keyspace.exceeds(Steps.readInTurn, transaction)
+        case .readKeys(let call): machine.keyspace.isLong(reading: call)
+        case .readTransaction(let transaction):
+            machine.keyspace.exceeds(Steps.readInTurn, transaction)
+        case .read(_, let subject?):
+            machine.sessionCount(of: subject[...]) > RequestBounds.listedInTurnMax
         default: false
         }
     }

@@ -8,7 +8,7 @@ package import StateMachine
 /// Cryptographic functions for the parser, provided by the server.
 package protocol SessionSecrets: Sendable {
     /// Returns the SHA-256 of a secret.
-    func digest(ofSecret bytes: [UInt8]) -> SecretDigest
+    func digest(of secret: UnsafeRawBufferPointer) -> SecretDigest
     /// Returns the 64 bytes of SHA-512, for `Derivation`.
     func longDigest(of bytes: [UInt8]) -> [UInt8]
     /// Returns the SHA-1 of a script, in lower case.
@@ -36,4 +36,10 @@ package protocol SessionSecrets: Sendable {
     func seal(_ new: SessionID, for old: SessionID) -> [UInt8]
     /// Decrypts the output of `seal` for the successor with that handle; `nil` if it is invalid.
     func open(_ sealed: [UInt8], of handle: SessionHandle, for old: SessionID) -> SessionID?
+}
+
+extension SessionSecrets {
+    package func digest(ofSecret bytes: [UInt8]) -> SecretDigest {
+        bytes.withUnsafeBytes(digest(of:))
+    }
 }

@@ -35,6 +35,8 @@ enum Limits {
 
     /// Maximum subscriptions of a connection that end in the event loop, not on another thread.
     static let topicsPerStep = 64
+    /// The same for the names in one command. It is higher, because that thread copies all others.
+    static let namedTopicsPerStep = 1_024
     /// Maximum long reads that wait at a reactor.
     static let longReadsMax = 4_096
     /// Ticks between long reads while the clients are short of memory.
@@ -274,6 +276,10 @@ enum Limits {
     static let httpLargeWorkThreads = 2
     /// Maximum header fields of a request: ten times what Envoy and Apache allow.
     static let httpFieldsMax = 1_000
+    /// After so many bytes of replies, a connection waits until its socket has taken them.
+    static let httpUnwatchedBytesMax = 8 * 1024
+    /// The header fields of a larger read are copied out of it.
+    static let httpSharedInputBytesMax = 2 * 1024
     /// The bytes of an unfinished request that each connection may hold; no login is needed.
     static let httpSmallRequestBytes = 8 * 1024
     /// Maximum further bytes of the unfinished requests of all connections together, including the

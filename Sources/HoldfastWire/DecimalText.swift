@@ -53,16 +53,24 @@ package enum DecimalText {
         _ number: UInt64,
         to text: UnsafeMutableRawBufferPointer,
         at start: Int
-    )
-        -> Int
-    {
-        let (high, low) = number.quotientAndRemainder(dividingBy: 100_000_000)
-        let start = high == 0 ? start : write(high, to: text, at: start)
-        let digits = eightDigits(of: low)
-        let leadingZeros = high == 0 ? min(7, digits.trailingZeroBitCount / 8) : 0
-        let characters = (digits | 0x3030_3030_3030_3030) &>> (8 &* leadingZeros)
-        text.storeBytes(of: characters.littleEndian, toByteOffset: start, as: UInt64.self)
-        return start &+ 8 &- leadingZeros
+    ) -> Int {
+        var end = start
+        @inline(__always) func put(_ part: UInt64, isFirst: Bool) {
+            let digits = eightDigits(of: part)
+            let leadingZeros = isFirst ? min(7, digits.trailingZeroBitCount / 8) : 0
+            let characters = (digits | 0x3030_3030_3030_3030) &>> (8 &* leadingZeros)
+            text.storeBytes(of: characters.littleEndian, toByteOffset: end, as: UInt64.self)
+            end &+= 8 &- leadingZeros
+        }
+        let base: UInt64 = 100_000_000
+        let (high, low) = number.quotientAndRemainder(dividingBy: base)
+        if high >= base {
+            end = write(high, to: text, at: start)
+        } else if high > 0 {
+            put(high, isFirst: true)
+        }
+        put(low, isFirst: high == 0)
+        return end
     }
 
     /// Returns one digit in each byte, the first in the lowest. Each step halves all groups of

@@ -64,6 +64,30 @@ enum CRC16 {
         }
     }
 
+    /// Does the same, four bytes at a time.
+    static func update(_ start: UInt16, _ bytes: UnsafeRawBufferPointer) -> UInt16 {
+        slices.withUnsafeBufferPointer { table in
+            var (crc, index) = (start, 0)
+            while index &+ 4 <= bytes.count {
+                let first = table[768 &+ Int(crc >> 8 ^ UInt16(bytes[index]))]
+                let second = table[512 &+ Int(crc & 255 ^ UInt16(bytes[index &+ 1]))]
+                crc =
+                    first ^ second ^ table[256 &+ Int(bytes[index &+ 2])]
+                    ^ table[Int(bytes[index &+ 3])]
+                index &+= 4
+            }
+            for byte in UnsafeRawBufferPointer(rebasing: bytes[index...]) {
+                crc = crc << 8 ^ table[Int(crc >> 8 ^ UInt16(byte))]
+            }
+            return crc
+        }
+    }
+
+    /// `table` for a byte that zero to three others follow.
+    private static let slices: [UInt16] = (0..<4).flatMap { count in
+        table.map { update($0, repeatElement(0, count: count)) }
+    }
+
     /// The contribution of each value of the top byte.
     static let table: [UInt16] = (0..<256).map { byte in
         var crc = UInt16(byte) << 8

@@ -71,6 +71,8 @@ enum WireLimits {
     /// A receive buffer is copied to a smaller one if its content plus this allowance is less than
     /// a quarter of its storage: many idle connections must not each keep a whole read buffer.
     static let idleBytesMax = 1024
+    /// An empty receive buffer up to this size is kept for the next message.
+    static let keptBytesMax = 512
     /// Maximum size of a read that is copied rather than retained. Up to this size, copying costs
     /// less than allocating another read buffer.
     static let copiedBytesMax = 4096

@@ -79,10 +79,15 @@ package struct RESPPair: Hashable, Sendable {
     }
 
     /// Returns whether the key is the byte string `text`.
-    package func hasKey(_ text: String) -> Bool {
-        guard keySize == text.utf8.count else { return false }
-        if let name { return name.withUTF8Buffer { $0.elementsEqual(text.utf8) } }
-        return if case .bulk(let key) = otherKey { key.elementsEqual(text.utf8) } else { false }
+    @_disfavoredOverload
+    package func hasKey(_ text: String) -> Bool { keySize == text.utf8.count && key == .text(text) }
+
+    package func hasKey(_ text: StaticString) -> Bool {
+        guard keySize == text.utf8CodeUnitCount else { return false }
+        return text.withUTF8Buffer { text in
+            if let name { return name.withUTF8Buffer { $0.elementsEqual(text) } }
+            return if case .bulk(let key) = otherKey { key.elementsEqual(text) } else { false }
+        }
     }
 
     package static func == (left: RESPPair, right: RESPPair) -> Bool {

@@ -8,21 +8,22 @@
 import NIOCore
 
 /// Writes elements into space that is reserved at the end of a buffer.
+@usableFromInline
 struct RESPWriter {
-    /// The longest line: a type, a number and the line end.
-    static let lineBytesMax = 1 + DecimalText.byteCountMax + 2
+    /// The longest line: a type, `DecimalText.byteCountMax` and the line end.
+    @inlinable static var lineBytesMax: Int { 23 }
 
     /// Returns the maximum encoded size of a bulk string of `count` bytes.
     static func bulkBytesMax(_ count: Int) -> Int { lineBytesMax + count + 2 }
 
-    private let bytes: UnsafeMutableRawBufferPointer
+    @usableFromInline let bytes: UnsafeMutableRawBufferPointer
     /// The number of bytes written so far.
-    fileprivate private(set) var end = 0
+    @usableFromInline var end = 0
 
     fileprivate init(_ bytes: UnsafeMutableRawBufferPointer) { self.bytes = bytes }
 
     /// Writes a line with a type byte and a number: `*3`, `$11`, `:-1`.
-    @inline(__always)
+    @inlinable @inline(__always)
     mutating func line(_ type: Unicode.Scalar, _ number: Int64) {
         // Unsafe buffers have no bounds checks in release builds, so check once here.
         precondition(bytes.count - end >= Self.lineBytesMax, "not enough reserved space")
@@ -31,10 +32,14 @@ struct RESPWriter {
             if number > 9 { put(UInt8(ascii: "0") + UInt8(number) / 10) }
             put(UInt8(ascii: "0") + UInt8(number) % 10)
         } else {
-            end &+= DecimalText.write(number, to: .init(rebasing: bytes[end...]))
+            end &+= Self.write(number, to: .init(rebasing: bytes[end...]))
         }
         lineEnd()
     }
+
+    @usableFromInline static func write(_ number: Int64, to text: UnsafeMutableRawBufferPointer)
+        -> Int
+    { DecimalText.write(number, to: text) }
 
     /// Writes a line with a type byte and a text, in which CR and LF become spaces.
     mutating func line(_ type: Unicode.Scalar, _ text: UnsafeBufferPointer<UInt8>) {
@@ -46,23 +51,27 @@ struct RESPWriter {
         lineEnd()
     }
 
-    /// Writes a bulk string.
     @inline(__always)
-    mutating func bulk(_ text: some Collection<UInt8>) {
-        let count = text.count
-        precondition(bytes.count - end >= Self.bulkBytesMax(count), "not enough reserved space")
-        line("$", Int64(count))
-        UnsafeMutableRawBufferPointer(rebasing: bytes[end..<end + count]).copyBytes(from: text)
-        end += count
-        lineEnd()
+    mutating func bulk(_ text: some Collection<UInt8>) { text.withRawBytes { bulk(raw: $0) } }
+
+    @inlinable @inline(__always)
+    mutating func bulk(raw text: UnsafeRawBufferPointer) {
+        // On a copy, which stays in registers: any stored byte could change `self`.
+        var copy = self
+        copy.line("$", Int64(text.count))
+        precondition(copy.bytes.count &- copy.end >= text.count + 2, "not enough reserved space")
+        UnsafeMutableRawBufferPointer(rebasing: copy.bytes[copy.end...]).copyMemory(from: text)
+        copy.end &+= text.count
+        copy.lineEnd()
+        end = copy.end
     }
 
-    private mutating func lineEnd() {
-        put(UInt8(ascii: "\r"))
-        put(UInt8(ascii: "\n"))
+    @inlinable mutating func lineEnd() {
+        bytes.storeBytes(of: UInt16(0x0d0a).bigEndian, toByteOffset: end, as: UInt16.self)
+        end &+= 2
     }
 
-    private mutating func put(_ byte: UInt8) {
+    @inlinable mutating func put(_ byte: UInt8) {
         bytes[end] = byte
         end &+= 1
     }

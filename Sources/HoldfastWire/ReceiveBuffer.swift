@@ -27,8 +27,14 @@ struct ReceiveBuffer: Sendable {
         } else {
             // A parser that always has another message left never compacts by itself.
             if count > 0, bytes.readerIndex > max(count, WireLimits.copiedBytesMax) { compact() }
-            if count == 0 { bytes = ByteBufferAllocator().buffer(capacity: incoming.readableBytes) }
-            bytes.writeImmutableBuffer(incoming)
+            // Allocates only if a slice of the old bytes is alive, or the new ones do not fit.
+            if count == 0 { bytes.clear(minimumCapacity: incoming.readableBytes) }
+            incoming.withUnsafeReadableBytes { new in
+                _ = bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: new.count) {
+                    $0.copyMemory(from: new)
+                    return new.count
+                }
+            }
         }
         incoming = ByteBuffer()
     }
@@ -70,7 +76,10 @@ struct ReceiveBuffer: Sendable {
     }
 
     /// Drops the first `count` bytes, which must exist.
-    mutating func drop(_ count: Int) { bytes.moveReaderIndex(forwardBy: count) }
+    mutating func drop(_ count: Int) {
+        bytes.moveReaderIndex(forwardBy: count)
+        if self.count == 0 { releaseIfLarge() }
+    }
 
     /// Removes and returns the first `count` bytes, which must exist.
     mutating func slice(_ count: Int) -> ByteBuffer {
@@ -78,17 +87,18 @@ struct ReceiveBuffer: Sendable {
             preconditionFailure("the parser has counted these bytes")
         }
         // The parser may not be asked again before the next bytes arrive.
-        if self.count == 0 { bytes = ByteBuffer() }
+        if self.count == 0 { releaseIfLarge() }
         return slice
     }
 
-    /// Releases storage that is empty, too large, or possibly shared with earlier messages. Call it
+    private mutating func releaseIfLarge() {
+        if bytes.storageCapacity > WireLimits.keptBytesMax { bytes = ByteBuffer() }
+    }
+
+    /// Releases storage that is too large, or possibly shared with earlier messages. Call it
     /// when no complete message is left.
     mutating func compact() {
-        guard count > 0 else {
-            bytes = ByteBuffer()
-            return
-        }
+        guard count > 0 else { return releaseIfLarge() }
         let mayBeShared = bytes.readerIndex > 0
         let isOversized = bytes.storageCapacity / 4 > count + WireLimits.idleBytesMax
         guard mayBeShared || isOversized else { return }

@@ -70,7 +70,8 @@ package struct RefreshSecret: Sendable {
                     : values[Int(text[index])] != RoutingCharacters.noDigit
             else { return nil }
         }
-        guard RoutingCharacters.slot(of: text) == handle.slot else { return nil }
+        var crc: UInt16 = 0
+        guard RoutingCharacters.slot(of: text, crc: &crc) == handle.slot else { return nil }
         (self.handle, ascii) = (handle, Array(text))
     }
 }

@@ -3,9 +3,10 @@
 //
 // Printing a frame must never show its arguments: session ids are among them.
 
-package import NIOCore
+public import NIOCore
 
 /// One command: a slice of the received bytes, and the ranges of its arguments.
+@usableFromInline
 package struct RequestFrame: Sendable {
     /// The range of an argument, relative to the reader index of the bytes.
     struct ArgumentRange: Sendable {
@@ -22,7 +23,7 @@ package struct RequestFrame: Sendable {
     }
 
     /// The request as an array of bulk strings: as received, or converted from an inline command.
-    package let bytes: ByteBuffer
+    @usableFromInline package let bytes: ByteBuffer
     private let ranges: [ArgumentRange]
 
     init(bytes: ByteBuffer, ranges: [ArgumentRange]) {
@@ -79,12 +80,16 @@ package struct RequestFrame: Sendable {
     /// Returns the length of an argument.
     package func byteCount(_ index: Int) -> Int { Int(ranges[index].count) }
 
-    /// Calls `body` with the bytes of an argument.
+    @usableFromInline func range(_ index: Int) -> Range<Int> { ranges[index].range }
+
+    /// Calls `body` with the bytes of an argument. Inlinable, because generic code is not
+    /// specialized across modules otherwise.
+    @inlinable @inline(__always)
     package func withBytes<Result>(
         _ index: Int,
         _ body: (UnsafeRawBufferPointer) throws -> Result
     ) rethrows -> Result {
-        let range = ranges[index].range
+        let range = range(index)
         return try bytes.withUnsafeReadableBytes { all in
             try body(UnsafeRawBufferPointer(rebasing: all[range]))
         }
@@ -121,12 +126,12 @@ package struct RequestFrame: Sendable {
 
 extension RequestFrame: CustomStringConvertible, CustomReflectable {
     /// The number and size of the arguments, not their contents.
-    package var description: String {
+    @usableFromInline package var description: String {
         "request of \(count) arguments in \(bytes.readableBytes) bytes"
     }
 
     /// A mirror without children: `dump` must not show more than `print`.
-    package var customMirror: Mirror { Mirror(self, children: EmptyCollection()) }
+    @usableFromInline package var customMirror: Mirror { Mirror(self, children: EmptyCollection()) }
 }
 
 extension UnsafeRawBufferPointer {

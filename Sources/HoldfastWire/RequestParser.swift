@@ -68,6 +68,8 @@ package struct RequestParser: Sendable {
     private var searchOffset = 0
     /// The positions of the current request's arguments in `input`. Empty while skipping.
     private var argumentRanges: [RequestFrame.ArgumentRange] = []
+    /// Those of the last `ShortArray`. Once its frame is gone, the next one reuses the storage.
+    private var shortRanges: [RequestFrame.ArgumentRange] = []
     /// Bytes examined while searching for line ends. Lets a test check that parsing is linear.
     private(set) var scannedBytes = 0
 
@@ -141,10 +143,12 @@ package struct RequestParser: Sendable {
     private mutating func readHeader() -> Step {
         guard input.count > 0 else { return .incomplete }
         guard input.byte(at: 0) == UInt8(ascii: "*") else { return readInline() }
-        if let array = input.bytes.withUnsafeReadableBytes({ ShortArray(startOf: $0, limits) }) {
+        if let array = input.bytes.withUnsafeReadableBytes({
+            ShortArray(startOf: $0, limits, ranges: &shortRanges)
+        }) {
             searchOffset = 0
             return .finished(
-                .request(RequestFrame(bytes: input.slice(array.end), ranges: array.ranges))
+                .request(RequestFrame(bytes: input.slice(array.end), ranges: shortRanges))
             )
         }
         // The error texts are those of Redis, which calls an array a "multibulk" or "mbulk".

@@ -55,14 +55,27 @@ enum RoutingCharacters {
     }
 
     /// Returns the slot of `text`; `nil` unless it ends in the canonical suffix that `append` adds.
-    /// `text` must be longer than `count` and have no braces before the suffix.
-    static func slot(of text: UnsafeRawBufferPointer) -> UInt16? {
-        let start = text.count - count
-        let crc = CRC16.update(0, UnsafeRawBufferPointer(rebasing: text[..<start]))
-        let fullCRC = CRC16.update(crc, UnsafeRawBufferPointer(rebasing: text[start...]))
-        let slot = HashSlot.slot(ofChecksum: fullCRC)
-        let suffix = (text[start], text[start + 1], text[start + 2])
-        return suffix == characters(after: crc, for: slot) ? slot : nil
+    /// `text` must be longer than `count` and have no braces before the suffix. `crc` is the
+    /// checksum of the bytes before `text`, and then includes it.
+    static func slot(of text: UnsafeRawBufferPointer, crc: inout UInt16) -> UInt16? {
+        let suffix = UnsafeRawBufferPointer(rebasing: text[(text.count - count)...])
+        let canonical = table[Int(HashSlot.slot(ofChecksum: CRC16.update(0, suffix)))]
+        guard digits(of: suffix) == UInt64(canonical) else { return nil }
+        crc = CRC16.update(crc, text)
+        return HashSlot.slot(ofChecksum: crc)
+    }
+
+    /// Returns the values of the last ten digits, six bits each; `nil` if any byte is no digit.
+    @inline(__always)
+    static func digits(of text: UnsafeRawBufferPointer) -> UInt64? {
+        values.withUnsafeBufferPointer { values in
+            var (packed, seen): (UInt64, UInt8) = (0, 0)
+            for index in 0..<text.count {
+                seen |= values[Int(text[index])]
+                packed = packed << 6 | UInt64(values[Int(text[index])])
+            }
+            return seen == noDigit ? nil : packed
+        }
     }
 
     /// For each slot, the first suffix that hashes to it, as three digit values of six bits each.

@@ -23,18 +23,17 @@ extension SessionHandle {
 
     /// Parses the text form; `nil` if it is not valid.
     package init?(_ text: UnsafeRawBufferPointer) {
-        guard text.count == Self.byteCount else { return nil }
-        var packed: UInt128 = 0
-        // Loaded once, not for each character: every request for a session runs this.
-        let values = RoutingCharacters.values
-        for index in 0..<Self.randomCount {
-            let value = values[Int(text[index])]
-            guard value != RoutingCharacters.noDigit else { return nil }
-            packed = packed << 6 | UInt128(value)
-        }
-        // Reject the text unless its routing characters are the canonical ones for the slot.
-        guard let slot = RoutingCharacters.slot(of: text) else { return nil }
-        self.init(packed << 14 | UInt128(slot))
+        var crc: UInt16 = 0
+        self.init(text, crc: &crc)
+    }
+
+    init?(_ text: UnsafeRawBufferPointer, crc: inout UInt16) {
+        guard text.count == Self.byteCount,
+            let first = RoutingCharacters.digits(of: .init(rebasing: text[..<9])),
+            let last = RoutingCharacters.digits(of: .init(rebasing: text[9..<Self.randomCount])),
+            let slot = RoutingCharacters.slot(of: text, crc: &crc)
+        else { return nil }
+        self.init((UInt128(first) << 60 | UInt128(last)) << 14 | UInt128(slot))
     }
 
     /// Parses the text form; `nil` if it is not valid.

@@ -63,19 +63,24 @@ package struct SessionID: Sendable {
 
     /// Parses the text form; `nil` if it is not valid.
     package init?(parsing text: UnsafeRawBufferPointer) {
+        guard let (handle, secret) = Self.split(text) else { return nil }
+        self.init(handle: handle, secret: Array(secret))
+    }
+
+    /// Does the same without copying the secret.
+    package static func split(_ text: UnsafeRawBufferPointer) -> (
+        handle: SessionHandle, secret: UnsafeRawBufferPointer
+    )? {
         let dot = SessionHandle.byteCount
-        guard text.count == Self.byteCount, text[dot] == UInt8(ascii: "."),
-            let handle = SessionHandle(UnsafeRawBufferPointer(rebasing: text[..<dot]))
+        var crc: UInt16 = 0
+        guard text.count == byteCount, text[dot] == UInt8(ascii: "."),
+            let handle = SessionHandle(.init(rebasing: text[..<dot]), crc: &crc)
         else { return nil }
-        let values = RoutingCharacters.values
-        for index in Self.secretStart..<text.count {
-            guard values[Int(text[index])] != RoutingCharacters.noDigit else { return nil }
-        }
-        guard RoutingCharacters.slot(of: text) == handle.slot else { return nil }
-        self.init(
-            handle: handle,
-            secret: Array(UnsafeRawBufferPointer(rebasing: text[Self.secretStart...]))
-        )
+        let secret = UnsafeRawBufferPointer(rebasing: text[secretStart...])
+        guard RoutingCharacters.digits(of: secret) != nil,
+            RoutingCharacters.slot(of: .init(rebasing: text[dot...]), crc: &crc) == handle.slot
+        else { return nil }
+        return (handle, secret)
     }
 
     /// The complete id, for the session's holder only.

@@ -7,12 +7,17 @@ struct ShortArray {
     /// Four digits cannot overflow, and bound the work on an array that is not complete.
     private static var numberMax: Int { 9_999 }
 
-    private(set) var ranges: [RequestFrame.ArgumentRange] = []
     /// The offset after the bytes that were read.
     private(set) var end = 0
 
-    /// Returns `nil` unless `input` begins with such an array.
-    init?(startOf input: UnsafeRawBufferPointer, _ limits: RequestLimits) {
+    /// Returns `nil` unless `input` begins with such an array. Replaces `ranges` with its
+    /// arguments.
+    @inline(__always)
+    init?(
+        startOf input: UnsafeRawBufferPointer,
+        _ limits: RequestLimits,
+        ranges: inout [RequestFrame.ArgumentRange]
+    ) {
         let bytesMax = min(
             min(limits.argumentBytesMax, limits.requestBytesMax),
             limits.inlineBytesMax
@@ -21,12 +26,14 @@ struct ShortArray {
         guard let count = readLine("*", bytes), count > 0,
             count <= min(limits.argumentsMax, WireLimits.reservedElementsMax)
         else { return nil }
-        ranges.reserveCapacity(count)
-        for _ in 0..<count {
+        if ranges.count != count {
+            ranges = .init(repeatElement(.init(start: 0, count: 0), count: count))
+        }
+        for index in 0..<count {
             guard let length = readLine("$", bytes) else { return nil }
-            ranges.append(RequestFrame.ArgumentRange(start: end, count: length))
+            ranges[index] = RequestFrame.ArgumentRange(start: end, count: length)
             end += length
-            guard read("\r", bytes), read("\n", bytes) else { return nil }
+            guard readLineEnd(bytes) else { return nil }
         }
     }
 
@@ -40,12 +47,19 @@ struct ShortArray {
             while end < bytes.count, number <= Self.numberMax / 10,
                 case let digit = bytes[end] &- UInt8(ascii: "0"), digit <= 9
             {
-                number = 10 * number + Int(digit)
-                end += 1
+                number = 10 &* number &+ Int(digit)
+                end &+= 1
             }
             guard number > 0 else { return nil }
         }
-        return read("\r", bytes) && read("\n", bytes) ? number : nil
+        return readLineEnd(bytes) ? number : nil
+    }
+
+    @inline(__always)
+    private mutating func readLineEnd(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        end &+= 2
+        return end <= bytes.count
+            && bytes.loadUnaligned(fromByteOffset: end &- 2, as: UInt16.self).bigEndian == 0x0d0a
     }
 
     /// Reads the next byte if it is `character`.
@@ -53,7 +67,7 @@ struct ShortArray {
     private mutating func read(_ character: Unicode.Scalar, _ bytes: UnsafeRawBufferPointer) -> Bool
     {
         guard end < bytes.count, bytes[end] == UInt8(ascii: character) else { return false }
-        end += 1
+        end &+= 1
         return true
     }
 }

@@ -8,7 +8,7 @@
 // timer wheel can spread the removals over later entries.
 
 package import Bytes
-import HoldfastWire
+package import HoldfastWire
 
 /// A key's name in a database.
 package struct DatabaseKey: Hashable, Sendable {
@@ -50,6 +50,8 @@ package struct Keyspace: Sendable {
     package internal(set) var discardedMembers = 0
     /// The messages for this node's subscribers; `nil` if it has none. Not replicated.
     package var publications: [Publication]?
+    /// See `RaftNode.passedByAddress`.
+    private let passedByAddress: (any Sendable)? = nil
 
     package init(seed: HashSeed) { self.seed = seed }
 
@@ -61,6 +63,10 @@ package struct Keyspace: Sendable {
 
     package func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 {
         UInt32(truncatingIfNeeded: SipHash.hash(bytes, seed: seed))
+    }
+
+    package func hash(raw bytes: UnsafeRawBufferPointer) -> UInt32 {
+        UInt32(truncatingIfNeeded: SipHash.hash(raw: bytes, seed: seed))
     }
 
     /// The memory of all records, with their indexes.
@@ -94,10 +100,22 @@ package struct Keyspace: Sendable {
     func record(named name: ArraySlice<UInt8>, hash: UInt32, among entries: [HashIndex.Entry])
         -> RecordID?
     {
-        for entry in entries where entry.hash == hash {
-            if ValueLayout.hasKey(records.payload(entry.record), name) { return entry.record }
+        name.withUnsafeBytes { record(named: $0, hash: hash, among: entries) }
+    }
+
+    @inline(__always)
+    private func record(
+        named name: UnsafeRawBufferPointer,
+        hash: UInt32,
+        among entries: [HashIndex.Entry]
+    )
+        -> RecordID?
+    {
+        entries.withUnsafeBufferPointer { entries in
+            entries.first {
+                $0.hash == hash && ValueLayout.hasKey(records.payload($0.record), name)
+            }?.record
         }
-        return nil
     }
 
     /// Whether the record has expired. False for a free slot.
@@ -123,6 +141,23 @@ package struct Keyspace: Sendable {
     func string(of record: RecordID?) throws(ErrorReply) -> ArraySlice<UInt8>? {
         if let record, !records.kind(record).isString { throw .wrongType }
         return value(of: record)
+    }
+
+    /// Returns the reply to GET.
+    package func string(
+        named name: UnsafeRawBufferPointer,
+        hash known: UInt32? = nil,
+        in database: UInt8
+    ) -> RESPValue {
+        let hash = if let known { known } else { hash(raw: name) }
+        let entries = databases[Int(database)].index.candidates(for: hash)
+        guard let record = record(named: name, hash: hash, among: entries), !isExpired(record)
+        else { return .null }
+        let payload = records.payload(record)
+        guard RecordKind(rawValue: payload[0])?.isString == true else {
+            return RESPValue(.wrongType)
+        }
+        return .bulk(ValueLayout.value(of: payload))
     }
 
     func name(of record: RecordID) -> ArraySlice<UInt8> {

@@ -37,9 +37,11 @@ package final class RedisCommand: Sendable {
         package static var scans: Flags { Flags(rawValue: 512) }
     }
 
-    /// What the client's node does, if the command is more than one step with the group's reply.
+    /// What the client's node does, if the command is other than one step with the group's reply.
     package enum Handling: Equatable, Sendable {
         case plain
+        /// Returns the string of its only argument, and needs no step for that (`Lookup`).
+        case lookup
         /// Waits for the earlier writes of its connection, and counts this node's subscribers.
         case message
         /// May need no write (`LazyExpire`). Its argument has this unit.

@@ -4,7 +4,14 @@ import HoldfastWire
 
 enum Strings {
     static let commands: [RedisCommand] = [
-        .init("GET key", "Returns the value of a key.", [.fast], price: .values, read: get),
+        .init(
+            "GET key",
+            "Returns the value of a key.",
+            [.fast],
+            handling: .lookup,
+            price: .values,
+            read: get
+        ),
         .init(
             "MGET key...",
             "Returns the value of each given key.",
@@ -154,7 +161,9 @@ enum Strings {
     static func get(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
         -> RESPValue
     {
-        .bulkOrNull(try keyspace.string(of: keyspace.find(call.key(1))))
+        call[1].withUnsafeBytes {
+            keyspace.string(named: $0, in: call.database)
+        }
     }
 
     static func mget(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)

@@ -10,7 +10,7 @@
 import Bytes
 import Keyspace
 import RaftCore
-import StateMachine
+package import StateMachine
 
 /// The reads that wait at a follower.
 struct FollowerReads: Sendable {
@@ -50,9 +50,12 @@ extension Replica {
         switch request {
         case .write: true
         case .read: false
-        case .validate(let proof):
-            machine.validate(proof, now: followerReads.ownTime).followUp != .answer
+        case .validate(let proof): seemsToNeedLeader(for: proof)
         }
+    }
+
+    package func seemsToNeedLeader(for proof: ValidateSession) -> Bool {
+        machine.validate(proof, now: followerReads.ownTime).followUp != .answer
     }
 
     /// Whether reads are queued, and no request for earlier ones is in flight.

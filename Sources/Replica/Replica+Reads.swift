@@ -33,6 +33,19 @@ extension Replica {
         }
     }
 
+    /// Accepts a validation for which a quorum has already confirmed a barrier, and which has
+    /// something to log.
+    package mutating func submitAfterBarrier(
+        _ request: Request,
+        _ token: RequestToken,
+        waited: Int,
+        into effects: inout ReplicaEffects
+    ) {
+        let waiting = WaitingRequest(request: request, token: token, arrivedAtTick: ticks - waited)
+        guard raft.isLeader, !raft.isTransferring else { return handle(waiting, &effects) }
+        serve(waiting, until: nil, at: followerReads.ownTime, &effects)
+    }
+
     private mutating func prefetchSessions(of reads: [WaitingRequest]) {
         guard reads.count >= StateMachine.prefetchCountMin else { return }
         let handles = reads.compactMap { waiting in

@@ -28,7 +28,9 @@ package enum RequestKind: Sendable {
 package final class ClientRequest {
     enum State { case waiting, running, answered }
 
-    package let operation: Operation
+    /// `nil` for a `lookup`.
+    package let operation: Operation?
+    let lookup: Lookup?
     /// The frame as received, for forwarding.
     package let frame: RequestFrame
     package let access: Access
@@ -52,6 +54,11 @@ package final class ClientRequest {
     /// The open step, if steps run one after the other.
     var step: RequestStep?
     var stepCount = 0
+    var hasForwardedReply = false
+    /// The id of its client, while it waits as a lookup.
+    var client: UInt64 = 0
+    /// The hash of a lookup's key in its group, once its record is prefetched.
+    var keyHash: UInt32?
 
     // How it is counted.
     package internal(set) var kind: RequestKind
@@ -82,11 +89,25 @@ package final class ClientRequest {
         }
         slot = rule.slot
         access = command.access
+        lookup = nil
         self.operation = operation
         self.frame = frame
         self.command = command.number
         self.tick = tick
         self.arrival = arrival
+    }
+
+    package init(
+        _ lookup: Lookup,
+        _ frame: RequestFrame,
+        _ command: CommandSpec,
+        tick: Int,
+        at arrival: Instant
+    ) {
+        rule = .init(isWrite: false, isExclusive: false, slot: lookup.slot)
+        (kind, slot, access, operation) = (.read, lookup.slot, command.access, nil)
+        self.lookup = lookup
+        (self.frame, self.command, self.tick, self.arrival) = (frame, command.number, tick, arrival)
     }
 
     /// Whether the requests after this one are parsed only once it is answered, because it may

@@ -15,6 +15,10 @@ enum Limits {
     /// Maximum forwarded requests in flight per connection: as many as the peer runs at once. More
     /// would wait at the peer, where another client's request cannot overtake them.
     static let forwardsInFlightMax = runningMax
+    /// Their size before the last. The peer reads all of them at once, and so sees a recall.
+    static let forwardBytesInFlightMax = 4 * 1024 * 1024
+    /// A heavier transaction is forwarded as a large one, without the work of pricing it.
+    static let lanePricingWeightMax = 4_096
 
     /// The network cannot have held the request of a younger connection for long. Far below any
     /// useful grace period.

@@ -111,6 +111,8 @@ package protocol RequestHost: AnyObject {
     var scriptSources: any ScriptSources { get }
     func subscriberCount(of channel: ArraySlice<UInt8>) -> Int
 
+    /// Returns the result of `GroupRequests.lookUp`; `false` if this reactor has no such replica.
+    func lookUp(_ request: ClientRequest, in group: GroupID, suitsFollower: Bool) -> Bool
     /// Passes a step to this node's replica. Its result goes to `Dispatcher.receive`.
     func submit(_ request: GroupRequest)
     /// Passes a step to another node. Its result goes to `Dispatcher.forwarded`.

@@ -50,6 +50,8 @@ package struct Presence: Sendable {
     package init() {}
 
     package var isListening: Bool { if case .listening = hearing { true } else { false } }
+    /// Whether the oldest request has had no reply for so long that it is late.
+    package private(set) var isStalled = false
     package var hasGivenUp: Bool { isLate && hasInputEnded }
 
     package mutating func received(byteCount: Int) {
@@ -82,7 +84,8 @@ package struct Presence: Sendable {
         case .partial: ticksWithoutAnswer = 0
         case .none: (isLate, hearing, ticksWithoutAnswer) = (false, .current, 0)
         }
-        if ticksWithoutAnswer > patience {
+        isStalled = ticksWithoutAnswer > patience
+        if isStalled {
             if isReading { isLate = true } else { doubt() }
         }
         guard case .listening(let ticks, let bytes) = hearing else { return }

@@ -48,8 +48,10 @@ package struct SystemSecrets: SessionSecrets {
         }
     }
 
-    package func digest(ofSecret bytes: [UInt8]) -> SecretDigest {
-        SHA256.hash(data: bytes).withUnsafeBytes { hash in
+    package func digest(of secret: UnsafeRawBufferPointer) -> SecretDigest {
+        var hasher = SHA256()
+        hasher.update(bufferPointer: secret)
+        return hasher.finalize().withUnsafeBytes { hash in
             // A SHA-256 digest is four words, read as little-endian on every machine.
             func word(_ offset: Int) -> UInt64 {
                 UInt64(littleEndian: hash.loadUnaligned(fromByteOffset: offset, as: UInt64.self))

@@ -120,6 +120,10 @@ private struct JSONReader {
         var unescaped: [UInt8] = []
         var start = position
         var seenBits: UInt8 = 0
+        // Most texts are plain ASCII.
+        position += bytes[start...].withUnsafeBufferPointer { rest in
+            rest.firstIndex { Int8(bitPattern: $0) <= 0x22 || $0 == 0x5c } ?? rest.count
+        }
         while position < bytes.count {
             let byte = bytes[position]
             guard byte >= 0x20 else { throw failure("a control character is not escaped") }

@@ -22,11 +22,6 @@ extension StateMachine {
     /// Returns the price of a command in this state.
     package func price(of command: Command) -> Price { Self.price(of: command, in: self) }
 
-    /// Whether a command may take more than so many steps.
-    package func exceeds(_ steps: Int, _ command: Command) -> Bool {
-        charge(for: command, limit: steps) > steps
-    }
-
     /// Returns the least steps to charge a turn for a command: `steps` counts the changed records,
     /// but a command may read much and change nothing. If the worst price is above `limit`, this is
     /// the price in this state. Other commands need no lookup.

@@ -10,7 +10,11 @@ extension StateMachine {
     package func prefetch(values keys: [DatabaseKey]) {
         // Nearly always a batch has only one database.
         guard let database = keys.first?.database else { return }
-        records.prefetch(keys.map { hash($0.name) }, in: keyspace.databases[Int(database)].index)
+        prefetch(keys.map { hash($0.name) }, in: database)
+    }
+
+    package func prefetch(_ hashes: [UInt32], in database: UInt8) {
+        records.prefetch(hashes, in: keyspace.databases[Int(database)].index)
     }
 
     package func prefetch(sessions handles: [SessionHandle]) {

@@ -17,6 +17,11 @@ extension StateMachine {
             .compactMap { liveView($0) }
     }
 
+    /// Returns at least the length of `list`.
+    package func sessionCount(of subject: ArraySlice<UInt8>) -> Int {
+        subjects.sessions(of: subject, hash: hash(subject), in: records).count
+    }
+
     /// Whether the group has never had a session and currently stores no values.
     package var isUnused: Bool { nextSequence == 1 && records.count == 0 }
 

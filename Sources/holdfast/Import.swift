@@ -145,6 +145,14 @@ struct ImportCommand: AsyncParsableCommand {
         }
         bar.clear()
         show(report)
+        if again {
+            reportError(
+                "warning: the copies of the import that has ended are neither updated nor deleted, "
+                    + "so users who have logged out at the source may still be logged in here. "
+                    + "Run --compare. If no application uses this database yet, run FLUSHDB and "
+                    + "import with --again"
+            )
+        }
         guard Self.problems.allSatisfy({ report.counts[$0] == nil }) else { throw ExitCode(1) }
     }
 

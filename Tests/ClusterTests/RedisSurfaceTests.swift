@@ -48,6 +48,33 @@ struct RedisSurfaceTests {
         }
     }
 
+    @Test("thousands of subscriptions in one command are confirmed in order, and get messages")
+    func manySubscriptions() async throws {
+        try await TestCluster.with(nodeCount: 1) { cluster in
+            let port = try cluster.port(of: "n1")
+            let (client, other) = (
+                try RawClient(port: port, seconds: 90), try RawClient(port: port, seconds: 90)
+            )
+            let names = (1...3_000).map { "c\($0)" }
+            func lastLine(of count: Int) -> String? {
+                (0..<count).compactMap { _ in client.line() }.last
+            }
+            client.send(command: ["SUBSCRIBE"] + names)
+            for count in 1...names.count { try #require(lastLine(of: 6) == ":\(count)") }
+            other.send(command: ["PUBLISH", "c7", "hello"])
+            #expect(other.line() == ":1")
+            #expect(lastLine(of: 7) == "hello")
+            client.send(command: ["UNSUBSCRIBE"] + names)
+            #expect(lastLine(of: 6 * names.count) == ":0")
+            other.send(command: ["PUBSUB", "CHANNELS"])
+            #expect(other.line() == "*0")
+            other.send(command: ["PSUBSCRIBE"] + names)
+            #expect(other.line()?.hasPrefix("-ERR a node has at most") == true)
+            other.send(command: ["PUBSUB", "NUMPAT"])
+            #expect(other.line() == ":0")
+        }
+    }
+
     @Test("with expire-slack, a refreshed timeout is written once, at any node")
     func slack() async throws {
         try await TestCluster.with(settings: [

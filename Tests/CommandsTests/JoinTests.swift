@@ -45,6 +45,17 @@ struct JoinTests {
         #expect(reply(try join("DEL a b"), .integer(1), .integer(1)) == .integer(2))
     }
 
+    @Test("a write's outcome is unknown only if a part may have taken effect")
+    func partialErrors() throws {
+        let (one, other) = (RESPValue(.noLeader("for slot 1")), RESPValue(.noLeader("for slot 2")))
+        #expect(reply(try join("DEL a b"), one, other) == one)
+        for second in [.integer(1), RESPValue(.unknown("late"))] {
+            #expect(reply(try join("DEL a b"), one, second)?.asError?.effect == .unknown)
+        }
+        let ended = RESPValue(.importEnded)
+        #expect(reply(try join("IMPORT.BEGIN"), .ok, ended, .ok) == ended)
+    }
+
     @Test("the parts of very many keys are made as replies arrive")
     func manyKeys() throws {
         let keys = (0..<3_000).map { "k\($0)" }

@@ -154,7 +154,10 @@ struct PriceTests {
         let elements = Price(reply: transaction.calls.count * KeyspaceLimits.elementBytes)
         #expect(cost.fits(Price.budget + elements), "\(cost)")
         if cost.steps > Steps.inTurn {
-            #expect(group.machine.exceeds(Steps.inTurn, .transaction(transaction)))
+            #expect(
+                group.machine.charge(for: .transaction(transaction), limit: Steps.inTurn)
+                    > Steps.inTurn
+            )
         }
     }
 

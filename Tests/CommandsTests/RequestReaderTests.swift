@@ -12,7 +12,7 @@ import Testing
 struct PlainSecrets: SessionSecrets {
     private let minted: UInt8 = 1
 
-    func digest(ofSecret bytes: [UInt8]) -> SecretDigest {
+    func digest(of bytes: UnsafeRawBufferPointer) -> SecretDigest {
         SecretDigest(UInt64(bytes[0]), UInt64(bytes[1]), UInt64(bytes[2]), UInt64(bytes[3]))
     }
 

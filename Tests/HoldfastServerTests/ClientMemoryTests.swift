@@ -73,7 +73,7 @@ struct ClientMemoryTests {
     func unread() throws {
         let bench = try TestNode()
         bench.reactor.limits.memoryBytesMax = 1
-        bench.receive("GET a\r\n")
+        bench.receive("HVALS a\r\n")
         bench.complete(
             bench.target(0),
             with: .array(Array(repeating: .bulk(Self.value), count: 200))
@@ -103,7 +103,7 @@ struct ClientMemoryTests {
     @Test("a client that reads has longer, but not for ever")
     func reading() throws {
         let bench = try TestNode()
-        bench.receive("GET a\r\n")
+        bench.receive("HVALS a\r\n")
         let reply = RESPValue.array(Array(repeating: .bulk(Self.value), count: 200))
         bench.complete(bench.target(0), with: reply)
         let counted = stride(from: 0, through: HoldfastServer.Limits.slowReplyTicks + 10, by: 10)

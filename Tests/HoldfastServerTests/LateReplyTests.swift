@@ -30,26 +30,32 @@ struct LateReplyTests {
 
     /// The token of a request that takes the cell of the first again.
     private let repeatToken: UInt64 = 1 << 32
+    /// The token of the first batch of lookups.
+    private static let batchToken: UInt64 = 0x1_ffff_ffff
+    /// A lookup and a step, each with its token and its reply.
+    private static let reads = [
+        ("GET a\r\n", batchToken, "$-1\r\n"), ("STRLEN a\r\n", 0, ":0\r\n"),
+    ]
 
-    @Test("the reactor keeps a read whose lease has ended, and submits it again")
-    func reactor() throws {
+    @Test("the reactor keeps a read whose lease has ended, and submits it again", arguments: reads)
+    func reactor(read: String, token: UInt64, reply: String) throws {
         let bench = try TestNode()
-        bench.receive("GET k\r\n")
-        let group = try #require(bench.submitted.first).group
-        bench.answer(.readable(validUntil: .zero), in: group)
+        bench.receive(read)
+        let group = GroupID(1)
+        bench.answer(.readable(validUntil: .zero), to: token, in: group)
         #expect(try bench.written() == "")
         bench.answer(.readable(validUntil: .distantFuture), to: repeatToken, in: group)
-        #expect(try bench.written() == "$-1\r\n")
+        #expect(try bench.written() == reply)
     }
 
-    @Test("the reads of a turn share an answer, and a later read does not")
-    func shared() throws {
+    @Test("the reads of a turn share an answer, and a later read does not", arguments: reads)
+    func shared(read: String, token: UInt64, reply: String) throws {
         let bench = try TestNode()
-        bench.receive("GET a\r\nGET a\r\n")
+        bench.receive(read + read)
         bench.queue(.noLeader, to: 99, in: GroupID(1))
-        bench.receive("GET a\r\n")
-        bench.answer(.readable(validUntil: nil), in: GroupID(1))
-        #expect(try bench.written() == "$-1\r\n$-1\r\n")
+        bench.receive(read)
+        bench.answer(.readable(validUntil: nil), to: token, in: GroupID(1))
+        #expect(try bench.written() == reply + reply)
     }
 
     @Test(
@@ -61,19 +67,15 @@ struct LateReplyTests {
         let bytes = [UInt8](repeating: 7, count: SessionID.randomByteCount)
         let id = SessionID.mint(randomBytes: bytes, slot: 0).text
         bench.receive("SESSION \(command) \(id)\(options)\r\n")
-        let request = try #require(bench.submitted.first)
-        guard case .validate(let validate, _) = request.action else {
-            Issue.record("the request is no validate")
-            return
+        if command == "VALIDATE" {
+            bench.answer(.readable(validUntil: .zero), to: Self.batchToken, in: GroupID(0))
+        } else {
+            bench.answer(.validated(.unknown, validUntil: .zero), in: GroupID(0))
         }
-        let group = bench.reactor.localGroup(request.group)
-        let now = WallClock.now()
-        let validation = group.replica.machine.validate(validate, now: now)
-        bench.answer(.validated(validation, validUntil: .zero), in: group.id)
         #expect(try bench.written() == "")
         #expect(bench.reactor.node.guesses.report(at: MonotonicClock.now()).total == 0)
-        let answer = Answer.validated(validation, validUntil: .distantFuture)
-        bench.answer(answer, to: repeatToken, in: group.id)
+        let answer = Answer.validated(.unknown, validUntil: .distantFuture)
+        bench.answer(answer, to: repeatToken, in: GroupID(0))
         let unknown = command == "GET" ? "$-1\r\n" : "*2\r\n$6\r\nstatus\r\n$7\r\nunknown\r\n"
         #expect(try bench.written() == unknown)
         #expect(bench.reactor.node.guesses.report(at: MonotonicClock.now()).total == 1)

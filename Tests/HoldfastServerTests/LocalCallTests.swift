@@ -2,6 +2,7 @@
 
 import Bytes
 import ClusterStatus
+import Commands
 import HoldfastWire
 import NIOConcurrencyHelpers
 import NIOCore
@@ -48,11 +49,11 @@ struct LocalCallTests {
             bytes: HoldfastServer.Limits.httpLargeRepliesBytesMax + 1,
             at: bench.node
         )
-        #expect(call("GET a", answer: large)?.asError?.code == "OVERLOADED")
-        #expect(call("GET a", answer: .null) == .null)
+        #expect(call("HGET a b", answer: large)?.asError?.code == "OVERLOADED")
+        #expect(call("HGET a b", answer: .null) == .null)
         #expect(call("GETDEL a", answer: large) == large)
         held.resize(to: 0)
-        #expect(call("GET a", answer: large) == large)
+        #expect(call("HGET a b", answer: large) == large)
         #expect(bench.reactor.view.clients.count == 1)
     }
 
@@ -73,10 +74,63 @@ struct ScriptRunnerTests {
         bench.receive("EVAL \"return redis.call('set', KEYS[1], 1)\" 1 a\r\n")
         let group = bench.reactor.localGroup(GroupID(1))
         _ = group.replica.machine.apply(.raiseLevel(.latest))
-        bench.answer(.readable(validUntil: nil), in: group.id)
+        group.scripts = ScriptRunner(group, bench.reactor)
+        group.scripts?.add(try #require(bench.submitted.first))
         if hasGone { bench.reactor.closed(bench.connection) }
         bench.reactor.view.clients.beginTurn(of: bench.reactor)
         try #require(group.scripts).runNext()
-        #expect(group.requests.table.count == (hasGone ? 0 : 1))
+        #expect(group.requests.table.count == (hasGone ? 1 : 2))
+    }
+
+    @Test("a forwarded script is repeated although a later one has run")
+    func overtaken() throws {
+        let bench = try TestNode()
+        bench.receive("EVAL return 1 a\r\n")
+        let request = try #require(bench.connection.pipeline.running(0))
+        let frame = try #require(request.step).operation.forwarded(for: request.frame)
+        bench.complete(bench.target(0), with: .array([.null]))
+        bench.connection.state.greeted(as: Array(NodeNames.forwarder.utf8))
+        for var bytes in [frame.bytes, frame.bytes] { bench.connection.received(&bytes) }
+        bench.reactor.serveConnections(until: .distantFuture)
+        bench.connection.dispatcher.forwarded(bench.target(1), .notDone)
+        bench.complete(bench.target(2), with: .ok)
+        bench.connection.dispatcher.tick()
+        #expect(bench.submitted.map(\.target.sequence) == [0, 1, 2, 1])
+    }
+
+    @Test("the node reads on behind a script that waits, to see the end of the connection")
+    func listens() throws {
+        let bench = try TestNode()
+        bench.receive("EVAL return 1 a\r\nSET b " + String(repeating: "x", count: 10_000))
+        #expect(!bench.connection.isReading)
+        for _ in 0...bench.reactor.view.patienceTicks { bench.connection.dispatcher.tick() }
+        bench.reactor.serveConnections(until: .distantFuture)
+        #expect(bench.connection.isReading)
+    }
+
+    @Test("a script that has waited for a leader returns to its dispatcher")
+    func afterElection() throws {
+        let bench = try TestNode()
+        bench.receive("EVAL return 1 a\r\n")
+        let group = bench.reactor.localGroup(GroupID(1))
+        _ = group.replica.machine.apply(.raiseLevel(.latest))
+        bench.answer(.readable(validUntil: nil), in: group.id)
+        #expect(bench.connection.dispatcher.postponed.count == 1)
+        #expect(bench.reactor.scriptOrder.isEmpty)
+    }
+
+    @Test(
+        "the end of its input recalls the prompt writes of a node, but not a client's",
+        arguments: [false, true]
+    )
+    func recalled(isNode: Bool) throws {
+        let bench = try TestNode()
+        if isNode { bench.connection.state.greeted(as: Array(NodeNames.forwarder.utf8)) }
+        bench.receive("STRLEN a\r\nSET a 1\r\n")
+        bench.connection.inputEnded()
+        bench.complete(bench.target(0), with: .integer(0))
+        bench.reactor.serveConnections(until: .distantFuture)
+        #expect(bench.submitted.contains { $0.action.isWrite } != isNode)
+        #expect(try bench.written().contains(ErrorReply.recalled.text) == isNode)
     }
 }

@@ -41,7 +41,7 @@ struct LogOutputTests {
     }
 
     /// A pipe, and the output that writes to it. The writing end stays open until the process ends.
-    private struct TestNode {
+    private struct Bench {
         let reader: CInt
         let output: LogOutput
 
@@ -66,7 +66,7 @@ struct LogOutputTests {
 
     @Test("a reader that stalls blocks no caller, and is told later how many lines are missing")
     func stalled() throws {
-        let bench = try TestNode(bytesMax: 100_000)
+        let bench = try Bench(bytesMax: 100_000)
         defer { close(bench.reader) }
         // More than the pipe and the queue hold, even while the thread holds a full queue of its
         // own.
@@ -94,7 +94,7 @@ struct LogOutputTests {
 
     @Test("a reader that has gone away ends neither the process nor the wait for the last line")
     func gone() throws {
-        let bench = try TestNode(bytesMax: 1_000)
+        let bench = try Bench(bytesMax: 1_000)
         bench.output.write("read")
         #expect(bench.output.flush(within: 60_000_000_000))
         #expect(bench.read() == "read\n")

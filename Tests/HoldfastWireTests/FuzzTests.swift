@@ -91,7 +91,8 @@ import Testing
             let stream = Self.garbage(&chance) { chance in
                 encoded((0..<chance.below(5)).map { _ in chance.bytes(chance.below(13)) })
             }
-            if stream.withUnsafeBytes({ ShortArray(startOf: $0, limits) }) != nil {
+            var ranges: [RequestFrame.ArgumentRange] = []
+            if stream.withUnsafeBytes({ ShortArray(startOf: $0, limits, ranges: &ranges) }) != nil {
                 shortCount += 1
             }
             let whole = requests(of: [stream], limits: limits)

@@ -16,6 +16,16 @@ import Testing
         #expect(HashSlot.of(Array(key.utf8).reversed().reversed()) == slot)
     }
 
+    @Test(arguments: 0..<12) func `four bytes at a time give the checksum of one at a time`(
+        count: Int
+    ) {
+        for seed in 0..<256 {
+            let bytes = (0..<count).map { UInt8(truncatingIfNeeded: seed + 77 * $0) }
+            let start = UInt16(seed * 251)
+            #expect(bytes.withUnsafeBytes { CRC16.update(start, $0) } == CRC16.update(start, bytes))
+        }
+    }
+
     @Test func `the first hash tag determines the slot`() {
         func slot(_ key: String) -> UInt16 { HashSlot.of(key.utf8) }
         func plain(_ key: String) -> UInt16 { CRC16.update(0, key.utf8) & 0x3fff }

@@ -34,6 +34,36 @@ struct ForwardQueueTests {
         check(queue.takeReplyTarget(), Self.target(1, 0))
     }
 
+    @Test("a given-up request that stays in flight recalls the connection, once")
+    func recalled() {
+        var queue = ForwardQueue()
+        for client in UInt64(1)...3 {
+            queue.append(Self.request(client, 0), for: Self.target(client, 0), at: 0)
+        }
+        for client in UInt64(1)...2 { check(queue.takeNextToSend(), Self.request(client, 0)) }
+        check(queue.recall(at: 9), false)
+        check(queue.withdraw([2]), [])
+        check([1, 2, 3].map { queue.recall(at: $0) }, [false, true, false])
+        check(queue.takeNextToSend(), nil)
+        for client in UInt64(1)...2 {
+            #expect(!queue.isDrained)
+            check(queue.takeReplyTarget(), Self.target(client, 0))
+        }
+        #expect(queue.isDrained)
+        check(queue.removeAll().unsent, [Self.target(3, 0)])
+        #expect(!queue.isDrained)
+    }
+
+    @Test("large requests wait here, where they can be withdrawn")
+    func window() {
+        var queue = ForwardQueue()
+        let large = ByteBuffer(repeating: 0, count: Limits.forwardBytesInFlightMax)
+        for sequence in 0...1 { queue.append(large, for: Self.target(1, sequence), at: 0) }
+        check((0...1).map { _ in queue.takeNextToSend() != nil }, [true, false])
+        check(queue.takeReplyTarget(), Self.target(1, 0))
+        check(queue.takeNextToSend() != nil, true)
+    }
+
     @Test(
         "a new client waits for the requests that were sent, not for the pipelines of 200 clients"
     )

@@ -16,7 +16,9 @@ package struct KeyScope: Sendable {
         self.database = database
         guard isTogether || database > 0 else { return }
         homeSlot =
-            HashSlot.range(ofGroup: Int(database) % groupCount, groupCount: groupCount).lowerBound
+            database == 0
+            ? 0
+            : HashSlot.range(ofGroup: Int(database) % groupCount, groupCount: groupCount).lowerBound
     }
 
     /// Returns the slot for an atomic operation; `nil` if any will do. Keys are compared by slot:

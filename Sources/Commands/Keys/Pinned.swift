@@ -40,7 +40,17 @@ extension KeyedOperation {
     /// Returns the request that means this operation to another node.
     package func forwarded(for request: RequestFrame) -> RequestFrame {
         guard isPinned else { return frame ?? request }
-        var writer = ByteWriter(capacity: request.byteCount + 32)
+        // The request may be only the EXEC. A writer that grows would copy megabytes several times.
+        let calls: [Call] =
+            switch action {
+            case .readTransaction(let transaction), .write(.transaction(let transaction), _):
+                transaction.calls
+            case .script(let program, _): program.transaction.calls
+            default: []
+            }
+        var writer = ByteWriter(
+            capacity: calls.reduce(request.byteCount + 32) { $0 + $1.byteCount + 16 }
+        )
         switch action {
         case .readKeys(let call), .write(.call(let call), _):
             writer.write(PinnedKind.call.rawValue)

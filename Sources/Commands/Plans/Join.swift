@@ -313,7 +313,10 @@ package struct Join: Sendable {
         }
         if let error = values.lazy.compactMap(\.asError).first {
             // One group's "nothing was done" is wrong if another group has executed its part.
-            guard operation.isWrite, values.contains(where: { $0.asError != error }) else {
+            // The end of an import makes no such claim, and no retry can help.
+            guard operation.isWrite, error != .importEnded,
+                values.contains(where: { $0.asError != error && $0.asError?.effect != .notDone })
+            else {
                 return RESPValue(error)
             }
             return RESPValue(

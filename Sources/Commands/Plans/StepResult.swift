@@ -12,6 +12,8 @@ package enum StepResult: Equatable, Sendable {
         /// The node that was asked knows another leader.
         case moved
         case noLeader
+        /// The write was still waiting at its leader when its connection was recalled.
+        case recalled
         /// Any other cause for which another node might do better.
         case unavailable
         /// The group's level, or its leader's release, is too low.
@@ -62,8 +64,10 @@ package enum StepResult: Equatable, Sendable {
         self =
             switch error.code {
             case _ where error == .unconfirmed: .needsConfirmation
+            case _ where error == .recalled: .failed(.recalled, error)
             case "MOVED": .failed(.moved, error)
-            case "UNAVAILABLE" where error.isNotLeader: .failed(.noLeader, error)
+            case "UNAVAILABLE" where error.isNotLeader:
+                .failed(.noLeader, error)
             case "UNAVAILABLE": .failed(error.effect == .unknown ? .unknown : .unavailable, error)
             case "OLDLEVEL": .failed(.oldLevel, error)
             case "ERR"
@@ -87,4 +91,9 @@ extension KeyedOperation {
         default: false
         }
     }
+}
+
+extension ErrorReply {
+    /// For a forwarded write whose connection is closing. All releases repeat it after this error.
+    package static let recalled = noLeader("on a closing connection")
 }

@@ -26,7 +26,7 @@ extension RequestReader {
         guard frame.count > 3 else {
             return .keyed(
                 slot: frame.slot(2),
-                action: .read({ .array($0.list(subject[...]).map(\.listed)) }, suitsFollower: true)
+                action: .read({ .array($0.list(subject[...]).map(\.listed)) }, subject: subject)
             )
         }
         var after: UInt64 = 0
@@ -53,7 +53,7 @@ extension RequestReader {
                 .init("sessions", .array(page.map(\.listed))),
             ])
         }
-        return .keyed(slot: frame.slot(2), action: .read(page, suitsFollower: true))
+        return .keyed(slot: frame.slot(2), action: .read(page, subject: subject))
     }
 
     /// Reads the number after `COUNT`.
@@ -71,9 +71,10 @@ extension SessionView {
             .init("created-at", .time(createdAt)), .init("idle-expires-at", .time(idleExpiresAt)),
             .init("expires-at", .time(expiresAt)), .init("issued-at", .time(issuedAt)),
             .init("logged-in-at", .time(loggedInAt)), .init("last-used-at", .time(lastTouch)),
-            .init("ip", .bulk(ip)), .init("agent", .bulk(agent)), .init("device", .bulk(device)),
-            .init("aal", .number(assurance)), .init("policy", .bulk(policy)),
+            .init("ip", .bulk(detached(ip))), .init("agent", .bulk(detached(agent))),
+            .init("device", .bulk(detached(device))),
+            .init("aal", .number(assurance)), .init("policy", .bulk(detached(policy))),
         ]
-        return .map(methods.isEmpty ? pairs : pairs + [.init("amr", .bulk(methods))])
+        return .map(methods.isEmpty ? pairs : pairs + [.init("amr", .bulk(detached(methods)))])
     }
 }

@@ -2,9 +2,9 @@
 // unknown.
 
 import Bytes
-import HoldfastWire
+package import HoldfastWire
 import Keyspace
-import StateMachine
+package import StateMachine
 
 extension CommandTable {
     static let validate: [CommandRow] = [
@@ -18,31 +18,34 @@ extension CommandTable {
             .session,
             RequestReader.validate,
             absent: .unknownSession
-        )
+        ).with(.looksUpSession)
     ]
 }
 
 extension RequestReader {
     func validate(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        let id = try presentedID(frame)
-        var validate = ValidateSession(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
-            purpose: .use
-        )
-        validate.isTentative = true
+        .keyed(try sessionLookup(frame).step)
+    }
+
+    func sessionLookup(_ frame: RequestFrame) throws(ErrorReply) -> SessionLookup {
+        let presented = frame.withBytes(2) { text in
+            SessionID.split(text).map { ($0.handle, secrets.digest(of: $0.secret)) }
+        }
+        guard let (handle, digest) = presented else { throw .malformedID }
+        var (purpose, isTentative) = (ValidatePurpose.use, true)
+        var (address, agentName): (ArraySlice<UInt8>, ArraySlice<UInt8>) = ([], [])
         var fields = FieldSelection.none
         var index = 3
         while index < frame.count {
             if frame.equals(index, "NOTOUCH") {
-                validate.purpose = .peek
+                purpose = .peek
             } else if frame.equals(index, "CONFIRMED") {
-                validate.isTentative = false
+                isTentative = false
             } else if frame.equals(index, "IP"), index + 1 < frame.count {
-                validate.client.ip = try label(frame, index + 1)
+                address = try label(frame, index + 1)
                 index += 1
             } else if frame.equals(index, "AGENT"), index + 1 < frame.count {
-                validate.client.agent = agent(frame, index + 1)
+                agentName = agent(frame, index + 1)
                 index += 1
             } else if frame.equals(index, "GETALL") {
                 fields = .all
@@ -54,46 +57,142 @@ extension RequestReader {
             }
             index += 1
         }
-        let action = Action.validate(validate) { [fields] in $0.reply(with: fields, now: $1) }
-        return .keyed(slot: id.handle.slot, action: action)
+        return SessionLookup(
+            ValidateSession(
+                handle: handle,
+                digest: digest,
+                purpose: purpose,
+                client: ClientInfo(ip: address, agent: agentName),
+                isTentative: isTentative
+            ),
+            fields
+        )
+    }
+}
+
+/// A parsed SESSION VALIDATE, and what its `Lookup` has found.
+package final class SessionLookup {
+    /// A larger session's reply is not encoded at once.
+    private static let textBytesMax = 4 * 1024
+    /// Enough for all names, numbers and words of a reply.
+    private static let fixedBytesMax = 640
+
+    package let proof: ValidateSession
+    private let fields: FieldSelection
+    private var validation = Validation.unknown
+    private var now = MachineTime.zero
+
+    fileprivate init(_ proof: consuming ValidateSession, _ fields: FieldSelection) {
+        self.proof = proof
+        self.fields = fields
+    }
+
+    var step: KeyedOperation {
+        KeyedOperation(
+            slot: proof.handle.slot,
+            action: .validate(proof) { [fields] in $0.reply(with: fields, now: $1) }
+        )
+    }
+
+    /// Returns whether the session is valid and small, and nothing has to be logged.
+    func find(in machine: borrowing StateMachine, now: MachineTime) -> Bool {
+        self.now = now
+        validation = machine.validate(proof, now: now)
+        guard case .answer = validation.followUp, case .valid(let session) = validation.status
+        else { return false }
+        return session.textBytesMax <= Self.textBytesMax
+    }
+
+    package func reply(to frame: RequestFrame) -> RESPValue {
+        frame.withBytes(2) { validation.reply(with: fields, now: now, id: $0) }
+    }
+
+    /// Writes `reply(to:)` without building it.
+    package func writeReply(to frame: RequestFrame, into writer: inout ReplyWriter) {
+        guard case .valid(let session) = validation.status, validation.oldIDLogin == nil else {
+            return writer.value(reply(to: frame))
+        }
+        let fields = fields.reply(from: session)
+        let (now, notes) = (now, ValidNotes(validation))
+        writer.map(bytesMax: Self.fixedBytesMax + session.textBytesMax, more: fields == nil ? 0 : 1)
+        { pairs in
+            frame.withBytes(2) { notes.describe(session, now: now, id: $0, to: &pairs) }
+        }
+        guard let fields else { return }
+        writer.bulk("fields")
+        writer.value(fields)
     }
 }
 
 extension Validation {
-    private static let valid = RESPValue.text("valid")
 
-    /// `now` is the leader's clock.
-    fileprivate func reply(with fields: FieldSelection, now: MachineTime) -> RESPValue {
-        if case .valid(let session) = status { return reply(valid: session, fields, now: now) }
-        guard canRefresh else { return status.reply }
-        return .map([.init("status", .text("expired")), .init("refresh", .integer(1))])
-    }
-
-    private func reply(valid session: SessionView, _ fields: FieldSelection, now: MachineTime)
-        -> RESPValue
-    {
-        // An old id works for a grace period. If the user has logged in again since its rotation,
-        // it must not benefit: it gets the lower assurance level and the earlier time.
-        let login = oldIDLogin.map(session.login.limited) ?? session.login
-        let methods = login.methods ?? session.methods
-        var pairs: [RESPPair] = [
-            .init("status", Self.valid), .init("subject", .bulk(session.subject)),
-            .init("handle", .handle(session.handle)), .init("version", .number(session.version)),
-            .init("created-at", .time(session.createdAt)),
-            .init("idle-expires-at", .time(session.idleExpiresAt)),
-            .init("expires-at", .time(session.expiresAt)),
-            .init("issued-at", .time(session.issuedAt)),
-            .init("logged-in-at", .time(login.at)), .init("aal", .integer(Int64(login.assurance))),
-        ]
-        if !methods.isEmpty { pairs.append(.init("amr", .bulk(methods))) }
-        if let idExpiresAt { pairs.append(.init("id-expires-at", .time(idExpiresAt))) }
-        // `rotate` asks the client to call SESSION ROTATE.
-        if oldIDLogin != nil || rotatesAt.map({ $0 <= now }) == true {
-            pairs.append(.init("rotate", .integer(1)))
+    /// `now` is the leader's clock. `id` is the presented text, if it is at hand.
+    fileprivate func reply(
+        with fields: FieldSelection,
+        now: MachineTime,
+        id: UnsafeRawBufferPointer? = nil
+    ) -> RESPValue {
+        guard case .valid(let session) = status else {
+            guard canRefresh else { return status.reply }
+            return .map([.init("status", .text("expired")), .init("refresh", .integer(1))])
         }
-        if let toleratedMismatch { pairs.append(.init("mismatch", .text(toleratedMismatch.names))) }
+        var pairs: [RESPPair] = []
+        pairs.reserveCapacity(12)
+        ValidNotes(self).describe(session, now: now, id: id, to: &pairs)
         if let fields = fields.reply(from: session) { pairs.append(.init("fields", fields)) }
         return .map(pairs)
+    }
+}
+
+/// What the reply for a valid session has besides its record.
+private struct ValidNotes {
+    private let oldIDLogin: Login?
+    private let toleratedMismatch: Mismatch?
+    private let idExpiresAt: MachineTime?
+    private let rotatesAt: MachineTime?
+
+    @inline(__always)
+    init(_ validation: Validation) {
+        (oldIDLogin, toleratedMismatch) = (validation.oldIDLogin, validation.toleratedMismatch)
+        (idExpiresAt, rotatesAt) = (validation.idExpiresAt, validation.rotatesAt)
+    }
+
+    private static let valid = ArraySlice("valid".utf8)
+
+    @inline(__always)
+    func describe(
+        _ session: SessionView,
+        now: MachineTime,
+        id: UnsafeRawBufferPointer?,
+        to pairs: inout some PairSink
+    ) {
+        @inline(__always) func add(_ name: StaticString, _ time: MachineTime?) {
+            pairs.add(name, time.map { Int64(clamping: $0.millisecondsSince1970) })
+        }
+        // An old id works for a grace period. If the user has logged in again since its rotation,
+        // it must not benefit: it gets the lower assurance level and the earlier time.
+        let login = oldIDLogin.map { session.login.limited(to: $0) } ?? session.login
+        let isOldID = oldIDLogin != nil
+        pairs.add("status", Self.valid)
+        pairs.add("subject", session.subject)
+        if let id, !isOldID {
+            pairs.add("handle", copying: .init(rebasing: id.prefix(SessionHandle.byteCount)))
+        } else {
+            pairs.add("handle", session.handle.ascii[...])
+        }
+        pairs.add("version", Int64(clamping: session.version))
+        add("created-at", session.createdAt)
+        add("idle-expires-at", session.idleExpiresAt)
+        add("expires-at", session.expiresAt)
+        add("issued-at", session.issuedAt)
+        add("logged-in-at", login.at)
+        pairs.add("aal", Int64(login.assurance))
+        let methods = login.methods ?? session.methods
+        if !methods.isEmpty { pairs.add("amr", methods) }
+        if let idExpiresAt { add("id-expires-at", idExpiresAt) }
+        // `rotate` asks the client to call SESSION ROTATE.
+        if isOldID || rotatesAt.map({ $0 <= now }) == true { pairs.add("rotate", 1) }
+        if let toleratedMismatch { pairs.add("mismatch", ArraySlice(toleratedMismatch.names.utf8)) }
     }
 }
 

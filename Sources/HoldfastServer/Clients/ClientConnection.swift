@@ -140,7 +140,8 @@ final class ClientConnection: DispatchClient, TurnTaker {
     private func readIfNeeded() {
         guard !isReading, isOpen, !hasInputEnded, mayReadOn,
             wantsInput && channel.isWritable
-                || dispatcher.isListening && !state.isBeforeLogin
+                // A node limits what it sends, and may recall it at any time.
+                || (dispatcher.isListening || state.isFromNode) && !state.isBeforeLogin
                     && parser.bufferedBytes < Limits.listenedBytesMax
         else { return }
         isReading = true
@@ -182,6 +183,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     }
 
     private func startNext() -> Bool {
+        guard dispatcher.hasUnstartedWork else { return false }
         // A client that does not read its replies gets no new ones.
         switch dispatcher.advance(unsentBytes: channel.isWritable ? output.queuedBytes : nil) {
         case .blocked: return false
@@ -195,7 +197,9 @@ final class ClientConnection: DispatchClient, TurnTaker {
     }
 
     private func parseNext(at now: Instant) -> Bool {
-        guard isOpen, hasCapacity, !dispatcher.waitsForUsers else { return false }
+        guard parser.bufferedBytes > 0 || hold != nil, isOpen, hasCapacity,
+            !dispatcher.waitsForUsers
+        else { return false }
         var since = reactor.ticks
         switch hold {
         case nil: break
@@ -210,7 +214,9 @@ final class ClientConnection: DispatchClient, TurnTaker {
         switch parser.next() {
         case nil: return skipLargeRequest(waitingSince: since)
         case .request(let frame): return admit(frame, readAt: reactor.ticks, now: now)
-        case .tooLarge(let text): refuse(.invalid(ErrorReply(text)))
+        case .tooLarge(let text):
+            state.transaction.fail()
+            refuse(.invalid(ErrorReply(text)))
         case .protocolError(let text): refuse(.invalid(ErrorReply(text)), closes: true)
         case .webRequest:
             reactor.reportWebRequest(from: channel.remoteAddress)
@@ -278,7 +284,6 @@ final class ClientConnection: DispatchClient, TurnTaker {
     func refuse(_ reason: RefusalReason, closes: Bool = false) {
         if reason == .tooManyClients { reactor.node.board.refuse() }
         if !state.isFromNode { reactor.meter.recordError(reason.error.code) }
-        state.transaction.fail()
         answerInOrder(RESPValue(reason.error))
         if closes { closeWhenDone() }
     }
@@ -310,7 +315,22 @@ final class ClientConnection: DispatchClient, TurnTaker {
             )
             countMemory()
         }
-        // The reply may have made room for other requests.
+        serveIfUnblocked()
+    }
+
+    func answer(_ request: ClientRequest, with session: SessionLookup) {
+        guard request.sequence == pipeline.front else {
+            return answer(request, with: session.reply(to: request.frame))
+        }
+        reactor.statistics.record(request, .null, of: state, at: remoteEndpoint)
+        pipeline.removeFront()
+        output.write(session, for: request)
+        writeReadyReplies()
+        serveIfUnblocked()
+    }
+
+    /// A reply may have made room for other requests.
+    private func serveIfUnblocked() {
         if pipeline.hasWaiting || parser.bufferedBytes > 0 || !isReading || hasInputEnded {
             serveLater()
         }

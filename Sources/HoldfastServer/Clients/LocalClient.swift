@@ -20,10 +20,7 @@ final class LocalClient: Sendable {
 
     init(_ reactors: [Reactor]) { self.reactors = reactors }
 
-    /// Returns the reactor of a loop; the first for any other loop.
-    func reactor(of loop: any EventLoop) -> Reactor {
-        reactors.first { $0.loop === loop } ?? reactors[0]
-    }
+    func reactor(of loop: any EventLoop) -> Reactor { reactors.owner(of: loop) }
 
     /// Runs a command. `done` gets its reply, on the reactor, or the reason why there is none
     /// within `limit`. A write without a reply may still take effect.
@@ -132,13 +129,12 @@ final class LocalCall: DispatchClient, TurnTaker {
         do {
             let reader = reactor.view.reader
             let command = try reader.command(frame)
-            request = ClientRequest(
-                try reader.read(frame, of: command),
-                frame,
-                command,
-                tick: reactor.ticks,
-                at: arrival
-            )
+            if let lookup = reader.lookup(frame, of: command) {
+                request = ClientRequest(lookup, frame, command, tick: reactor.ticks, at: arrival)
+            } else {
+                let operation = try reader.read(frame, of: command)
+                request = ClientRequest(operation, frame, command, tick: reactor.ticks, at: arrival)
+            }
         } catch {
             return end(.success(RESPValue(error)))
         }
@@ -190,6 +186,10 @@ final class LocalCall: DispatchClient, TurnTaker {
         dispatcher.pipeline.removeFront()
         measure(reply)
         end(.success(reply))
+    }
+
+    func answer(_ request: ClientRequest, with session: SessionLookup) {
+        answer(request, with: session.reply(to: request.frame))
     }
 
     private func measure(_ reply: RESPValue) {

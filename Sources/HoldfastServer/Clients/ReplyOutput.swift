@@ -1,6 +1,7 @@
 // Encodes a connection's replies, and passes them to its socket. `writer` has the newest bytes. If
 // large replies precede them, those are in `backlog`, and go out a slice at a time.
 
+import Commands
 import HoldfastWire
 import NIOCore
 import Requests
@@ -25,14 +26,25 @@ final class ReplyOutput {
     /// The length of the replies and messages that the channel does not have yet.
     var queuedBytes: Int { encodedBytes + backlog.wireBytes }
     var unsentBytes: Int { queuedBytes + unconfirmedBytes }
-    var heldBytes: Int { encodedBytes + unconfirmedBytes + backlog.heldBytes(at: node.ticks) }
+    var heldBytes: Int {
+        encodedBytes + unconfirmedBytes
+            + (backlog.wireBytes > 0 ? backlog.heldBytes(at: node.ticks) : 0)
+    }
 
     func write(_ reply: RESPValue, from source: LargeReply.Source) {
         writer.version = client.version
+        if case .bulk(let bytes) = reply, bytes.count <= Limits.encodedBytesMax {
+            return writer.bulk(bytes)
+        }
         guard let large = large(reply, as: [reply], from: source) else {
             return writer.value(reply)
         }
         backlog.append(large, after: &writer.buffer)
+    }
+
+    func write(_ session: SessionLookup, for request: ClientRequest) {
+        writer.version = client.version
+        session.writeReply(to: request.frame, into: &writer)
     }
 
     /// Appends several replies, which this node has made.

@@ -34,7 +34,9 @@ final class RequestStatistics {
         let error = reply.asError.map { request.errorLabel ?? $0.code }
         let isLogin = request.access == .anyone
         // A wrong password always counts, whatever the client calls itself.
-        if client.isFromNode || isLogin && request.operation.isClusterLogin, error != "WRONGPASS" {
+        if client.isFromNode || isLogin && request.operation?.isClusterLogin == true,
+            error != "WRONGPASS"
+        {
             return
         }
         let microseconds = MonotonicClock.now().microseconds(since: request.arrival)

@@ -25,7 +25,9 @@ struct ApiRoutes {
     private var request: HttpRequest { exchange.request }
 
     /// The parser has percent-encoded all bytes of `path` other than ASCII.
-    static func serves(_ path: String) -> Bool { path.hasPrefix("/v1/") || path == "/v1" }
+    static func serves(_ path: String) -> Bool {
+        path.utf8.starts(with: "/v1/".utf8) || path == "/v1"
+    }
 
     func start() {
         do throws(Problem) {

@@ -1,6 +1,5 @@
-// Serves one HTTP connection, one request at a time: reads it, gets the reply, and writes it. The
-// next request starts only when the socket has taken the reply, so a client that does not read
-// makes the node hold one reply.
+// Serves one HTTP connection, one request at a time: reads it, gets the reply, and writes it. A
+// client that does not read makes the node hold one reply, and a few kilobytes of earlier ones.
 
 import ClusterConfig
 import NIOConcurrencyHelpers
@@ -32,6 +31,8 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     private var reactor: Reactor?
     private var isQueued = false
     private var isAnswering = false
+    /// A large reply whose socket can take the next slice of its body.
+    private var unsent: HttpReply?
     /// Whether the connection closes after the reply that is in progress.
     private var isFinishing = false
     /// Whether a request was unreadable. The rest of the input is then discarded.
@@ -43,6 +44,8 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     private var caller = Caller()
     /// Whether the last read has ended and the next one has not been requested.
     private var needsRead = true
+    /// The bytes since the last write that has reported its end, which costs too much for each.
+    private var unwatchedBytes = 0
 
     init(_ server: HttpServer, _ channel: any Channel) {
         self.server = server
@@ -118,7 +121,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
         guard !isQueued else { return }
         isQueued = true
         if reactor == nil { reactor = server.node?.client.reactor(of: loop) }
-        if let reactor, !reactor.isStopped { return reactor.serveLater(self, isBusy: false) }
+        if let reactor, !reactor.isStopped { return reactor.serveLater(self, isBusy: isAnswering) }
         loop.assumeIsolatedUnsafeUnchecked().execute { _ = self.serve(at: .zero) }
     }
 
@@ -130,14 +133,14 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
 
     /// Starts the next request, or waits for it, or closes the connection if none will come.
     private func serve() {
-        guard !isAnswering else { return }
-        guard !isFinishing else { return channel.close(promise: nil) }
+        guard !isAnswering else { return sendNextSlice() }
+        guard !isFinishing else { return close() }
         do throws(HttpParser.Failure) {
             if let request = try parser.next() { return answer(request) }
         } catch {
             return refuse(HttpReply(error.status, error.reason + "\n"), at: parser.path)
         }
-        guard !hasInputEnded else { return channel.close(promise: nil) }
+        guard !hasInputEnded else { return close() }
         guard server.connections.hold(parser.bufferedBytes, for: connection) else {
             return refuse(Self.tooManyLargeRequests, at: parser.path)
         }
@@ -175,8 +178,13 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
             let handler = bound.value
             if largeBytes > 0 { server.connections.changeLargeBytes(by: -largeBytes) }
             if !keepsAlive || server.isStopping { handler.isFinishing = true }
-            let bytes = reply.encoded(keepsAlive: !handler.isFinishing, hasBody: hasBody)
-            handler.send(bytes, keeping: reply.reservation)
+            let isSliced = hasBody && reply.body.readableBytes > Limits.sliceBytes
+            let bytes = reply.encoded(
+                keepsAlive: !handler.isFinishing,
+                hasBody: hasBody && !isSliced
+            )
+            guard isSliced else { return handler.send(bytes, keeping: reply.reservation) }
+            handler.send(bytes, then: reply)
         }.start()
     }
 
@@ -193,14 +201,49 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     }
 
     private func send(_ reply: ByteBuffer, keeping reservation: ReplyReservation? = nil) {
+        unwatchedBytes += reply.readableBytes
+        if unwatchedBytes < Limits.httpUnwatchedBytesMax, reservation == nil, !hasFailed,
+            !isFinishing
+        {
+            socket.writeAndFlush(NIOAny(reply), promise: nil)
+            return serveNext()
+        }
+        unwatchedBytes = 0
         socket.writeAndFlush(NIOAny(reply)).assumeIsolatedUnsafeUnchecked().whenComplete { _ in
             reservation?.resize(to: 0)
             if self.hasFailed {
                 self.connection.enter(.reading)
                 self.channel.close(mode: .output, promise: nil)
             }
-            self.isAnswering = false
-            if self.parser.bufferedBytes > 0 { self.serveLater() } else { self.serve() }
+            self.serveNext()
         }
+    }
+
+    /// Sends a slice in each turn: encrypting megabytes at once would hold heartbeats back.
+    private func send(_ slice: ByteBuffer, then rest: HttpReply) {
+        socket.writeAndFlush(NIOAny(slice)).assumeIsolatedUnsafeUnchecked().whenSuccess {
+            self.unsent = rest
+            self.serveLater()
+        }
+    }
+
+    private func sendNextSlice() {
+        guard var rest = unsent.take() else { return }
+        guard !server.isStopping, let slice = rest.body.readSlice(length: Limits.sliceBytes) else {
+            return send(rest.body, keeping: rest.reservation)
+        }
+        send(slice, then: rest)
+    }
+
+    private func serveNext() {
+        isAnswering = false
+        if parser.bufferedBytes > 0 { serveLater() } else { serve() }
+    }
+
+    private func close() {
+        guard unwatchedBytes > 0, channel.isActive else { return channel.close(promise: nil) }
+        // An empty write completes after all earlier writes; closing immediately would drop them.
+        (isFinishing, isAnswering) = (true, true)
+        send(ByteBuffer())
     }
 }

@@ -1,6 +1,7 @@
 // The requests and replies of the HTTP port. Header fields and the query stay bytes: as a `String`,
 // U+037E would equal `;`, and text that is not UTF-8 would be repaired.
 
+import HoldfastWire
 import NIOCore
 import RaftCore
 
@@ -47,13 +48,32 @@ struct HttpRequest: Sendable {
 }
 
 struct HttpHeaders: Sendable {
-    var fields: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)] = []
+    private(set) var fields: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)] = []
+    /// A bit for the length of each name, modulo 64: most fields that are asked for are absent.
+    private var nameLengths: UInt64 = 0
+
+    mutating func append(_ name: ArraySlice<UInt8>, _ value: ArraySlice<UInt8>) {
+        if fields.isEmpty { fields.reserveCapacity(8) }
+        nameLengths |= 1 &<< UInt64(name.count)
+        fields.append((name, value))
+    }
+
+    mutating func prepend(_ name: ArraySlice<UInt8>, _ value: ArraySlice<UInt8>) {
+        append(name, value)
+        fields.insert(fields.removeLast(), at: 0)
+    }
 
     /// The values of all fields with this name.
     subscript(name: StaticString) -> [ArraySlice<UInt8>] {
+        guard nameLengths & 1 &<< UInt64(name.utf8CodeUnitCount) != 0 else { return [] }
         var values: [ArraySlice<UInt8>] = []
         for index in fields.indices where fields[index].name.count == name.utf8CodeUnitCount {
-            if fields[index].name.equals(ignoringCase: name) { values.append(fields[index].value) }
+            guard fields[index].name.equals(ignoringCase: name) else { continue }
+            if values.isEmpty {
+                values = [fields[index].value]
+            } else {
+                values.append(fields[index].value)
+            }
         }
         return values
     }
@@ -116,23 +136,40 @@ struct HttpReply: Sendable {
 
     /// Returns the bytes to send. The reply to HEAD has no body.
     func encoded(keepsAlive: Bool, hasBody: Bool) -> ByteBuffer {
-        var bytes = ByteBufferAllocator().buffer(capacity: 448 + body.readableBytes)
-        bytes.writeStaticString(status.line)
-        bytes.writeStaticString("\r\nContent-Type: ")
-        bytes.writeString(type)
-        bytes.writeStaticString("\r\nContent-Length: ")
-        bytes.writeString(String(body.readableBytes))
-        bytes.writeStaticString("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff")
-        for (name, value) in headers {
-            bytes.writeStaticString("\r\n")
-            bytes.writeString(name)
-            bytes.writeStaticString(": ")
-            bytes.writeString(value)
+        let headBytesMax = headers.reduce(256 + type.utf8.count) {
+            $0 + $1.0.utf8.count + $1.1.utf8.count + 4
         }
-        // A client of HTTP/1.0 keeps the connection only if the reply says so.
-        bytes.writeStaticString(
-            keepsAlive ? "\r\nConnection: keep-alive\r\n\r\n" : "\r\nConnection: close\r\n\r\n"
+        var bytes = ByteBufferAllocator().buffer(
+            capacity: headBytesMax + (hasBody ? body.readableBytes : 0)
         )
+        // One write for the head: each write to a buffer checks its ownership and capacity.
+        bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: headBytesMax) { all in
+            var end = 0
+            func write(bytes: UnsafeBufferPointer<UInt8>) {
+                precondition(all.count - end >= bytes.count)
+                UnsafeMutableRawBufferPointer(rebasing: all[end...]).copyMemory(from: .init(bytes))
+                end += bytes.count
+            }
+            func write(_ text: StaticString) { text.withUTF8Buffer { write(bytes: $0) } }
+            func write(text: consuming String) { text.withUTF8 { write(bytes: $0) } }
+            write(status.line)
+            write("\r\nContent-Type: ")
+            write(text: type)
+            write("\r\nContent-Length: ")
+            end += DecimalText.write(Int64(body.readableBytes), to: .init(rebasing: all[end...]))
+            write("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff")
+            for (name, value) in headers {
+                write("\r\n")
+                write(text: name)
+                write(": ")
+                write(text: value)
+            }
+            // A client of HTTP/1.0 keeps the connection only if the reply says so.
+            write(
+                keepsAlive ? "\r\nConnection: keep-alive\r\n\r\n" : "\r\nConnection: close\r\n\r\n"
+            )
+            return end
+        }
         if hasBody { bytes.writeImmutableBuffer(body) }
         return bytes
     }

@@ -142,8 +142,8 @@ struct HttpParser {
         let rest = Limits.httpHeadBytesMax - request.headBytes
         guard let line = try line(atMost: rest, or: failure) else { return nil }
         request.headBytes += start - line.lowerBound
-        // A copy, because a slice would keep all of `input` alive.
-        return Array(input[line])[...]
+        // A slice keeps all of `input` alive.
+        return input.count <= Limits.httpSharedInputBytesMax ? input[line] : Array(input[line])[...]
     }
 
     /// Takes the line before a chunk, and returns the chunk's length. These lines have no common
@@ -163,7 +163,8 @@ struct HttpParser {
         isVersion11 = version.last == UInt8(ascii: "1")
         var (path, query) = target.cut(at: "?") ?? (target, [])
         authority = nil
-        if let (scheme, rest) = path.cut(at: ":"), rest.starts(with: "//".utf8),
+        if path.first != UInt8(ascii: "/"), let (scheme, rest) = path.cut(at: ":"),
+            rest.starts(with: "//".utf8),
             scheme.equals(ignoringCase: "http") || scheme.equals(ignoringCase: "https")
         {
             let host = rest.dropFirst(2).prefix { $0 != UInt8(ascii: "/") }
@@ -173,7 +174,6 @@ struct HttpParser {
         request.method = String(decoding: method, as: UTF8.self)
         request.path = path.percentEncoded { $0 >= 0x80 }
         request.query = query
-        request.headers.fields.reserveCapacity(8)
     }
 
     private mutating func readField(_ line: ArraySlice<UInt8>) throws(Failure) {
@@ -181,12 +181,12 @@ struct HttpParser {
             throw Failure(reason: "a header is not of the form 'Name: value'")
         }
         guard request.headers.fields.count < Limits.httpFieldsMax else { throw Self.manyFields }
-        request.headers.fields.append((name, value.trimmed))
+        request.headers.append(name, value.trimmed)
     }
 
     private mutating func stageAfterFields() throws(Failure) -> Stage {
         if let authority {
-            request.headers.fields.insert((Array("Host".utf8)[...], authority), at: 0)
+            request.headers.prepend(ArraySlice("Host".utf8), authority)
         }
         let options = request.headers["Connection"]
         request.keepsAlive =

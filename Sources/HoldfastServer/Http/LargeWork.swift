@@ -25,21 +25,10 @@ enum LargeWork {
 extension RESPValue {
     /// Whether the reply must not become JSON on an event loop. Looks only at its beginning.
     var isLarge: Bool {
-        var budget = Limits.httpReplyBytesOnLoop
-        return !fits(into: &budget)
-    }
-
-    private func fits(into budget: inout Int) -> Bool {
         // For the name and the punctuation of each value.
-        budget -= 64
-        switch self {
-        case .bulk(let bytes): budget -= bytes.count
-        case .array(let values): return values.allSatisfy { $0.fits(into: &budget) } && budget >= 0
-        case .map(let pairs):
-            return pairs.allSatisfy { $0.value.fits(into: &budget) } && budget >= 0
-        default: break
-        }
-        return budget >= 0
+        let valueBytes = 64
+        let size = ReplyFootprint(of: self, visitsMax: Limits.httpReplyBytesOnLoop / valueBytes)
+        return size.bytes + valueBytes * (size.elements + size.pairs) > Limits.httpReplyBytesOnLoop
     }
 }
 

@@ -175,9 +175,9 @@ package struct HoldfastNode: Service {
         let listeners = try await ports.listen(
             loops,
             encryption,
-            cluster: { ClientHandler(reactor: owner(of: $0, reactors), port: .cluster) },
-            standalone: { ClientHandler(reactor: owner(of: $0, reactors), port: .standalone) },
-            peer: { PeerHandler(reactor: owner(of: $0, reactors), openedBy: .peer) },
+            cluster: { ClientHandler(reactor: reactors.owner(of: $0), port: .cluster) },
+            standalone: { ClientHandler(reactor: reactors.owner(of: $0), port: .standalone) },
+            peer: { PeerHandler(reactor: reactors.owner(of: $0), openedBy: .peer) },
             sentinel: (reactors[0].loop, { _ in SentinelHandler(reactor: reactors[0]) })
         )
         logger.notice(
@@ -328,10 +328,4 @@ package struct HoldfastNode: Service {
             try? await Task.sleep(for: .milliseconds(timing.tick))
         }
     }
-}
-
-/// Returns the reactor of a loop.
-private func owner(of loop: any EventLoop, _ reactors: [Reactor]) -> Reactor {
-    // Every loop of the group has exactly one reactor.
-    reactors.first { $0.loop === loop } ?? reactors[0]
 }

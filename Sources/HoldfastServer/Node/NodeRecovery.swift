@@ -507,7 +507,8 @@ struct NodeRecovery {
         )
         tuning.snapshotEntries = configuration.snapshot.entries
         tuning.snapshotBytes = configuration.snapshot.bytes
-        tuning.stepsPerCommandMax = Steps.inTurn
+        // A turn may have used its own steps before such a command starts.
+        tuning.stepsPerCommandMax = Steps.inTurn - tuning.stepsPerTurnMax
         return tuning
     }
 }

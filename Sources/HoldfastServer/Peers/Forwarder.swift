@@ -84,6 +84,7 @@ final class Forwarder {
         // A live peer that has accepted the connection is busy, even if the handshake is not done.
         complete(expired, isOpen || (isAlive && channel != nil) ? .busy : .notDone)
         guard channel != nil, !queue.isEmpty else { return }
+        recallIfNeeded()
         // Allow an election timeout. A live peer also gets the longest time that a request may take
         // there: waiting for a leader, and then for the commit.
         var limit = timing.electionTicks
@@ -91,8 +92,19 @@ final class Forwarder {
         if reactor.ticks - lastProgress > limit { stopWaiting() }
     }
 
-    /// Returns the unsent requests of these connections.
-    func withdraw(_ clients: Set<UInt64>) { complete(queue.withdraw(clients), .notDone) }
+    /// Returns the unsent requests of these connections, and recalls the others.
+    func withdraw(_ clients: Set<UInt64>) {
+        complete(queue.withdraw(clients), .notDone)
+        recallIfNeeded()
+    }
+
+    private func recallIfNeeded() {
+        guard let channel, queue.recall(at: reactor.ticks) else { return }
+        // An empty write completes after all earlier writes; closing immediately would drop them.
+        channel.writeAndFlush(ByteBuffer()).whenSuccess {
+            channel.close(mode: .output, promise: nil)
+        }
+    }
 
     func withdrawAll() { complete(queue.expire(before: .max), .notDone) }
 
@@ -206,6 +218,11 @@ final class Forwarder {
         } catch {
             // Later replies could no longer be matched to their requests.
             channel?.close(promise: nil)
+        }
+        if queue.isDrained {
+            state = .idle
+            source.close(promise: nil)
+            complete(queue.removeAll().unsent, .busy)
         }
         if queue.hasWaiting { reactor.scheduleTurn() }
     }

@@ -33,7 +33,7 @@ struct LongReads {
 }
 
 extension Reactor {
-    /// Queues a read of keys that its group has allowed.
+    /// Queues a read that its group has allowed.
     func readLater(_ request: GroupRequest, in group: LocalGroup, now: MachineTime) {
         let allowedAt = group.replica.applied
         readLater(for: request.target) { [unowned self] in
@@ -41,6 +41,9 @@ extension Reactor {
             guard group.replica.applied >= allowedAt else {
                 submit(request)
                 return nil
+            }
+            if case .read(let read, _) = request.action {
+                return { [machine = group.replica.machine] in read(machine) }
             }
             let (action, keyspace) = (request.action, group.replica.machine.keyspace)
             return { action.read(keyspace, now: max(now, keyspace.time)) }
@@ -80,7 +83,7 @@ extension Reactor {
     private func refuseLongRead(_ target: ReplyTarget) {
         let error = ErrorReply.notDone(
             "OVERLOADED too many large reads wait",
-            advice: ". Read large keys in pages, with HSCAN or SSCAN"
+            advice: ". Try later; read large keys in pages, with HSCAN or SSCAN"
         )
         send(RESPValue(error), to: target)
     }

@@ -61,6 +61,19 @@ extension Reactor: RequestHost {
 
     // MARK: Requests
 
+    func lookUp(_ request: ClientRequest, in id: GroupID, suitsFollower: Bool) -> Bool {
+        guard let group = groups[Int(id.rawValue)], group.memberState != .removed,
+            group.requests.lookUp(
+                request,
+                suitsFollower: suitsFollower,
+                in: &group.replica,
+                into: &group.effects
+            )
+        else { return false }
+        markDirty(group)
+        return true
+    }
+
     func submit(_ request: GroupRequest) {
         guard let group = groups[Int(request.group.rawValue)] else {
             return route(request, .absent)
@@ -140,8 +153,18 @@ extension Reactor: RequestHost {
 
     // MARK: Results
 
-    /// Passes on one answer of a group. Returns `false` if it has none.
+    /// Passes on a few lookups of a group, or one other answer. Returns `false` if it has none.
     func answerNext(of group: LocalGroup, at time: MachineTime) -> Bool {
+        var count = 0
+        while let lookup = group.requests.nextLookup(
+            from: &group.replica,
+            now: time,
+            clock: MonotonicClock.now
+        ) {
+            lookup.deliver()
+            count += 1
+            if count == Limits.servingShare { return true }
+        }
         guard
             let (request, verdict) = group.requests.next(
                 from: &group.replica,

@@ -202,10 +202,14 @@ extension Reactor {
         for forwarder in peers.forwarders.values { forwarder.flush() }
         // If the socket accepts a write immediately, the connection may queue another flush.
         let end = unflushed.isEmpty ? .zero : MonotonicClock.now().advanced(by: Limits.flushTime)
-        while let connection = unflushed.popFirst() {
+        var count = 0
+        while count < unflushed.count {
+            let connection = unflushed[count]
             connection.flush()
-            if !unflushed.isEmpty, MonotonicClock.now() >= end { break }
+            count += 1
+            if count.isMultiple(of: 4), MonotonicClock.now() >= end { break }
         }
+        unflushed.removeFirst(count)
         for number in outgoing.indices where !outgoing[number].isEmpty {
             let outbox = outgoing[number]
             outgoing[number] = Outbox()

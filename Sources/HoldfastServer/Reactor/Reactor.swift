@@ -80,7 +80,7 @@ final class Reactor: @unchecked Sendable {
     /// Connections with requests to read or start.
     var turnOrder = FairQueue<any TurnTaker>()
     /// Connections with replies to write out.
-    var unflushed = CircularBuffer<ClientConnection>()
+    var unflushed: [ClientConnection] = []
     /// Links with large appends that are not encoded yet.
     var pacedLinks = CircularBuffer<PeerLink>()
     /// Whether the last turn has served connections, and not such a link.
@@ -297,4 +297,9 @@ final class Reactor: @unchecked Sendable {
         }
         for delivery in outbox.deliveries { queue(delivery) }
     }
+}
+
+extension [Reactor] {
+    /// Returns the reactor of a loop; the first for any other loop.
+    func owner(of loop: any EventLoop) -> Reactor { first { $0.loop === loop } ?? self[0] }
 }

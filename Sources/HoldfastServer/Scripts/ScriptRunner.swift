@@ -170,8 +170,10 @@ final class ScriptRunner {
     /// Handles the replica's answer to a run, or to a script that has waited for the leader.
     func receive(_ answer: Answer, _ token: RequestToken, for request: GroupRequest) {
         guard let (run, evaluation) = proposed.removeValue(forKey: token) else {
-            if case .readable = answer { return add(request) }
-            return reactor.fail(request, with: answer, group)
+            guard case .readable = answer else { return reactor.fail(request, with: answer, group) }
+            // Only its dispatcher knows whether the client still waits.
+            return group.replica.machine.level.hasRedisCommands
+                ? reactor.send(Route.hold, to: request.target) : add(request)
         }
         switch answer {
         case .applied(.refused(.keysChanged)): repeatLogged(run)

@@ -28,6 +28,10 @@ struct Subscriptions {
         _modify { if arePatterns { yield &patterns } else { yield &channels } }
     }
 
+    fileprivate func contains(_ topic: Topic) -> Bool {
+        self[arePatterns: topic.isPattern].all.contains(topic)
+    }
+
     fileprivate mutating func insert(_ topic: Topic) {
         guard self[arePatterns: topic.isPattern].all.insert(topic).inserted else { return }
         self[arePatterns: topic.isPattern].bytes += topic.name.count + Limits.topicBytes
@@ -68,16 +72,21 @@ struct Subscriber {
     {
         switch command {
         case .add(let arePatterns, let names):
-            let topics = names.map { Topic(name: $0, isPattern: arePatterns) }
             if reactor.isPlaced { try requireFirstGroup(names) }
-            guard subscribers.withLockedValue({ $0.add(clientID, to: topics) }) else {
-                throw ErrorReply(
-                    "ERR a node has at most \(Limits.topicsMax) channels and "
-                        + "\(Limits.patternsMax) patterns with subscribers"
-                )
-            }
-            confirm(arePatterns ? "psubscribe" : "subscribe", topics) {
-                connection.subscriptions.insert($0)
+            change(names, arePatterns) { [subscribers, clientID] own, topics in
+                guard subscribers.add(clientID, to: topics.filter { !own.contains($0) }) else {
+                    return [
+                        .error(
+                            "ERR a node has at most \(Limits.topicsMax) channels and "
+                                + "\(Limits.patternsMax) patterns with subscribers"
+                        )
+                    ]
+                }
+                let word = RESPValue.text(arePatterns ? "psubscribe" : "subscribe")
+                return topics.map { topic in
+                    own.insert(topic)
+                    return .confirmation(word, topic, count: own.count)
+                }
             }
         case .remove(let arePatterns, let names):
             let word = arePatterns ? "punsubscribe" : "unsubscribe"
@@ -85,9 +94,13 @@ struct Subscriber {
                 unsubscribeAll(word, arePatterns: arePatterns)
                 return nil
             }
-            confirm(word, names.map { Topic(name: $0, isPattern: arePatterns) }) { topic in
-                connection.subscriptions.remove(topic)
-                subscribers.withLockedValue { $0.remove(clientID, from: topic) }
+            change(names, arePatterns) { [subscribers, clientID] own, topics in
+                let word = RESPValue.text(word)
+                return topics.map { topic in
+                    own.remove(topic)
+                    subscribers.withLockedValue { $0.remove(clientID, from: topic) }
+                    return .confirmation(word, topic, count: own.count)
+                }
             }
         case .channels(let pattern):
             reactor.readLater(for: connection.dispatcher.target(of: request)) { [subscribers] in
@@ -120,15 +133,26 @@ struct Subscriber {
         }
     }
 
-    /// Changes each subscription, and answers with a reply for each.
-    private func confirm(_ word: String, _ topics: [Topic], _ change: (Topic) -> Void) {
-        let word = RESPValue.text(word)
-        answerFront(
-            all: topics.map { topic in
-                change(topic)
-                return .confirmation(word, topic, count: connection.subscriptions.count)
-            }
-        )
+    /// Changes subscriptions, and answers with the replies of `body`. Many change on another
+    /// thread, in a copy: the connection runs no other request meanwhile.
+    private func change(
+        _ names: [[UInt8]],
+        _ arePatterns: Bool,
+        _ body: @escaping @Sendable (inout Subscriptions, [Topic]) -> [RESPValue]
+    ) {
+        let topics = { @Sendable in names.map { Topic(name: $0, isPattern: arePatterns) } }
+        guard names.count > Limits.namedTopicsPerStep else {
+            return answerFront(all: body(&connection.subscriptions, topics()))
+        }
+        let (before, channel) = (connection.subscriptions, connection.channel)
+        Background.run(on: reactor.loop) {
+            var own = before
+            let replies = channel.isActive ? body(&own, topics()) : []
+            return (own, replies)
+        } then: { own, replies in
+            connection.subscriptions = own
+            if channel.isActive { answerFront(all: replies) } else { endAll {} }
+        }
     }
 
     private func answerFront(all replies: consuming [RESPValue]) {
@@ -178,7 +202,7 @@ struct Subscriber {
         let topic = audience.topic
         // The message may have waited since before an UNSUBSCRIBE.
         guard connection.isOpen,
-            connection.subscriptions[arePatterns: topic.isPattern].all.contains(topic)
+            connection.subscriptions.contains(topic)
         else {
             return
         }

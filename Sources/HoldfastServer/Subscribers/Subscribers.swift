@@ -2,6 +2,7 @@
 
 import Glibc
 import Keyspace
+import NIOConcurrencyHelpers
 
 /// A channel or a pattern.
 struct Topic: Hashable, Sendable {
@@ -49,7 +50,7 @@ struct Subscribers: Sendable {
 
     /// Returns `false`, and adds none, if the node would have too many channels or patterns.
     mutating func add(_ client: ClientID, to topics: [Topic]) -> Bool {
-        let new = Set(topics).filter { clients[$0] == nil }
+        let new = Set(topics.filter { clients[$0] == nil })
         guard clients.count + new.count <= Limits.topicsMax,
             patterns.count + new.count(where: \.isPattern) <= Limits.patternsMax
         else { return false }
@@ -71,5 +72,18 @@ struct Subscribers: Sendable {
         return ([Topic(name: Array(channel), isPattern: false)] + matching).compactMap { topic in
             clients[topic].map { Audience(topic: topic, clients: $0) }
         }
+    }
+}
+
+extension NIOLockedValueBox<Subscribers> {
+    /// Adds all of a client's new topics, or none. A few at a time: each turn needs the lock.
+    func add(_ client: ClientID, to topics: [Topic]) -> Bool {
+        for start in stride(from: 0, to: topics.count, by: Limits.topicsPerStep) {
+            let some = Array(topics[start...].prefix(Limits.topicsPerStep))
+            if withLockedValue({ $0.add(client, to: some) }) { continue }
+            for topic in topics[..<start] { withLockedValue { $0.remove(client, from: topic) } }
+            return false
+        }
+        return true
     }
 }

@@ -40,22 +40,16 @@ package struct Forecast: Sendable {
     }
 
     let keyspace: Keyspace?
-    private var changed: [DatabaseKey: Key] = [:]
+    /// Both grow a little at a time. A large dictionary takes 100 ms for that.
+    private var changed = PagedArray<(name: DatabaseKey, key: Key)>()
+    /// `nil` until the first change.
+    private var changedIndex: HashIndex?
     /// Whether another command follows, which needs to know the changes.
     private let remembers: Bool
 
     fileprivate init(_ keyspace: Keyspace?, remembers: Bool) {
         self.keyspace = keyspace
         self.remembers = remembers && keyspace != nil
-    }
-
-    /// Makes room for the keys of a transaction: a large dictionary takes 100 ms to grow.
-    fileprivate mutating func reserve(for calls: [Call]) {
-        guard remembers else { return }
-        let keys = calls.reduce(0) {
-            $0 + ($1.command.isWrite ? $1.keyPositions.underestimatedCount : 0)
-        }
-        changed.reserveCapacity(min(keys, Price.budget.steps / (3 * Steps.record)))
     }
 
     /// Returns the price of a command in a state, or in the worst one.
@@ -79,7 +73,9 @@ package struct Forecast: Sendable {
     subscript(key: DatabaseKey) -> Key {
         get {
             guard let keyspace else { return .largest }
-            if !changed.isEmpty, let known = changed[key] { return known }
+            if changed.count > 0, let known = position(of: key, hash: keyspace.hash(key.name)) {
+                return changed[known].key
+            }
             guard let record = keyspace.find(key) else { return Key() }
             var found = Key(paid: Self.memory(of: key), record: record)
             if keyspace.records.kind(record).isString {
@@ -96,7 +92,19 @@ package struct Forecast: Sendable {
             }
             return found
         }
-        set { if remembers { changed[key] = newValue } }
+        set {
+            guard remembers, let hash = keyspace?.hash(key.name) else { return }
+            if let known = position(of: key, hash: hash) { return changed[known].key = newValue }
+            if changedIndex == nil { changedIndex = HashIndex() }
+            changedIndex?.insert(RecordID(changed.count), hash: hash)
+            changed.append((key, newValue))
+        }
+    }
+
+    private func position(of key: DatabaseKey, hash: UInt32) -> Int? {
+        changedIndex?.candidates(for: hash).first {
+            $0.hash == hash && changed[Int($0.record)].name == key
+        }.map { Int($0.record) }
     }
 
     /// The memory of a key without its content.
@@ -173,7 +181,7 @@ package struct Quote: Sendable {
     package init(_ transaction: Transaction, in keyspace: Keyspace?) {
         writes = Price(steps: transaction.guardSteps)
         forecast = Forecast(keyspace, remembers: true)
-        forecast.reserve(for: transaction.calls)
+
         rest = transaction.calls[...]
     }
 

@@ -23,9 +23,10 @@ package struct DeferringArray<Element: Sendable>: Sendable {
     @inlinable package subscript(index: Int) -> Element {
         @inline(__always)
         get { isSettled ? stored[index] : deferred[index] ?? stored[index] }
+        set { if defers(index) { deferred[index] = newValue } else { stored[index] = newValue } }
         @inline(__always)
         _modify {
-            if isDeferred(index) || stored.isShared(at: index) && reserve(index) {
+            if defers(index) {
                 yield &deferred[index, default: stored[index]]
             } else {
                 yield &stored[index]
@@ -35,7 +36,9 @@ package struct DeferringArray<Element: Sendable>: Sendable {
 
     @inlinable package mutating func append(_ element: Element) { stored.append(element) }
 
-    @inlinable func isDeferred(_ index: Int) -> Bool { !isSettled && deferred[index] != nil }
+    @inlinable mutating func defers(_ index: Int) -> Bool {
+        !isSettled && deferred[index] != nil || stored.isShared(at: index) && reserve(index)
+    }
 
     @inlinable mutating func reserve(_ index: Int) -> Bool {
         guard unsettled.count < Self.deferredMax else { return false }

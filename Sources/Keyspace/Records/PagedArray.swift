@@ -21,6 +21,8 @@ package struct PagedArray<Element: Sendable>: Sendable {
     @inlinable package subscript(index: Int) -> Element {
         @inline(__always)
         get { pages[index / Self.pageSize][index % Self.pageSize] }
+        // `_modify` allocates wherever it is not inlined.
+        set { pages[index / Self.pageSize][index % Self.pageSize] = newValue }
         @inline(__always)
         _modify { yield &pages[index / Self.pageSize][index % Self.pageSize] }
     }

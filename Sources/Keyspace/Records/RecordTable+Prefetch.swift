@@ -16,8 +16,12 @@ extension RecordTable {
             let bucket = index.candidates(for: hash)
             if let last = bucket.last { sum &+= UInt64(last.hash ^ bucket[bucket.count / 2].hash) }
         }
-        let found = hashes.compactMap { hash in
-            index.candidates(for: hash).first { $0.hash == hash }?.record
+        var found: [RecordID] = []
+        found.reserveCapacity(hashes.count)
+        for hash in hashes {
+            if let entry = index.candidates(for: hash).first(where: { $0.hash == hash }) {
+                found.append(entry.record)
+            }
         }
         for record in found {
             sum &+= UInt64(self.payload(record).count)

@@ -31,7 +31,11 @@ package struct SipHash {
     }
 
     package static func hash(_ bytes: ArraySlice<UInt8>, seed: HashSeed) -> UInt64 {
-        let span = bytes.span.bytes
+        bytes.withUnsafeBytes { hash(raw: $0, seed: seed) }
+    }
+
+    static func hash(raw bytes: UnsafeRawBufferPointer, seed: HashSeed) -> UInt64 {
+        let span = bytes.bytes
         var state = SipHash(seed)
         var offset = 0
         while offset + 8 <= span.byteCount {

@@ -70,14 +70,12 @@ package enum ValueLayout {
     }
 
     @inline(__always)
-    package static func hasKey(_ payload: [UInt8], _ key: ArraySlice<UInt8>) -> Bool {
+    package static func hasKey(_ payload: [UInt8], _ key: UnsafeRawBufferPointer) -> Bool {
         let (start, end) = (headerBytes(payload[0]), valueStart(payload))
         guard end - start == key.count else { return false }
         return payload.withUnsafeBytes { payload in
-            key.withUnsafeBytes { key in
-                let all = payload.bytes
-                return all.extracting(start..<end).isEqual(to: key.bytes)
-            }
+            let all = payload.bytes
+            return all.extracting(start..<end).isEqual(to: key.bytes)
         }
     }
 

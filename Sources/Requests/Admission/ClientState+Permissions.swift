@@ -120,7 +120,7 @@ extension ClientState {
         case .keyed(let keyed) where origin.port == .cluster && !keyed.isPinned: return nil
         case .local where request.usesData: return .removedNode
         case .local where !(isForOperators && host.hasUsers): return nil
-        case .keyed, .local, .multiGroup:
+        case .keyed, .local, .multiGroup, nil:
             return isAnonymous && isForOperators ? .loginRequired : .removedNode
         }
     }
@@ -132,7 +132,6 @@ extension ClientState {
         return request.needsUsers
             && !node.isOverdue(since: request.tick)
     }
-
 }
 
 extension ClientRequest {
@@ -157,7 +156,7 @@ extension ClientRequest {
         case .local(.hello(let hello)): hello.credentials.map { !$0.isClusterLogin } ?? false
         case .local(.users): true
         case .local: access == .admin || usesData
-        case .keyed, .multiGroup: true
+        case .keyed, .multiGroup, nil: true
         }
     }
 }

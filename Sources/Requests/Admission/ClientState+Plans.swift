@@ -12,6 +12,7 @@ extension ClientState {
     enum Start {
         /// One step, whose reply is the client's.
         case step(KeyedOperation)
+        case lookup
         case plan(any Plan)
         case reply(RESPValue)
         case refused(RefusalReason)
@@ -44,8 +45,12 @@ extension ClientState {
             request.rule.mayWrite = true
         }
         if !request.rule.isWrite, call.keyPositions.underestimatedCount == 1 {
-            request.rule.key = call.key?.name.reduce(0) { $0 &* 257 &+ Int($1) }
+            request.rule.key = call.key.map { Self.hash(ofKey: $0.name) }
         }
+    }
+
+    static func hash(ofKey name: ArraySlice<UInt8>) -> Int {
+        name.reduce(0) { $0 &* 257 &+ Int($1) }
     }
 
     func start(_ request: ClientRequest) -> Start {
@@ -56,6 +61,7 @@ extension ClientState {
         if let plan = request.plan { return .plan(plan) }
         do throws(ErrorReply) {
             switch request.operation {
+            case nil: return .lookup
             case .keyed(let step):
                 return .step(request.rule.isWrite ? withRequester(step, request.frame) : step)
             case .multiGroup(let operation): return .plan(try plan(of: operation, request.frame))

@@ -61,7 +61,7 @@ package final class ClientState {
         /// It waits until the node knows where its keys are, and is then admitted again.
         case hold
         /// With `closes`, that is the last reply.
-        case refuse(RefusalReason, closes: Bool)
+        indirect case refuse(RefusalReason, closes: Bool)
     }
 
     package let id: UInt64
@@ -159,7 +159,15 @@ package final class ClientState {
                 noteRefusal(of: try? reader.read(frame, of: command), reason)
                 return refuse(reason, closes: origin.mayUseSentinels)
             }
-            var operation = try reader.read(frame, of: command, in: scope(of: command))
+            let scope = scope(of: command)
+            if mayLookUp, let lookup = reader.lookup(frame, of: command, in: scope) {
+                let request = ClientRequest(lookup, frame, command, tick: node.ticks, at: now)
+                if node.expireSlack > 0, command.usesKeys {
+                    request.rule.key = Self.hash(ofKey: frame.bytes(1)[...])
+                }
+                return .run(request)
+            }
+            var operation = try reader.read(frame, of: command, in: scope)
             if isSubscriber, version == .two {
                 guard let allowed = operation.forSubscriber(frame, command) else {
                     return refuse(.subscriber(command: CommandTable.names[command.number]))
@@ -170,9 +178,9 @@ package final class ClientState {
                 return refuse(.tooManyClients, closes: true)
             }
             let request = ClientRequest(operation, frame, command, tick: node.ticks, at: now)
-            if transaction.isOpen, request.operation.joinsTransaction {
+            if transaction.isOpen, operation.joinsTransaction {
                 if let reason = authorize(request) { return refuse(reason) }
-                try queue(request, localReply)
+                try queue(operation) { localReply($0, request) }
                 return .queued
             }
             if envelope != nil { request.envelope = envelope }
@@ -182,6 +190,11 @@ package final class ClientState {
         } catch {
             return refuse(.invalid(error))
         }
+    }
+
+    /// Whether no rule of admission has to see the operation of a read.
+    private var mayLookUp: Bool {
+        !transaction.isOpen && !isSubscriber && category == .client && node.loginRule != .removed
     }
 
     /// Refuses a request, and with it the open transaction.
@@ -212,20 +225,20 @@ package final class ClientState {
     // MARK: Transactions
 
     private func queue(
-        _ request: ClientRequest,
-        _ localReply: (LocalCommand, ClientRequest) -> RESPValue
+        _ operation: Operation,
+        _ localReply: (LocalCommand) -> RESPValue
     ) throws(ErrorReply) {
-        guard case .local(let command) = request.operation else {
-            return try transaction.queue(request.operation, in: scope)
+        guard case .local(let command) = operation else {
+            return try transaction.queue(operation, in: scope)
         }
         switch command {
         case .transaction, .select(Int64(database)): try transaction.queue(reply: .ok)
         case .select:
             throw ErrorReply("ERR a transaction cannot change the database; SELECT before MULTI")
         case .reply, .time, .info, .configGet:
-            let reply = localReply(command, request)
+            let reply = localReply(command)
             try transaction.queue(reply: reply)
-        default: try transaction.queue(request.operation, in: scope)
+        default: try transaction.queue(operation, in: scope)
         }
     }
 

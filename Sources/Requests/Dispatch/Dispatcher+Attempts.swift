@@ -32,21 +32,29 @@ extension Dispatcher {
             return fail(step, of: request, .unknown, .unknown(ErrorReply.lostLeader))
         }
         step.place = .here
-        host.submit(
-            GroupRequest(
-                group: node.group(ofSlot: step.operation.slot),
-                slot: step.operation.slot,
-                action: action,
-                target: step.target,
-                elsewhere: elsewhere(step),
-                ticksWaited: node.ticks - step.tick,
-                predecessor: predecessor(of: step, in: request)
-            )
+        host.submit(groupRequest(action, for: step, of: request))
+    }
+
+    func groupRequest(_ action: Action, for step: RequestStep, of request: ClientRequest)
+        -> GroupRequest
+    {
+        GroupRequest(
+            group: node.group(ofSlot: step.operation.slot),
+            slot: step.operation.slot,
+            action: action,
+            target: step.target,
+            elsewhere: elsewhere(step),
+            ticksWaited: node.ticks - step.tick,
+            predecessor: predecessor(of: step, in: request)
         )
     }
 
     private func elsewhere(_ step: RequestStep) -> Route.Elsewhere {
-        switch step.operation.reach {
+        elsewhere(step.operation.reach)
+    }
+
+    func elsewhere(_ reach: KeyedOperation.Reach) -> Route.Elsewhere {
+        switch reach {
         case .bySlot: state.origin.port == .cluster ? .redirect : .forward
         case .anyNode: .forward
         case .thisNode, .node: .refuse
@@ -173,7 +181,7 @@ extension Dispatcher {
         switch failure {
         // If the first attempt is too late to follow a MOVED, it has spent its time in queues.
         case .moved: retry(step, of: request, isBusy: isOverdue && !step.wasPostponed)
-        case .noLeader: retry(step, of: request)
+        case .noLeader, .recalled: retry(step, of: request, isBusy: failure == .recalled)
         case .unknown where step.ticket != nil && !isOverdue:
             step.ticket?.wasLost = true
             retry(step, of: request)
@@ -219,8 +227,8 @@ extension Dispatcher {
         postponed = []
         // If a later write to the same slot is still on its way, wait: it may be postponed, too,
         // and then all can be submitted in their original order.
-        let mustWait = steps.contains { _, request in
-            pipeline.writes(after: request).contains {
+        let mustWait = steps.contains { step, request in
+            writes(after: step, of: request).contains {
                 ($0.step?.place ?? .postponed) != .postponed
             }
         }
@@ -238,9 +246,15 @@ extension Dispatcher {
         client?.serveLater()
     }
 
+    /// Returns the later writes whose order with this step matters. A script runs alone at its
+    /// client's node, so those behind a forwarded one belong to other clients.
+    private func writes(after step: RequestStep, of request: ClientRequest) -> [ClientRequest] {
+        presence.hasGivenUp || step.operation.action.isScript ? [] : pipeline.writes(after: request)
+    }
+
     /// Whether a later write to the same slot may have taken effect, which this one could undo.
     private func isOvertaken(_ step: RequestStep, of request: ClientRequest) -> Bool {
-        pipeline.writes(after: request).contains { later in
+        writes(after: step, of: request).contains { later in
             guard let other = later.step else { return true }
             // Of two writes that were sent in order, the group refuses the earlier after the later.
             return other.ticket?.wasLost == true

@@ -12,7 +12,12 @@ import Routing
 
 extension Dispatcher {
     /// Whether the client's socket must be read, to see whether its input has ended.
-    package var isListening: Bool { presence.isListening }
+    package var isListening: Bool {
+        // A write that waits at its group is withdrawn only if the end is seen behind the unread
+        // data.
+        presence.isListening
+            || presence.isStalled && pipeline.running(pipeline.front)?.kind == .write
+    }
 
     /// Notes bytes from the client. `haveWaited` means that they were read long ago.
     package func received(byteCount: Int, haveWaited: Bool = false) {
@@ -27,7 +32,11 @@ extension Dispatcher {
         if presence.hasGivenUp { withdrawWrites() }
     }
 
-    private func noteEndOfInput() { presence.hasInputEnded = client?.hasInputEnded ?? true }
+    private func noteEndOfInput() {
+        presence.hasInputEnded = client?.hasInputEnded ?? true
+        // The other node recalls its writes (`ForwardQueue`), or this one stops.
+        if presence.hasInputEnded, state.isFromNode { presence.doubt() }
+    }
 
     func withdrawWrites() {
         guard !pipeline.isEmpty else { return }
@@ -47,6 +56,7 @@ extension Dispatcher {
         guard let client else { return }
         presence.tick(input, isReading: client.isReading, patience: node.patienceTicks)
         checkPresence()
+        if !client.isReading, isListening { client.serveLater() }
         client.tick()
         submitPostponed()
     }
@@ -65,7 +75,7 @@ extension Dispatcher {
         switch presence.verdictOnWrite(isTickNear: host.isTickNear) {
         case .run: return true
         case .wait: postponeToListen(step, of: request)
-        case .drop: fail(step, of: request, .unavailable, .givenUp)
+        case .drop: fail(step, of: request, .unavailable, state.isFromNode ? .recalled : .givenUp)
         }
         return false
     }

@@ -29,6 +29,7 @@ package protocol DispatchClient: AnyObject {
 
     /// Takes the reply, and finishes the request in the pipeline.
     func answer(_ request: ClientRequest, with reply: RESPValue)
+    func answer(_ request: ClientRequest, with session: SessionLookup)
     /// Asks for a turn, in which the client calls `advance`, and reads if the dispatcher listens.
     func serveLater()
     func close()
@@ -103,6 +104,7 @@ package final class Dispatcher {
     // MARK: Plans
 
     package var hasUnsubmittedSteps: Bool { !unsubmitted.isEmpty }
+    package var hasUnstartedWork: Bool { pipeline.hasWaiting || hasUnsubmittedSteps }
 
     /// Whether the next request waits until the node knows its users.
     package var waitsForUsers: Bool {
@@ -121,6 +123,7 @@ package final class Dispatcher {
         else { return .blocked }
         switch state.start(request) {
         case .step(let operation): run(operation, for: request)
+        case .lookup: lookUp(request)
         case .plan(let plan):
             request.plan = plan
             perform(plan.start(), for: request)
@@ -149,6 +152,26 @@ package final class Dispatcher {
             target.step = request.stepCount
             host.reply(to: target, with: work)
         }
+    }
+
+    private func lookUp(_ request: ClientRequest) {
+        guard let lookup = request.lookup else { return }
+        request.client = id
+        let suitsFollower = elsewhere(lookup.isPinned ? .anyNode : .bySlot) == .forward
+        // A request that has waited keeps its own timeout.
+        if request.tick == node.ticks,
+            host.lookUp(request, in: node.group(ofSlot: lookup.slot), suitsFollower: suitsFollower)
+        {
+            return
+        }
+        run(lookup.step(request.frame, node.reader), for: request)
+    }
+
+    /// Turns a lookup that has waited at its group into a step that has done so.
+    func convert(_ lookup: Lookup, of request: ClientRequest) -> GroupRequest {
+        let step = newStep(lookup.step(request.frame, node.reader), of: request, tick: request.tick)
+        request.step = step
+        return groupRequest(step.operation.action, for: step, of: request)
     }
 
     private func run(_ operation: KeyedOperation, for request: ClientRequest) {
@@ -242,7 +265,8 @@ package final class Dispatcher {
 
     private func end(_ step: RequestStep, of request: ClientRequest, with reply: RESPValue) {
         step.ticket = nil
-        request.isReplyShared = step.place == .here
+        if step.place != .here { request.hasForwardedReply = true }
+        request.isReplyShared = !request.hasForwardedReply
         if request.step.take() == nil { forked[step.target.step] = nil }
         guard let plan = request.plan else { return answer(request, with: reply) }
         perform(plan.next(after: reply, toStep: step.target.step), for: request)

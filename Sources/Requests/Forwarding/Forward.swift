@@ -52,8 +52,10 @@ package enum ForwardResult {
 
 extension Transaction {
     fileprivate var mayReturnSeveralValues: Bool {
-        var bytes = 0
+        var (bytes, weight) = (0, 0)
         return calls.contains { call in
+            weight += call.pricingWeight
+            guard weight <= Limits.lanePricingWeightMax else { return true }
             bytes += Forecast.price(of: call, in: nil).reply
             return bytes >= 2 * KeyspaceLimits.valueBytes
         }

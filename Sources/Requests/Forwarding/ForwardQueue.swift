@@ -5,6 +5,10 @@
 // number of requests in flight is limited, and clients take turns, one request each. A client that
 // has nothing in flight when it joins the queue goes first, up to eight such clients in a row (see
 // `FairQueue`). Each client's requests keep their order.
+//
+// A write in flight can still wait at the peer, behind scripts or large replies. If its client
+// gives it up, the connection is recalled: this node closes its sending side, and the peer refuses
+// the writes that it has not logged. It answers the others as usual, so no outcome becomes unknown.
 
 import Commands
 import HoldfastWire
@@ -25,7 +29,15 @@ package struct ForwardQueue {
         var queuedAtTick: Int
     }
 
+    private struct SentRequest {
+        var target: ReplyTarget
+        var ticket: ForwardTicket?
+        var byteCount: Int
+        var queuedAtTick: Int
+    }
+
     private struct Client {
+        var hasGivenUp = false
         var waiting = CircularBuffer<QueuedRequest>(initialCapacity: 1)
         var inFlightCount = 0
 
@@ -38,7 +50,9 @@ package struct ForwardQueue {
     /// The clients with waiting requests, each once, in the order in which they are served.
     private var turnOrder = FairQueue<ClientID>()
     /// The reply targets of the requests in flight, the oldest first.
-    private var inFlight = CircularBuffer<(target: ReplyTarget, ticket: ForwardTicket?)>()
+    private var inFlight = CircularBuffer<SentRequest>()
+    private var inFlightBytes = 0
+    private var isRecalled = false
     /// The total size of the waiting requests.
     package private(set) var waitingBytes = 0
 
@@ -46,6 +60,8 @@ package struct ForwardQueue {
 
     package var isEmpty: Bool { clients.isEmpty }
     package var hasWaiting: Bool { !turnOrder.isEmpty }
+    /// Whether a recalled connection has got all replies. Close it, and call `removeAll`.
+    package var isDrained: Bool { isRecalled && inFlight.isEmpty }
 
     /// Queues a request behind the others of its client. Its reply must be delivered to `target`.
     package mutating func append(
@@ -66,9 +82,11 @@ package struct ForwardQueue {
     }
 
     /// Removes the next waiting request and counts it as in flight. Returns `nil` if none is
-    /// waiting, or if `Limits.forwardsInFlightMax` are in flight.
+    /// waiting, or if too much is in flight.
     package mutating func takeNextToSend() -> ByteBuffer? {
-        guard inFlight.count < Limits.forwardsInFlightMax, let clientID = turnOrder.next(),
+        guard inFlight.count < Limits.forwardsInFlightMax,
+            inFlightBytes < Limits.forwardBytesInFlightMax, !isRecalled,
+            let clientID = turnOrder.next(),
             let request = clients[clientID]?.waiting.popFirst()
         else { return nil }
         clients[clientID]?.inFlightCount += 1
@@ -76,7 +94,15 @@ package struct ForwardQueue {
             turnOrder.add(clientID, isBusy: true)
         }
         waitingBytes -= request.bytes.readableBytes
-        inFlight.append((request.replyTo, request.ticket))
+        inFlightBytes += request.bytes.readableBytes
+        inFlight.append(
+            SentRequest(
+                target: request.replyTo,
+                ticket: request.ticket,
+                byteCount: request.bytes.readableBytes,
+                queuedAtTick: request.queuedAtTick
+            )
+        )
         return request.ticket.map { $0.frame.bytes(after: $0.nextEnvelope().arguments) }
             ?? request.bytes
     }
@@ -84,11 +110,12 @@ package struct ForwardQueue {
     /// Removes the oldest request in flight, whose reply has arrived, and returns where that reply
     /// goes. Returns `nil` if no request is in flight.
     package mutating func takeReplyTarget() -> ReplyTarget? {
-        guard let target = inFlight.popFirst()?.target else { return nil }
-        let clientID = target.connection
+        guard let sent = inFlight.popFirst() else { return nil }
+        inFlightBytes -= sent.byteCount
+        let clientID = sent.target.connection
         clients[clientID]?.inFlightCount -= 1
         if let client = clients[clientID], client.isIdle { clients[clientID] = nil }
-        return target
+        return sent.target
     }
 
     /// Removes the waiting requests that were queued before `tick`, and returns their reply
@@ -99,7 +126,18 @@ package struct ForwardQueue {
 
     /// Does the same for all waiting requests of these clients.
     package mutating func withdraw(_ connections: Set<UInt64>) -> [ReplyTarget] {
-        hasWaiting ? removeWaiting(of: connections, before: .max) : []
+        for id in connections { clients[id]?.hasGivenUp = true }
+        return hasWaiting ? removeWaiting(of: connections, before: .max) : []
+    }
+
+    /// Returns `true` once if the sending side must be closed. Call it after `withdraw`, and at
+    /// each tick. A request gets a whole tick first, in which nearly all are answered.
+    package mutating func recall(at tick: Int) -> Bool {
+        guard !isRecalled else { return false }
+        isRecalled = inFlight.contains {
+            tick - $0.queuedAtTick > 1 && clients[$0.target.connection]?.hasGivenUp == true
+        }
+        return isRecalled
     }
 
     private mutating func removeWaiting(of some: some Sequence<ClientID>, before tick: Int)

@@ -16,6 +16,8 @@ package struct GroupRequest: Sendable {
     package var ticksWaited: Int
     /// Where the client's previous write to this slot is, if that has no reply yet.
     let predecessor: RequestStep.Place?
+    /// Whether a quorum has confirmed a barrier for this validation, while it was a lookup.
+    var hasPassedBarrier = false
 
     package func isWrite(of clients: Set<UInt64>, at reactor: Int) -> Bool {
         action.isWrite && target.reactor == reactor && clients.contains(target.connection)

@@ -25,7 +25,7 @@ package final class GroupRequests {
         /// The same, for a session id that does not exist; with the end user's address, if known.
         case unknownID(StepResult, from: ArraySlice<UInt8>)
         case redirect(NodeID)
-        /// It must be submitted again, because its lease has ended.
+        /// It must be submitted again: its lease has ended, or its lookup has something to log.
         case again
         /// The state may be read, by this time, but that takes too long for an event loop.
         case longRead(MachineTime)
@@ -64,6 +64,7 @@ package final class GroupRequests {
 
     private let node: NodeView
     private(set) var table = RequestTable()
+    private let lookups = LookupQueue()
     private var answers = CircularBuffer<Pending>()
     /// The answer whose chain is being served, with the token of its next request.
     private var current: Pending?
@@ -76,7 +77,7 @@ package final class GroupRequests {
 
     package init(_ node: NodeView) { self.node = node }
 
-    package var hasAnswers: Bool { current != nil || !answers.isEmpty }
+    package var hasAnswers: Bool { current != nil || !answers.isEmpty || lookups.current != nil }
 
     // MARK: Requests
 
@@ -115,6 +116,33 @@ package final class GroupRequests {
         return .accepted
     }
 
+    /// Lets a lookup wait for the next barrier; the replica then needs a turn. Returns `false` if
+    /// the replica is not likely to answer it.
+    package func lookUp(
+        _ request: ClientRequest,
+        suitsFollower: Bool,
+        in replica: inout Replica,
+        into effects: inout ReplicaEffects
+    ) -> Bool {
+        let isServed =
+            redirectTarget == nil
+            || suitsFollower
+                && replica.inspect { replica in
+                    guard replica.readsAtFollower else { return false }
+                    guard case .session(let session) = request.lookup?.target else { return true }
+                    return !replica.seemsToNeedLeader(for: session.proof)
+                }
+        guard isServed, let token = lookups.add(request, suitsFollower: suitsFollower) else {
+            return isServed
+        }
+        if suitsFollower {
+            replica.submitAtFollower(.read, token, into: &effects)
+        } else {
+            replica.submit(.read, token, into: &effects)
+        }
+        return true
+    }
+
     private func read(
         _ request: GroupRequest,
         at replica: inout Replica,
@@ -142,7 +170,9 @@ package final class GroupRequests {
         // The time already spent counts against the wait for a leader, up to that timeout.
         let waited = min(request.ticksWaited, node.parkingTicks)
         let token = table.insert(request)
-        if request.suitsFollower {
+        if request.hasPassedBarrier {
+            replica.submitAfterBarrier(input, token, waited: waited, into: &effects)
+        } else if request.suitsFollower {
             replica.submitAtFollower(input, token, waited: waited, into: &effects)
         } else {
             replica.submit(input, token, waited: waited, into: &effects)
@@ -168,9 +198,16 @@ package final class GroupRequests {
     /// request: a later read must not share a barrier that has started.
     package func endTurn(of replica: inout Replica, _ effects: inout ReplicaEffects) {
         chain = nil
+        lookups.closeBatches()
         redirectTarget = effects.redirect
         if redirectTarget != nil || replica.isLeader { lastLedTick = node.ticks }
         for (token, answer) in effects.answers {
+            if let batch = lookups.receive(answer, for: token, leaderTime: effects.leaderTime) {
+                if batch.requests.count >= StateMachine.prefetchCountMin {
+                    replica.withMachine { batch.prefetch(in: $0) }
+                }
+                continue
+            }
             if case .readable = answer { prefetch(from: token, in: &replica) }
             answers.append(Pending(token: token, answer: answer, leaderTime: effects.leaderTime))
         }
@@ -192,7 +229,38 @@ package final class GroupRequests {
         replica.withMachine { $0.prefetch(values: keys) }
     }
 
-    /// Removes the next request that has its answer. `now` is the time of day, and `clock` reads
+    /// Removes the next lookup that has its answer. Unless it has simply found its value, it
+    /// becomes a step with that answer, which `next` returns instead.
+    package func nextLookup(from replica: inout Replica, now: MachineTime, clock: () -> Instant)
+        -> FinishedLookup?
+    {
+        while let batch = lookups.current {
+            guard let request = lookups.take(from: batch), let lookup = request.lookup,
+                let dispatcher = node.clients[request.client], let client = dispatcher.client
+            else { continue }
+            if case .readable(let lease) = batch.answer,
+                let finding = replica.find(lookup, of: request, now: batch.leaderTime ?? now),
+                lease.map({ clock() < $0 }) != false
+            {
+                return FinishedLookup(client: client, request: request, finding: finding)
+            }
+            var step = dispatcher.convert(lookup, of: request)
+            // It has waited in the replica, and not in queues.
+            if case .noLeader = batch.answer { step.ticksWaited = 0 }
+            if case .readable(nil) = batch.answer { step.hasPassedBarrier = true }
+            answers.append(
+                Pending(
+                    token: table.insert(step),
+                    answer: batch.answer,
+                    leaderTime: batch.leaderTime
+                )
+            )
+            return nil
+        }
+        return nil
+    }
+
+    /// Removes the next step that has its answer. `now` is the time of day, and `clock` reads
     /// the clock of leases.
     package func next(from replica: inout Replica, now: MachineTime, clock: () -> Instant) -> (
         request: GroupRequest, verdict: Verdict
@@ -237,26 +305,37 @@ package final class GroupRequests {
             return (.result(result), nil)
         case .validated(let validation, let lease):
             guard case .validate(let validate, let reply) = request.action else { break }
-            if validation.isUnconfirmed { return (.result(.needsConfirmation), lease) }
-            let result = StepResult.value(reply(validation, now))
-            if case .unknown = validation.status {
-                return (.unknownID(result, from: validate.client.ip), lease)
-            }
-            return (.result(result), lease)
+            return (Self.verdict(on: validation, of: validate, reply(validation, now)), lease)
         case .redirect(let leader): return (.redirect(leader), nil)
         default: break
         }
         return (.failed(pending.answer), nil)
     }
 
-    private static func read(_ action: Action, in machine: borrowing StateMachine, now: MachineTime)
+    private static func verdict(
+        on validation: Validation,
+        of proof: ValidateSession,
+        _ reply: RESPValue
+    ) -> Verdict {
+        if validation.isUnconfirmed { return .result(.needsConfirmation) }
+        if case .unknown = validation.status {
+            return .unknownID(.value(reply), from: proof.client.ip)
+        }
+        return .result(.value(reply))
+    }
+
+    private static func read(_ action: Action, in machine: StateMachine, now: MachineTime)
         -> Verdict
     {
         switch action {
-        case .backup: .backup
-        case .read(let read, _): .result(.value(read(machine)))
-        case _ where action.isLong(in: machine.keyspace): .longRead(now)
-        default: .result(.value(action.read(machine.keyspace, now: now)))
+        case _ where action.isLong(in: machine): return .longRead(now)
+        case .backup: return .backup
+        case .read(let read, _): return .result(.value(read(machine)))
+        case .validate(let proof, let reply):
+            let validation = machine.validate(proof, now: now)
+            guard validation.followUp == .answer else { return .again }
+            return verdict(on: validation, of: proof, reply(validation, now))
+        default: return .result(.value(action.read(machine.keyspace, now: now)))
         }
     }
 
@@ -306,5 +385,15 @@ package final class GroupRequests {
     private func hasTimedOutInQueues(_ request: GroupRequest) -> Bool {
         guard request.ticksWaited >= node.parkingTicks, let lastLedTick else { return false }
         return node.ticks - lastLedTick < node.parkingTicks / 2
+    }
+}
+
+extension Replica {
+    /// `mutating` for the same reason as `withMachine`.
+    @inline(never)
+    fileprivate mutating func find(_ lookup: Lookup, of request: ClientRequest, now: MachineTime)
+        -> Lookup.Finding?
+    {
+        lookup.find(request.frame, keyHash: request.keyHash, in: machine, now: now)
     }
 }

@@ -16,11 +16,18 @@ package struct ValidateSession: Sendable {
     package var digest: SecretDigest
     package var purpose: ValidatePurpose
     /// The client that presented the id.
-    package var client = ClientInfo()
+    package var client: ClientInfo
     /// Whether the client may have given the request up (`Dispatcher+Presence`).
-    package var isTentative = false
+    package var isTentative: Bool
 
-    package init(handle: SessionHandle, digest: SecretDigest, purpose: ValidatePurpose) {
+    package init(
+        handle: SessionHandle,
+        digest: SecretDigest,
+        purpose: ValidatePurpose,
+        client: ClientInfo = ClientInfo(),
+        isTentative: Bool = false
+    ) {
+        (self.client, self.isTentative) = (client, isTentative)
         (self.handle, self.digest, self.purpose) = (handle, digest, purpose)
     }
 
@@ -74,7 +81,7 @@ extension StateMachine {
     private func followUp(_ view: SessionView, _ request: ValidateSession, _ now: MachineTime)
         -> FollowUp
     {
-        guard view.deadline > now else { return .logTime }
+
         if let tokens = view.tokens {
             // Only a refresh restarts the idle timeout of such a session.
             guard view.end(ofID: request.digest) ?? .zero > now else { return .logTime }
@@ -104,29 +111,34 @@ extension StateMachine {
     private func validate(_ view: SessionView, _ request: ValidateSession, _ now: MachineTime)
         -> Validation
     {
-        guard view.deadline > time else {
+        let deadline = view.deadline
+        guard deadline > time else {
             // The timer wheel has not ended this session yet. Reply as if it had: the tombstone
             // would last for `expiredGrace`.
-            let isForgotten = view.deadline.advanced(by: Limits.expiredGrace) <= time
+            let isForgotten = deadline.advanced(by: Limits.expiredGrace) <= time
             return isForgotten ? .unknown : Validation(status: .expired, followUp: request.afterEnd)
         }
         let idEnd = view.end(ofID: request.digest)
         if let idEnd, idEnd <= time {
             // A refresh helps only if the session has not expired by the leader's clock too.
-            let isAlive = view.deadline > now
+            let isAlive = deadline > now
             return Validation(
                 status: .expired,
                 followUp: isAlive ? .answer : .logTime,
                 canRefresh: isAlive
             )
         }
-        let requiredFollowUp = followUp(view, request, now)
-        var validation = Validation(status: .valid(view), followUp: requiredFollowUp)
-        validation.mustBeLogged = requiredFollowUp != .answer
-        validation.idExpiresAt = idEnd.map { min($0, view.deadline) }
+        let requiredFollowUp = deadline > now ? followUp(view, request, now) : .logTime
+        let valid = Validation(
+            status: .valid(view),
+            followUp: requiredFollowUp,
+            mustBeLogged: requiredFollowUp != .answer,
+            idExpiresAt: idEnd.map { min($0, deadline) }
+        )
         guard request.purpose != .read, let policy = policies.record(for: view)?.policy else {
-            return validation
+            return valid
         }
+        var validation = valid
         if idEnd == nil {
             validation.rotatesAt = policy.rotateAfter.map { view.issuedAt.advanced(by: $0) }
         }
@@ -215,7 +227,7 @@ package struct Validation: Sendable {
     /// Whether the request is tentative, and would count as the reuse of a rotated id.
     package var isUnconfirmed = false
 
-    static let unknown = Validation(status: .unknown, followUp: .answer)
+    package static var unknown: Validation { Validation(status: .unknown, followUp: .answer) }
 }
 
 /// The status of a presented session id.

@@ -12,6 +12,8 @@ package struct SessionView: Equatable, Sendable {
 
     let payload: [UInt8]
 
+    /// At least the length of all its strings and fields.
+    package var textBytesMax: Int { payload.count - SessionLayout.strings }
     package var handle: SessionHandle { SessionLayout.handle(of: payload) }
     /// The authenticator assurance level (NIST 800-63B) of the last login.
     package var assurance: UInt8 { payload[SessionLayout.assurance] }
@@ -143,6 +145,11 @@ package struct SessionView: Equatable, Sendable {
         return nil
     }
 
+    /// Returns one of its strings for a reply that must not keep a large record alive.
+    package func detached(_ string: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+        string.detached(from: payload)
+    }
+
     package var info: SessionInfo {
         SessionInfo(
             handle: handle,
@@ -163,6 +170,14 @@ package struct SessionView: Equatable, Sendable {
     }
 
     private func string(_ index: Int) -> ArraySlice<UInt8> {
+        // Nearly all lengths have one byte, and need no reader.
+        var start = SessionLayout.strings
+        for number in 0...index {
+            guard start < payload.count, payload[start] < 0x80 else { break }
+            let end = start + 1 + Int(payload[start])
+            if number == index, end <= payload.count { return payload[start + 1..<end] }
+            start = end
+        }
         var reader = reader(after: index)
         return readString(&reader)
     }

@@ -263,11 +263,24 @@ final class ClusterNode {
     }
 
     private func answer(from group: Group, at time: MachineTime) {
-        while let (request, verdict) = group.requests.next(
-            from: &group.replica,
-            now: time,
-            clock: { now }
-        ) {
+        while group.requests.hasAnswers {
+            // The turn's time may run out.
+            if cluster.random.oneIn(16) { return scheduleTurn() }
+            if let lookup = group.requests.nextLookup(
+                from: &group.replica,
+                now: time,
+                clock: { now }
+            ) {
+                lookup.deliver()
+                continue
+            }
+            guard
+                let (request, verdict) = group.requests.next(
+                    from: &group.replica,
+                    now: time,
+                    clock: { now }
+                )
+            else { return }
             switch verdict {
             case .result(let result), .unknownID(let result, _): send(result, to: request.target)
             case .redirect(let leader): route(request, to: leader)
@@ -312,6 +325,21 @@ extension ClusterNode: RequestHost {
 
     func reply(to target: ReplyTarget, with work: @escaping @Sendable () -> RESPValue) {
         after(0) { self.send(.value(work()), to: target) }
+    }
+
+    func lookUp(_ request: Requests.ClientRequest, in id: GroupID, suitsFollower: Bool) -> Bool {
+        let group = groups[Int(id.rawValue)]
+        // As if another reactor had the group.
+        guard !cluster.random.oneIn(4),
+            group.requests.lookUp(
+                request,
+                suitsFollower: suitsFollower,
+                in: &group.replica,
+                into: &group.effects
+            )
+        else { return false }
+        markDirty(group)
+        return true
     }
 
     func submit(_ request: GroupRequest) {

@@ -117,6 +117,14 @@ final class NodeConnection: DispatchClient {
         node.scheduleTurn()
     }
 
+    func answer(_ request: Requests.ClientRequest, with session: SessionLookup) {
+        var writer = ReplyWriter(buffer: ByteBuffer(), version: .three)
+        session.writeReply(to: request.frame, into: &writer)
+        let reply = session.reply(to: request.frame)
+        if writer.buffer != encode(reply) { node.cluster.fail("the bytes differ from \(reply)") }
+        answer(request, with: reply)
+    }
+
     private func encode(_ reply: RESPValue) -> ByteBuffer {
         var writer = ReplyWriter(
             buffer: ByteBufferAllocator().buffer(capacity: 512),

@@ -45,13 +45,24 @@ final class NodeForwarder {
         let expired = queue.expire(before: node.view.ticks - Cluster.parkingTicks)
         let isAlive = node.silentTicks(of: lane.peer) <= Cluster.electionTicks
         complete(expired, isOpen || isAlive ? .busy : .notDone)
+        recallIfNeeded()
         let limit = Cluster.electionTicks + (isOpen && isAlive ? 2 * Cluster.parkingTicks : 0)
         if node.view.ticks - lastProgress > limit { stopWaiting() }
     }
 
-    func withdraw(_ clients: Set<UInt64>) { complete(queue.withdraw(clients), .notDone) }
+    func withdraw(_ clients: Set<UInt64>) {
+        complete(queue.withdraw(clients), .notDone)
+        recallIfNeeded()
+    }
+
+    private func recallIfNeeded() { if queue.recall(at: node.view.ticks) { socket?.send(.end) } }
+
     func withdrawAll() { complete(queue.expire(before: .max), .notDone) }
-    func stopWaiting() { if !queue.isEmpty { disconnect() } }
+    func stopWaiting() {
+        guard !queue.isEmpty else { return }
+        socket?.dropsHeldData = true
+        disconnect()
+    }
 
     private func receive(_ segment: Socket.Segment) {
         guard case .data(var bytes) = segment else { return disconnect() }
@@ -60,6 +71,7 @@ final class NodeForwarder {
         while let reply = try? parser.next() {
             if let target = queue.takeReplyTarget() { complete([target], .reply(reply)) }
         }
+        guard !queue.isDrained else { return disconnect() }
         guard !isOpen else { return node.scheduleTurn() }
         isOpen = true
         flush()

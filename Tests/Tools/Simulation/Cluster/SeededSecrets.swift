@@ -17,8 +17,8 @@ final class SeededSecrets: SessionSecrets, @unchecked Sendable {
         SeededSecrets(seed: seed.reduce(1) { SplitMix64.mix($0 &+ UInt64($1)) })
     }
 
-    func digest(ofSecret bytes: [UInt8]) -> SecretDigest {
-        let hash = derived(from: bytes).mintSeed()
+    func digest(of bytes: UnsafeRawBufferPointer) -> SecretDigest {
+        let hash = derived(from: Array(bytes)).mintSeed()
         return SecretDigest(hash.high, hash.low, 0, 0)
     }
 

@@ -25,20 +25,26 @@ final class Socket {
     private var arrival: UInt64 = 0
     /// Until when the network holds what is sent.
     var heldUntil: UInt64 = 0
+    /// Set by a reset from this end: the kernel no longer resends what a partition has held.
+    var dropsHeldData = false
+    private var hasGap = false
 
     init(at node: ClusterNode?, in cluster: Cluster) { (self.node, self.cluster) = (node, cluster) }
 
     func send(_ segment: Segment) {
         guard let peer else { return }
         heldUntil = max(heldUntil, cluster.now + cluster.separation(node?.id, peer.node?.id))
-        if case .data(let bytes) = segment {
-            cluster.addToFingerprint(bytes)
-            if sendsRequests, heldUntil > cluster.now {
-                cluster.history.delayed.append(String(buffer: bytes))
-            }
-        }
+        if case .data(let bytes) = segment { cluster.addToFingerprint(bytes) }
+        let isHeld = sendsRequests && heldUntil > cluster.now
         arrival = max(arrival, heldUntil + cluster.latency())
-        cluster.after(arrival - cluster.now) { peer.arrived(segment) }
+        cluster.after(arrival - cluster.now) { [self] in
+            if case .data(let bytes) = segment {
+                if isHeld, dropsHeldData { hasGap = true }
+                guard !hasGap else { return }
+                if isHeld { cluster.history.delayed.append(String(buffer: bytes)) }
+            }
+            peer.arrived(segment)
+        }
     }
 
     func close() { if receiver.take() != nil { send(.end) } }
