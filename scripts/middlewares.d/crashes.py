@@ -6,13 +6,15 @@ import dataclasses
 import threading
 import time
 
-from processes import Failed, say, wait_until
+from processes import Failed, expect, say, wait_until
 from stores import Cluster
 from users import LoggedOut, User
 
 PAUSE_SECONDS = 0.1
 DOWN_SECONDS = 2
 FROZEN_SECONDS = 10
+# Twice the time that haproxy needs to leave a frozen node. Slower checks log users out, but too rarely to show here.
+DETECTION_SECONDS = 3
 # Lets haproxy and the leaders return to a restarted node, so that the next kill finds connections everywhere.
 RETURN_SECONDS = 3
 
@@ -95,7 +97,9 @@ def crash(cluster: Cluster, nodes: list[str], frozen: list[str], users: dict[str
                 with cluster.frozen(node):
                     for tally in everybody[::2]:
                         tally.is_leaving = True
-                    time.sleep(FROZEN_SECONDS)
+                    time.sleep(DETECTION_SECONDS)
+                    expect(cluster.is_down_in_haproxy(node), f"haproxy still uses {node} after {DETECTION_SECONDS} s")
+                    time.sleep(FROZEN_SECONDS - DETECTION_SECONDS)
                 wait_until(cluster.is_ready, f"{node} has not caught up")
                 time.sleep(RETURN_SECONDS)
                 wait_until_all_are_served(everybody, f"some users are not served after the freeze of {node}")

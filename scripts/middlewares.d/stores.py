@@ -64,6 +64,10 @@ class Cluster:
             stack.enter_context(running(self.work, ADDRESS, "/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg"))
             yield
 
+    def is_down_in_haproxy(self, name: str) -> bool:
+        states = re.findall(rf"Server holdfast/{name} is (UP|DOWN)", (self.work / f"{ADDRESS}.log").read_text())
+        return states[-1:] == ["DOWN"]
+
     @staticmethod
     def is_ready() -> bool:
         for port in HTTP_PORTS:
