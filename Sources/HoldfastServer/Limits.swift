@@ -59,6 +59,8 @@ enum Limits {
     static let busyLargeRequestTicks = 100
     /// Ticks without a byte after which its client is closed: several retransmissions.
     static let stalledRequestTicks = 40
+    /// The unread input of closed connections that a reactor takes between two turns: 10 ms.
+    static let unaskedBytesMax = 8 * 1024 * 1024
     /// Ticks after which the stored values in a client's unsent replies count as its own: if it
     /// reads nothing, and if it reads.
     static let sharedReplyTicks = 20

@@ -51,8 +51,6 @@ package enum Limits {
     static let backlogBytesMin = 32 * 1024 * 1024
     /// Then a group takes this much in a tick: 5 MB a second, or ten thousand logins.
     static let throttledBytesPerTick = 256 * 1024
-    /// At so many times that backlog, a write that is larger than a tick's share is refused.
-    static let backlogLevelMax = 3
     /// The marks of imports may exceed the limit by this part of it. At the limit, they may hold
     /// this part of their group's memory.
     static let markShareDivisor = 8

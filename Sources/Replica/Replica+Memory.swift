@@ -28,6 +28,8 @@ package struct MemoryLimit: Equatable, Sendable {
         self.bytes = bytes
         self.usedByOthers = usedByOthers
     }
+
+    fileprivate var backlogShare: Int { max(Limits.backlogBytesMin, bytes / Limits.backlogShareDivisor) }
 }
 
 extension Replica {
@@ -37,11 +39,14 @@ extension Replica {
     /// The memory that is freed when a snapshot that is due is stored.
     package var snapshotBacklog: Int { snapshots.backlogBytes }
 
-    /// How often the snapshots' backlog contains the size at which writes must slow down.
-    private var backlogLevel: Int {
-        guard let limit = memoryLimit else { return 0 }
-        return limit.snapshotBacklog
-            / max(Limits.backlogBytesMin, limit.bytes / Limits.backlogShareDivisor)
+    /// Whether the snapshots' backlog is so large that writes must slow down.
+    private var isThrottled: Bool { memoryLimit.map { $0.snapshotBacklog >= $0.backlogShare } == true }
+
+    /// Whether it has two shares, and a third as far as the data leaves room for that.
+    private var refusesLargeWrites: Bool {
+        guard let limit = memoryLimit else { return false }
+        let room = max(0, limit.bytes - limit.usedByOthers - machine.memoryBytes)
+        return limit.snapshotBacklog >= 2 * limit.backlogShare + min(room / 2, limit.backlogShare)
     }
 
     private var reservedBytes: Int {
@@ -66,7 +71,7 @@ extension Replica {
         guard proposals.hasWaiting else { return }
         var reserved = room == nil ? 0 : reservedBytes
         var (bytes, weight) = (0, 0)
-        let isThrottled = backlogLevel > 0
+        let isThrottled = isThrottled
         if !isThrottled { throttledBytes = 0 }
         defer { proposals.removeTaken() }
         while bytes < Limits.pricedBytesPerPass, weight < Limits.pricedWeightPerPass,
@@ -113,7 +118,7 @@ extension Replica {
             }
             let size = max(command.byteCount, added)
             // Slowing these down further would stop the logins behind them.
-            if size > Limits.throttledBytesPerTick, backlogLevel >= Limits.backlogLevelMax {
+            if size > Limits.throttledBytesPerTick, refusesLargeWrites {
                 effects.answer(token, .overloaded)
                 continue
             }

@@ -10,7 +10,7 @@ extension Channel {
     package func reset() {
         _ = (self as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: 1, l_linger: 0))
         // Closing below the TLS handler does not wait for the peer.
-        guard let tls = try? pipeline.syncOperations.context(handlerType: NIOSSLClientHandler.self)
+        guard let tls = try? pipeline.syncOperations.context(handlerType: NIOSSLHandler.self)
         else { return close(promise: nil) }
         tls.close(promise: nil)
     }

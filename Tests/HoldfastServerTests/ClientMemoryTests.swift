@@ -48,6 +48,20 @@ struct ClientMemoryTests {
         )
     }
 
+    @Test("of clients that close at once, only the first are read to their ends", arguments: [false, true])
+    func unasked(isFirst: Bool) throws {
+        let bench = try TestNode()
+        let most = HoldfastServer.Limits.unaskedBytesMax
+        if !isFirst { check(bench.reactor.unaskedInput.admit(most, of: 9), true) }
+        for _ in 0..<4 {
+            var bytes = ByteBuffer(repeating: 10, count: most / 2)
+            bench.connection.received(&bytes)
+            bench.connection.readComplete()
+        }
+        #expect(bench.connection.parser.bufferedBytes == (isFirst ? 2 * most : 0))
+        #expect(bench.reactor.node.clientMemory.withLockedValue(\.evictedCount) == (isFirst ? 0 : 1))
+    }
+
     @Test("large and small replies keep their order, and go out in slices")
     func slices() throws {
         let bench = try TestNode()

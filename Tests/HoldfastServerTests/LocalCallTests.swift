@@ -133,4 +133,21 @@ struct ScriptRunnerTests {
         #expect(bench.submitted.contains { $0.action.isWrite } != isNode)
         #expect(try bench.written().contains(ErrorReply.recalled.text) == isNode)
     }
+
+    @Test("the waiting write of a silent node is returned, also if it wakes", arguments: [false, true])
+    func frozenForwarder(isSilent: Bool) throws {
+        let bench = try TestNode()
+        bench.connection.state.greeted(as: Array(NodeNames.forwarder.utf8))
+        bench.receive("STRLEN a\r\nSET a 1\r\n")
+        for _ in 0...bench.reactor.view.patienceTicks {
+            if !isSilent { bench.receive("\r\n") }
+            bench.connection.dispatcher.tick()
+        }
+        bench.receive("\r\n")
+        bench.complete(bench.target(0), with: .integer(0))
+        bench.reactor.serveConnections(until: .distantFuture)
+        #expect(try bench.written().contains(ErrorReply.recalled.text) == isSilent)
+        bench.receive("SET a 2\r\n")
+        #expect(bench.submitted.count { $0.action.isWrite } == (isSilent ? 1 : 2))
+    }
 }

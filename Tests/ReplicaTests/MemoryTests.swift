@@ -100,6 +100,15 @@ struct MemoryTests {
         )
     }
 
+    @Test("a full memory leaves less for the backlog, in MiB", arguments: [63, 65])
+    mutating func largeWriteWhenFull(backlog: Int) {
+        var limit = MemoryLimit(bytes: 1 << 28, usedByOthers: 255 << 20)
+        limit.snapshotBacklog = backlog << 20
+        group.turn(leader) { replica, _ in replica.memoryLimit = limit }
+        let large = store("a", String(repeating: "v", count: 300_000))
+        #expect(burst([large]) == [backlog == 65 ? .overloaded : .applied])
+    }
+
     @Test("at the limit, writes that grow nothing succeed")
     mutating func atLimit() throws {
         func set(_ value: String) -> Command {

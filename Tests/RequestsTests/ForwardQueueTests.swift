@@ -42,8 +42,10 @@ struct ForwardQueueTests {
         }
         for client in UInt64(1)...2 { check(queue.takeNextToSend(), Self.request(client, 0)) }
         check(queue.recall(at: 9), false)
+        check([1, 2].map { queue.signOfLife(at: $0) != nil }, [false, true])
         check(queue.withdraw([2]), [])
         check([1, 2, 3].map { queue.recall(at: $0) }, [false, true, false])
+        check(queue.signOfLife(at: 3), nil)
         check(queue.takeNextToSend(), nil)
         for client in UInt64(1)...2 {
             #expect(!queue.isDrained)

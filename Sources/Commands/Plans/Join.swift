@@ -90,8 +90,9 @@ package struct Join: Sendable {
 
     /// About the memory of the parts and their replies.
     package var memoryBytes: Int {
-        min(replyBytes, KeyspaceLimits.replyBytes) + 512 * parts.count
+        let bytes = min(replyBytes, KeyspaceLimits.replyBytes) + 512 * parts.count
             + listedCount * MemoryLayout<RESPValue>.stride
+        return ReplyFootprint.memory(bytes, inCopies: listedCount)
     }
 
     /// Maximum parts of a request on keys that wait for a reply. All would take 50 ms to make.
@@ -383,5 +384,13 @@ extension RESPValue {
             case .array(let keys) = page[1]
         else { return nil }
         return (cursor, keys)
+    }
+}
+
+extension ReplyFootprint {
+    /// Adds the header and padding of each string that has an allocation of its own. They alone
+    /// never take a reply beyond what the clients of the smallest node may hold.
+    package static func memory(_ bytes: Int, inCopies count: Int) -> Int {
+        max(bytes, min(bytes + 40 * count, 112 * 1024 * 1024))
     }
 }

@@ -125,7 +125,6 @@ package final class SessionLookup {
 }
 
 extension Validation {
-
     /// `now` is the leader's clock. `id` is the presented text, if it is at hand.
     fileprivate func reply(
         with fields: FieldSelection,

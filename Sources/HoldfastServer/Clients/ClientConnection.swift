@@ -8,6 +8,7 @@
 // Before its login a client has one request at a time, and a large one is dropped as it arrives. It
 // gets the error that it would get if it were complete: some clients log in only after that error.
 
+import Transport
 import ClusterConfig
 import Commands
 import HoldfastWire
@@ -98,6 +99,9 @@ final class ClientConnection: DispatchClient, TurnTaker {
 
     func received(_ bytes: inout ByteBuffer) {
         guard phase != .closed else { return }
+        guard isReading || parser.bufferedBytes < Limits.largeRequestBytes
+            || reactor.unaskedInput.admit(bytes.readableBytes, of: id)
+        else { return dropUnread() }
         dispatcher.received(byteCount: bytes.readableBytes)
         parser.feed(&bytes)
         if parser.bufferedBytes >= Limits.readAheadMax { countMemory() }
@@ -400,6 +404,16 @@ final class ClientConnection: DispatchClient, TurnTaker {
                     + "and this one most"
             )
         )
+    }
+
+    private func dropUnread() {
+        reactor.node.logger.warning(
+            "dropped the unread requests of a client that has closed, because many did so at once",
+            metadata: ["client": "\(remoteEndpoint)"]
+        )
+        reactor.node.clientMemory.withLockedValue { $0.evict(clientID) }
+        close(with: .notDone("OVERLOADED too many clients have closed before their requests were read"))
+        channel.reset()
     }
 
     private func close(with error: ErrorReply) {

@@ -90,6 +90,21 @@ struct LargeRequestGate {
     }
 }
 
+/// Bounds the input that a reactor gets without asking between two turns. When a client closes, NIO
+/// reads all that the kernel has buffered, and hundreds of clients can close at once.
+struct UnaskedInput {
+    private var bytes = 0
+    private var current: UInt64?
+
+    /// Returns `false` if the connection must be dropped. One that has begun may finish.
+    mutating func admit(_ count: Int, of connection: UInt64) -> Bool {
+        guard current == connection || bytes < Limits.unaskedBytesMax else { return false }
+        current = connection
+        bytes += count
+        return true
+    }
+}
+
 extension ServerLimits {
     /// Maximum memory that the clients hold together. The largest reply always fits.
     var clientBytesMax: Int {

@@ -1,6 +1,7 @@
 // Holds the large replies of a connection, and what comes between them, until the socket takes
 // them. A small reply is encoded at once, and a large one a slice at a time.
 
+import Commands
 import HoldfastWire
 import NIOCore
 
@@ -36,13 +37,13 @@ final class LargeReply {
         self.tick = tick
         slices = SlicedReply(replies, version: version)
         wireBytes = footprint.wireBytes
-        let (own, shared) =
+        let (own, shared, copies) =
             switch source {
-            case .store: (0, footprint.bytes)
-            case .copy: (footprint.bytes, 0)
-            case .message(let recipients): (footprint.bytes / recipients, 0)
+            case .store: (0, footprint.bytes, 0)
+            case .copy: (footprint.bytes, 0, footprint.elements + 2 * footprint.pairs)
+            case .message(let recipients): (footprint.bytes / recipients, 0, 0)
             }
-        ownBytes = own + footprint.structureBytes
+        ownBytes = ReplyFootprint.memory(own + footprint.structureBytes, inCopies: copies)
         sharedBytes = shared
     }
 

@@ -18,7 +18,6 @@ import Requests
 import Transport
 
 final class Forwarder {
-
     private enum State {
         case idle
         case connecting
@@ -83,8 +82,9 @@ final class Forwarder {
         let isAlive = reactor.peers[peer.id]?.isAlive(at: reactor.ticks) == true
         // A live peer that has accepted the connection is busy, even if the handshake is not done.
         complete(expired, isOpen || (isAlive && channel != nil) ? .busy : .notDone)
-        guard channel != nil, !queue.isEmpty else { return }
+        guard let channel, !queue.isEmpty else { return }
         recallIfNeeded()
+        if let sign = queue.signOfLife(at: reactor.ticks) { channel.writeAndFlush(sign, promise: nil) }
         // Allow an election timeout. A live peer also gets the longest time that a request may take
         // there: waiting for a leader, and then for the commit.
         var limit = timing.electionTicks

@@ -36,6 +36,7 @@ extension Reactor {
         isTurnScheduled = false
         guard !isStopped else { return }
         isInTurn = true
+        unaskedInput = UnaskedInput()
         let start = MonotonicClock.now()
         if let used = turnWatch.measure(at: start) {
             node.longestTurn.withLockedValue { $0 = max($0, used) }

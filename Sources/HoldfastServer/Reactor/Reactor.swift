@@ -74,6 +74,7 @@ final class Reactor: @unchecked Sendable {
     /// Whether the clients of all reactors hold more than half of their limit (`ClientMemory`).
     var areClientsShortOfMemory = false
     var largeRequests = LargeRequestGate()
+    var unaskedInput = UnaskedInput()
     var turnWatch = TurnWatch()
     /// Groups with answers that are not passed on yet.
     var answeringGroups = CircularBuffer<LocalGroup>()

@@ -76,8 +76,8 @@ package final class ClientState {
     package internal(set) var database: UInt8 = 0
     package var transaction = ClientTransaction()
     package var isSubscriber = false
-    /// Whether the client has announced itself as a node.
-    private var claimsToBeNode = false
+    /// The name of `NodeNames` by which the client has announced itself as a node.
+    private var nodeName: String?
     /// Whether a request was refused because the client had not logged in.
     package internal(set) var hasMissedLogin = false
 
@@ -95,15 +95,15 @@ package final class ClientState {
     /// Whether the client is a node. Nodes never log in as users, so a user cannot hide its
     /// requests behind a node's client name.
     package var isFromNode: Bool {
-        guard claimsToBeNode else { return false }
+        guard nodeName != nil else { return false }
         return if case .user = identity { false } else { true }
     }
 
+    var isForwarder: Bool { isFromNode && nodeName == NodeNames.forwarder }
+
     /// Notes a client name in HELLO, by which nodes announce themselves.
     package func greeted(as name: [UInt8]?) {
-        if [NodeNames.forwarder, NodeNames.probe].contains(where: { name == Array($0.utf8) }) {
-            claimsToBeNode = true
-        }
+        nodeName = [NodeNames.forwarder, NodeNames.probe].first { name == Array($0.utf8) } ?? nodeName
     }
 
     package var transactionBytes: Int { transaction.memoryBytes }

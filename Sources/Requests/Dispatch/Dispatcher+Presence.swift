@@ -19,9 +19,10 @@ extension Dispatcher {
             || presence.isStalled && pipeline.running(pipeline.front)?.kind == .write
     }
 
-    /// Notes bytes from the client. `haveWaited` means that they were read long ago.
+    /// Notes bytes from the client, before it parses them. `haveWaited`: they were read long ago.
     package func received(byteCount: Int, haveWaited: Bool = false) {
         presence.received(byteCount: byteCount)
+        forwarder.received(isIdle: isIdle)
         if haveWaited || node.clients.pauses.isResuming(at: node.ticks) { presence.doubt() }
     }
 
@@ -44,6 +45,8 @@ extension Dispatcher {
         host.scheduleTurn()
     }
 
+    private var isIdle: Bool { if case .none = input { true } else { false } }
+
     private var input: Presence.Input {
         switch pipeline.isEmpty ? client?.unstartedInput ?? .none : .requests {
         case .none: .none
@@ -56,13 +59,18 @@ extension Dispatcher {
         guard let client else { return }
         presence.tick(input, isReading: client.isReading, patience: node.patienceTicks)
         checkPresence()
+        if state.isForwarder, client.isReading, !isIdle,
+            forwarder.tick(front: pipeline.front, patience: node.patienceTicks)
+        {
+            withdrawWrites()
+        }
         if !client.isReading, isListening { client.serveLater() }
         client.tick()
         submitPostponed()
     }
 
     func paused() {
-        if case .none = input { return }
+        guard !isIdle else { return }
         presence.paused()
         checkPresence()
     }
@@ -72,7 +80,8 @@ extension Dispatcher {
         guard step.isWrite else { return true }
         noteEndOfInput()
         let host = host
-        switch presence.verdictOnWrite(isTickNear: host.isTickNear) {
+        let isDoubted = forwarder.doubts(request.sequence)
+        switch isDoubted ? .drop : presence.verdictOnWrite(isTickNear: host.isTickNear) {
         case .run: return true
         case .wait: postponeToListen(step, of: request)
         case .drop: fail(step, of: request, .unavailable, state.isFromNode ? .recalled : .givenUp)

@@ -64,6 +64,7 @@ package final class Dispatcher {
     /// `nil` before `open` and after `close`.
     private(set) var client: (any DispatchClient)?
     var presence = Presence()
+    var forwarder = ForwarderWatch()
     /// The steps that wait for another attempt. Until then no further write starts.
     var postponed: [RequestStep] = []
     /// The open steps of the request in front, by number, if they run side by side.

@@ -140,6 +140,12 @@ package struct ForwardQueue {
         return isRecalled
     }
 
+    /// Returns the bytes to send at this tick, for the peer's `ForwarderWatch`. They get no reply.
+    package func signOfLife(at tick: Int) -> ByteBuffer? {
+        guard !isRecalled, let oldest = inFlight.first, tick - oldest.queuedAtTick > 1 else { return nil }
+        return ByteBuffer(staticString: "\r\n")
+    }
+
     private mutating func removeWaiting(of some: some Sequence<ClientID>, before tick: Int)
         -> [ReplyTarget]
     {

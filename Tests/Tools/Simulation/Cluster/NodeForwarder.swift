@@ -46,6 +46,7 @@ final class NodeForwarder {
         let isAlive = node.silentTicks(of: lane.peer) <= Cluster.electionTicks
         complete(expired, isOpen || isAlive ? .busy : .notDone)
         recallIfNeeded()
+        if let sign = queue.signOfLife(at: node.view.ticks) { socket?.send(.data(sign)) }
         let limit = Cluster.electionTicks + (isOpen && isAlive ? 2 * Cluster.parkingTicks : 0)
         if node.view.ticks - lastProgress > limit { stopWaiting() }
     }
@@ -71,20 +72,20 @@ final class NodeForwarder {
         while let reply = try? parser.next() {
             if let target = queue.takeReplyTarget() { complete([target], .reply(reply)) }
         }
-        guard !queue.isDrained else { return disconnect() }
+        guard !queue.isDrained else { return disconnect(unsent: .busy) }
         guard !isOpen else { return node.scheduleTurn() }
         isOpen = true
         flush()
     }
 
-    private func disconnect() {
+    private func disconnect(unsent result: ForwardResult = .notDone) {
         socket.take()?.close()
         (isOpen, parser) = (false, ReplyParser())
         let (sent, unsent) = queue.removeAll()
         node.cluster.log("\(node.id.rawValue): loses \(sent.count) at \(lane.peer.rawValue)")
         node.cluster.counts[.lostForwards] += UInt64(sent.count)
         complete(sent, .lost)
-        complete(unsent, .notDone)
+        complete(unsent, result)
     }
 
     private func complete(_ targets: [ReplyTarget], _ result: ForwardResult) {
