@@ -51,6 +51,15 @@ package struct ClusterStatus: Sendable {
             .checkingClusterID(cluster.id)
     }
 
+    /// Also asks the members that the configuration lacks: one may lead, or be a dead voter.
+    package static func fetchAllMembers(_ cluster: KnownCluster) async -> ClusterStatus {
+        let status = await fetch(cluster)
+        guard !status.unaskedMembers.isEmpty else { return status }
+        var all = cluster
+        all.nodes = await MembershipView.fetch(cluster).nodes
+        return await fetch(all)
+    }
+
     private static func report(
         of node: NodeConfiguration,
         using encryption: Encryption,
@@ -70,7 +79,7 @@ package struct ClusterStatus: Sendable {
     /// `id`. A node of the first release reports no id, and keeps its report.
     func checkingClusterID(_ id: ClusterID?) -> ClusterStatus {
         let checked = nodes.map { node -> NodeReport in
-            guard let error = ProbeError(clusterID: node.clusterID, expected: id?.text) else {
+            guard let error = ProbeError(about: node, in: id) else {
                 return node
             }
             var report = NodeReport()
@@ -97,6 +106,24 @@ package struct ClusterStatus: Sendable {
                 $0.groups[group]
             }
             .filter { !$0.members.isEmpty }.max { ($0.lastTerm, $0.last) < ($1.lastTerm, $1.last) }
+    }
+
+    private var memberIDs: [UInt64] {
+        Set((0..<groupCount).flatMap { view(of: $0)?.members ?? [] }).sorted()
+    }
+
+    private var unaskedMembers: [UInt64] {
+        memberIDs.filter { id in !nodes.contains { $0.id == id } }
+    }
+
+    /// What is wrong with the members themselves, and not with one node.
+    package var memberProblems: [String] {
+        let listed = isPlaced ? leader(of: 0)?.groups[0].members : nil
+        return unaskedMembers.map { "node \($0): is a member, but its address is unknown" }
+            + memberIDs.filter { listed?.contains($0) == false }.map {
+                "node \($0): was removed only from group 0. Finish that with: "
+                    + "holdfast members remove --node id:\($0)"
+            }
     }
 
     package var isPlaced: Bool { nodes.contains(where: \.isPlaced) }

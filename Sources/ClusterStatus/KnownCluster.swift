@@ -49,11 +49,13 @@ package struct KnownCluster: Sendable {
         throw denial ?? ProbeError(description: problems.joined(separator: "; "))
     }
 
-    /// Throws unless the node answers and belongs to this cluster. Call this before a node's other
-    /// replies are used: they have no cluster id, and without TLS nothing else identifies a node.
-    package func identify(_ node: NodeConfiguration) async throws(ProbeError) {
-        let found = try await InfoReply.fetch(node, using: encryption)["cluster_id"] ?? ""
-        if let error = ProbeError(clusterID: found, expected: id?.text) { throw error }
+    /// Throws unless the node answers, with its id and in this cluster. Call this before its other
+    /// replies are used: they have no ids, and without TLS nothing else identifies a node.
+    @discardableResult
+    package func identify(_ node: NodeConfiguration) async throws(ProbeError) -> NodeReport {
+        let report = NodeReport(of: node, try await InfoReply.fetch(node, using: encryption))
+        if let error = ProbeError(about: report, in: id) { throw error }
+        return report
     }
 
     private static func discover(

@@ -17,21 +17,31 @@ package struct MembershipView: Sendable {
     package var groups: [GroupMembers?]
     /// The error for each node without a report.
     package var problems: [NodeID: String] = [:]
+    /// The memory and the disk of each node that answered.
+    package var resources: [NodeID: NodeReport] = [:]
 
     /// Asks the nodes of `cluster`, then those in `known`, and then, if `following`, any other
-    /// members that the leaders have reported.
+    /// members that they have reported. The nodes in `skipping` are not asked, and keep that problem.
     package static func fetch(
         _ cluster: KnownCluster,
         known: [NodeConfiguration] = [],
-        following: Bool = true
+        following: Bool = true,
+        skipping: [NodeID: String] = [:]
     ) async -> MembershipView {
         var view = MembershipView(groups: Array(repeating: nil, count: cluster.groupCount))
+        view.problems = skipping
         await view.collectReports(cluster.nodes, cluster)
         await view.collectReports(known, cluster)
         guard following else { return view }
-        let members = view.groups.compactMap(\.self).flatMap(\.members)
-        await view.collectReports(members.compactMap(\.node), cluster)
+        await view.collectReports(view.members.compactMap(\.node), cluster)
         return view
+    }
+
+    /// The members of each group: by its leader, or else by all nodes.
+    package var members: [ListedMember] {
+        groups.indices.flatMap { number in
+            groups[number]?.members ?? nodes.flatMap { reports[$0.id]?[number].members ?? [] }
+        }
     }
 
     /// Asks all nodes that were not asked before.
@@ -44,14 +54,16 @@ package struct MembershipView: Sendable {
             nodes.append(node)
         }
         let answers = await withTaskGroup { group in
-            for node in nodes {
+            for node in nodes where problems[node.id] == nil {
                 group.addTask { (node, await Self.fetchReport(of: node, in: cluster)) }
             }
             return await group.reduce(into: []) { $0.append($1) }
         }
         for (node, answer) in answers {
             switch answer {
-            case .success(let list): add(list, from: node)
+            case .success(let (list, report)):
+                add(list, from: node)
+                resources[node.id] = report
             case .failure(let error): problems[node.id] = error.description
             }
         }
@@ -61,10 +73,10 @@ package struct MembershipView: Sendable {
     private static func fetchReport(
         of node: NodeConfiguration,
         in cluster: KnownCluster
-    ) async -> Result<[GroupMembers], ProbeError> {
+    ) async -> Result<([GroupMembers], NodeReport), ProbeError> {
         do {
-            try await cluster.identify(node)
-            return .success(try await list(of: node, using: cluster.encryption))
+            let report = try await cluster.identify(node)
+            return .success((try await list(of: node, using: cluster.encryption), report))
         } catch {
             return .failure(error)
         }
@@ -84,7 +96,7 @@ package struct MembershipView: Sendable {
         return list
     }
 
-    private mutating func add(_ list: [GroupMembers], from node: NodeConfiguration) {
+    package mutating func add(_ list: [GroupMembers], from node: NodeConfiguration) {
         guard list.count == groups.count else {
             problems[node.id] = "has \(list.count) groups; the configuration says \(groups.count)"
             return
@@ -113,7 +125,7 @@ package struct MembershipView: Sendable {
     }
 
     /// Whether groups are on chosen nodes, instead of on all.
-    package var isPlaced: Bool { reports.values.contains { $0.first?.placedLeader != nil } }
+    package var isPlaced: Bool { reports.values.joined().contains { $0.placedLeader != nil } }
 
     /// Why nodes gave no report, as text to append to a message.
     package var causes: String {
@@ -123,6 +135,18 @@ package struct MembershipView: Sendable {
     package func isAnswering(_ id: NodeID) -> Bool { reports[id] != nil }
 
     package func node(_ id: NodeID) -> NodeConfiguration? { nodes.first { $0.id == id } }
+
+    package func name(of id: NodeID) -> String { node(id)?.name ?? "node \(id.rawValue)" }
+
+    /// The groups of which no leader has answered.
+    package var leaderless: [Int] { groups.indices.filter { groups[$0] == nil } }
+
+    /// Returns the placed groups that must move away before a node may leave the cluster.
+    package func groups(needing id: NodeID) -> [Int] {
+        groups.indices.filter { number in
+            groups[number]?[id].map { number > 0 || $0.role != .learner } == true
+        }
+    }
 
     /// Returns the node's roles in the groups that it is a member of.
     package func roles(of id: NodeID) -> [MemberRole] {
@@ -149,5 +173,12 @@ package struct MembershipView: Sendable {
             guard let group, let match = group[id]?.match else { return sum }
             return sum &+ (group.last > match ? group.last - match : 0)
         }
+    }
+}
+
+extension [Int] {
+    /// These numbers of groups, for a message.
+    package var asGroups: String {
+        "group\(count == 1 ? "" : "s") " + map { "\($0)" }.joined(separator: ", ")
     }
 }

@@ -6,6 +6,8 @@ package import ClusterConfig
 package import HoldfastWire
 import NIOCore
 import NIOPosix
+import NodeBasics
+import RaftCore
 package import Transport
 
 /// The reason why a node did not answer.
@@ -20,6 +22,18 @@ package struct ProbeError: Error, CustomStringConvertible {
         guard let expected, !found.isEmpty, found != expected else { return nil }
         description =
             "\(Self.otherCluster) \(found), not to \(expected): check its address and 'cluster-id'"
+    }
+
+    /// Creates the error for a report that is not from the node that was asked. A replacement often
+    /// has the address of the old node.
+    init?(about report: NodeReport, in cluster: ClusterID?) {
+        if let error = ProbeError(clusterID: report.clusterID, expected: cluster?.text) {
+            self = error
+        } else if let own = report.reportedID, own != report.id {
+            self.init(description: "id \(own) answers at the address of id \(report.id)")
+        } else {
+            return nil
+        }
     }
 
     private static let otherCluster = "belongs to cluster"

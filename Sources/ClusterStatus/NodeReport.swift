@@ -9,6 +9,8 @@ import RaftCore
 package struct NodeReport: Sendable {
     package var name = ""
     package var id: UInt64 = 0
+    /// The id by which the node calls itself; `id` is the one that it was asked by.
+    var reportedID: UInt64?
     /// Host and cluster port.
     package var address = ""
     /// The reason why the node did not answer; `nil` if it did.
@@ -200,6 +202,7 @@ extension NodeReport {
     package init(of node: NodeConfiguration, _ info: InfoReply) {
         name = node.name
         id = node.number
+        reportedID = info["node"].flatMap { UInt64($0) }
         address = "\(node.host):\(node.clusterPort)"
         version = info["holdfast_version"] ?? ""
         clusterID = info["cluster_id"] ?? ""

@@ -29,7 +29,9 @@ package struct MemoryLimit: Equatable, Sendable {
         self.usedByOthers = usedByOthers
     }
 
-    fileprivate var backlogShare: Int { max(Limits.backlogBytesMin, bytes / Limits.backlogShareDivisor) }
+    fileprivate var backlogShare: Int {
+        max(Limits.backlogBytesMin, bytes / Limits.backlogShareDivisor)
+    }
 }
 
 extension Replica {
@@ -40,7 +42,9 @@ extension Replica {
     package var snapshotBacklog: Int { snapshots.backlogBytes }
 
     /// Whether the snapshots' backlog is so large that writes must slow down.
-    private var isThrottled: Bool { memoryLimit.map { $0.snapshotBacklog >= $0.backlogShare } == true }
+    private var isThrottled: Bool {
+        memoryLimit.map { $0.snapshotBacklog >= $0.backlogShare } == true
+    }
 
     /// Whether it has two shares, and a third as far as the data leaves room for that.
     private var refusesLargeWrites: Bool {

@@ -59,8 +59,8 @@ package struct Move {
             return place(plan.voters, learner: nil, plan) ?? .done
         }
         guard let new = missing.first(where: { membership[$0] != nil }) else {
-            guard let new = missing.first(where: { node($0).hasRoom }) else { return .wait }
-            return place(voters, learner: new, plan) ?? .wait
+            // Even without room, the learners of an earlier plan go: other groups wait for them.
+            return place(voters, learner: missing.first { node($0).hasRoom }, plan) ?? .wait
         }
         // A repairing node does not vote, so the group would survive one failure less.
         guard node(new).isUp, node(new).isCaughtUp, !node(new).isRepairing else { return .wait }
@@ -99,7 +99,7 @@ package struct Move {
         let preferred = preferred(among: voters, plan)
         let isSame =
             voters == membership.voters && (voters + learners).sorted() == all
-            && preferred == membership.placedLeader
+            && membership.isPlaced && [preferred, plan.leader].contains(membership.placedLeader)
         return isSame ? nil : .place(voters: voters, learners: learners, leader: preferred)
     }
 }

@@ -3,7 +3,6 @@
 import ArgumentParser
 import ClusterConfig
 import ClusterStatus
-import Glibc
 import HoldfastAdmin
 import NodeBasics
 import RaftCore
@@ -103,7 +102,7 @@ struct MembersReplace: AsyncParsableCommand {
         let configuration = change.cluster.load()
         var old = await change.findID(node, in: configuration)
         let new = find(by, in: configuration)
-        if old == new.id { old = await change.findPredecessor(of: new, in: configuration) }
+        if old == new.id { old = try await change.findPredecessor(of: new, in: configuration) }
         try await change.applyChange(
             configuration,
             to: .replaced(old, by: new),
@@ -122,7 +121,7 @@ private func find(_ name: String, in configuration: ClusterConfiguration) -> Nod
     return node
 }
 
-/// The options and polling loop shared by all membership changes.
+/// The options shared by all membership changes.
 struct ChangeOptions: ParsableArguments {
     @OptionGroup var cluster: ConfigurationOptions
     @OptionGroup var connection: ConnectionOptions
@@ -137,12 +136,6 @@ struct ChangeOptions: ParsableArguments {
             """
     )
     var force = false
-
-    /// Maximum number of checks with `--no-wait`. More than one, so that a leader that was just
-    /// elected is asked again.
-    private static let checksWithoutWait = 5
-    /// How long the command waits without progress before it gives up.
-    private static let idleMax = Duration.seconds(60)
 
     /// Returns the id of the node that `text` means. Ends the process if it means none, or two.
     fileprivate func findID(
@@ -172,10 +165,15 @@ struct ChangeOptions: ParsableArguments {
     fileprivate func findPredecessor(
         of node: NodeConfiguration,
         in configuration: ClusterConfiguration
-    ) async -> NodeID {
+    ) async throws -> NodeID {
         let known = connection.cluster(of: configuration)
         await known.requireAccess()
-        let members = await MembershipView.fetch(known).groups.flatMap { $0?.members ?? [] }
+        let view = await MembershipView.fetch(known)
+        let members = view.members
+        guard !members.isEmpty else {
+            reportError("nothing was done: no member answers\(view.causes)")
+            throw ExitCode(1)
+        }
         let ids = Set(members.filter { $0.node?.name == node.name && $0.id != node.id }.map(\.id))
         if ids.count == 1, let id = ids.first { return id }
         fail(
@@ -186,7 +184,7 @@ struct ChangeOptions: ParsableArguments {
         )
     }
 
-    /// Polls and advances the change until it ends. `result` is the message for success.
+    /// `result` is the message for success, if every node holds every group.
     fileprivate func applyChange(
         _ configuration: ClusterConfiguration,
         to goal: MembershipGoal,
@@ -200,138 +198,19 @@ struct ChangeOptions: ParsableArguments {
             reportError("nothing was done: \(first). Without the keys, pass --ca and --user")
             throw ExitCode(1)
         }
-        let view = await MembershipView.fetch(known)
-        guard view.isPlaced else {
-            if case .voter = goal, configuration.replicas != nil,
-                view.groups[0]?.members.count ?? 0 >= configuration.replicas ?? 0
-            {
-                reportError(
-                    "nothing was done: the configuration has 'replicas', but every node still "
-                        + "holds every "
-                        + "group. Run 'holdfast rebalance' first"
-                )
-                throw ExitCode(1)
-            }
-            return try await drive(known, to: goal, "\(result) in all \(known.groupCount) groups")
-        }
-        try await applyToPlaced(configuration, known, view, goal)
-    }
-
-    /// Changes the nodes of a placed cluster, which are the members of group 0.
-    private func applyToPlaced(
-        _ configuration: ClusterConfiguration,
-        _ known: KnownCluster,
-        _ view: MembershipView,
-        _ goal: MembershipGoal
-    ) async throws {
-        let (new, old): (NodeConfiguration?, NodeID?) =
-            switch goal {
-            case .voter(let node), .learner(let node): (node, nil)
-            case .absent(let id): (nil, id)
-            case .replaced(let id, let node): (node, id)
-            }
-        guard wait || old == nil else {
-            fail(.usage("--no-wait cannot be used with 'replicas': this command moves the groups"))
-        }
-        if let old, old.rawValue > view.highestID {
-            fail(.usage("no node \(old.rawValue) was ever a member; see 'holdfast members list'"))
-        }
-        if let new, view.groups[0]?[new.id]?.role != .voter {
-            let advice = old == nil ? "; 'holdfast rebalance' moves groups to it" : ""
-            try await drive(known, to: .learner(new), "\(new.name) is a member\(advice)")
-        } else if let new, old == nil {
-            printOutput("done: \(new.name) is a member")
-        }
-        guard let old else { return }
-        // A new plan would fill other drained nodes again.
-        if view.groups.contains(nil) || view.roles(of: old) != [.learner] && !view.isRemoved(old) {
-            let run = try await RebalanceRun(configuration, known, draining: [old])
-            printOutput(run.lines)
-            try await run.untilDone()
-        }
-        try await drive(known, to: .absent(old), "node \(old.rawValue) is not a member")
-    }
-
-    private func drive(_ known: KnownCluster, to goal: MembershipGoal, _ result: String)
-        async throws
-    {
-        var driver = MembershipDriver(known, goal: goal, safety: force ? .forced : .checked)
-        var watch = MembershipWatch(
-            wait ? .untilIdle(Self.idleMax) : .checks(Self.checksWithoutWait),
-            at: .now
+        var run = ProcedureRun(
+            .members(goal, isForced: force),
+            configuration,
+            known,
+            waits: wait,
+            options: connection.words(with: cluster)
         )
-        var line = ProgressLine()
-        while true {
-            let progress = await driver.step()
-            line.show(progress.summary)
-            let verdict = watch.record(progress, at: .now)
-            if case .checkAgain = verdict {
-                // Nodes do not report progress, so this polls them; `watch` decides when to stop.
-                try await Task.sleep(for: .milliseconds(200))
-                continue
-            }
-            line.end()
-            return try reportOutcome(verdict, result, problems: driver.problems)
+        let view = try await run.untilDone { printOutput($0.lines) }
+        guard view.isPlaced else {
+            return printOutput("done: \(result) in all \(known.groupCount) groups")
         }
-    }
-
-    private func reportOutcome(
-        _ verdict: MembershipWatch.Verdict,
-        _ result: String,
-        problems: [String]
-    ) throws {
-        let causes = problems.isEmpty ? "" : " (\(problems.joined(separator: "; ")))"
-        switch verdict {
-        case .checkAgain: break
-        case .done: printOutput("done: \(result)")
-        case .begun: printOutput("begun; 'holdfast members list' shows the progress")
-        case .partlyBegun:
-            reportError("not all groups have accepted the change\(causes); run this command again")
-            throw ExitCode(75)
-        case .needsCommand:
-            reportError(
-                "the change does not finish automatically: the new node must catch up before the "
-                    + "next step; run this command again without --no-wait"
-            )
-            throw ExitCode(75)
-        case .refused(let group, let text):
-            reportError("group \(group): \(text)")
-            throw ExitCode(1)
-        case .notBegun:
-            reportError(
-                "no group has accepted the change\(causes); check 'holdfast status', then run "
-                    + "this again"
-            )
-            throw ExitCode(1)
-        case .stuck:
-            reportError(
-                "no progress for a minute\(causes); check 'holdfast status', then run this "
-                    + "command again"
-            )
-            throw ExitCode(75)
-        }
-    }
-}
-
-/// One line that is updated in place on a terminal; elsewhere each change is a new line.
-private struct ProgressLine {
-    private let isTerminal = isatty(STDERR_FILENO) == 1
-    private var shown = ""
-
-    mutating func show(_ text: String) {
-        guard text != shown else { return }
-        write(isTerminal ? "\r\u{1b}[K" + text : text + "\n")
-        shown = text
-    }
-
-    mutating func end() {
-        if isTerminal, !shown.isEmpty { write("\n") }
-        shown = ""
-    }
-
-    private func write(_ text: String) {
-        let bytes = Array(text.utf8)
-        // If standard error is closed, the failure cannot be reported.
-        _ = bytes.withUnsafeBytes { Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count) }
+        let advice = goal.old == nil ? "; 'holdfast rebalance' moves groups to it" : ""
+        if let new = goal.new { printOutput("done: \(new.name) is a member\(advice)") }
+        if let old = goal.old { printOutput("done: node \(old.rawValue) is not a member") }
     }
 }

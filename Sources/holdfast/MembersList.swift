@@ -72,8 +72,6 @@ extension MembershipView {
         return lines
     }
 
-    private func name(of id: NodeID) -> String { node(id)?.name ?? "node \(id.rawValue)" }
-
     private func state(of id: NodeID) -> String {
         let reachability = isAnswering(id) ? "up" : problems[id] ?? "not asked"
         if isRemoved(id) { return "removed (\(reachability))" }

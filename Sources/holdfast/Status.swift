@@ -18,7 +18,7 @@ struct Status: AsyncParsableCommand {
 
     func run() async throws {
         let known = await cluster.discover()
-        let status = await ClusterStatus.fetch(known)
+        let status = await ClusterStatus.fetchAllMembers(known)
         printOutput(json ? [status.json.encoded] : status.lines)
         for (zone, groups) in status.groupsThatDependOnAZone(known.nodes).sorted(by: {
             $0.key < $1.key
@@ -40,12 +40,13 @@ extension ClusterStatus {
     fileprivate var lines: [String] {
         var lines = ["node        address                 leads   behind  state"]
         for node in nodes {
+            let isNamesake = nodes.count { $0.name == node.name } > 1
             let behind = node.problem == nil && hasAnyLeader ? "\(lag(of: node))" : "?"
             lines.append(
                 [
                     node.name.padded(12), node.address.padded(24),
                     (node.problem == nil ? "\(leaderCount(of: node))" : "?").padded(8),
-                    behind.padded(8), node.condition,
+                    behind.padded(8), node.condition, isNamesake ? " (id \(node.id))" : "",
                 ].joined()
             )
         }
@@ -56,6 +57,7 @@ extension ClusterStatus {
                     + "to do"
             )
         }
+        lines += memberProblems
         if let advice = accessAdvice { lines.append(advice) }
         let absent = nodes.allSatisfy { $0.problem != nil } ? "?" : "none"
         lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]

@@ -29,12 +29,12 @@ struct Top: AsyncParsableCommand {
     func run() async throws {
         let knownCluster = await cluster.discover()
         let isTerminal = isatty(STDOUT_FILENO) == 1
-        var previous = await ClusterStatus.fetch(knownCluster)
+        var previous = await ClusterStatus.fetchAllMembers(knownCluster)
         var previousTime = ContinuousClock.now
         repeat {
             // This throws only when the process ends.
             try await Task.sleep(for: .seconds(interval))
-            let status = await ClusterStatus.fetch(knownCluster)
+            let status = await ClusterStatus.fetchAllMembers(knownCluster)
             if isTerminal { clearScreen() }
             let now = ContinuousClock.now
             printOutput(lines(status, since: previous, (now - previousTime) / .seconds(1)))

@@ -3,6 +3,7 @@
 
 import ClusterStatus
 import Foundation
+import RaftCore
 import Testing
 
 @Suite("Groups on some of the nodes", .serialized)
@@ -70,6 +71,45 @@ struct PlacementTests {
             try await cluster.waitUntilReady()
             try cluster.expect(0..<60, at: "n4")
             #expect(await held(by: "n4", cluster) ?? 8 < 8)
+        }
+    }
+
+    @Test("a node cannot leave group 0 alone, and the commands that refusals suggest work")
+    func departure() async throws {
+        try await TestCluster.with(nodeCount: 5, groupCount: 4, settings: Self.settings) {
+            cluster in
+            func follow(_ said: String, adding options: [String] = []) throws {
+                let advice = try #require(said.firstMatch(of: /: holdfast ([^\n]+)/), "\(said)").1
+                let result = try cluster.holdfast(
+                    advice.split(separator: " ").map(String.init) + options
+                )
+                #expect(result.code == 0, "\(result)")
+            }
+            try cluster.write(0..<40)
+            let client = try RawClient(port: cluster.clusterPort(of: "n1"))
+            client.send(command: ["HOLDFAST", "MEMBERS", "REMOVE", "0", "5"])
+            try follow(client.line() ?? "", adding: ["--config", cluster.configurationPath])
+            let view = await MembershipView.fetch(KnownCluster(cluster.configuration))
+            #expect(view.roles(of: NodeID(5)).isEmpty)
+
+            try cluster.crash("n4")
+            try await cluster.waitUntilWritable(at: "n1")
+            try follow(try rebalance(cluster).text)
+            try cluster.expect(0..<40, at: "n1")
+
+            try cluster.reconfigure(" id: 4\n", " id: 9\n")
+            let status = try cluster.holdfast([
+                "status", "--json", "--config", cluster.configurationPath,
+            ])
+            #expect(
+                status.text.contains(#""level":"warning""#),
+                "a dead member that the file lacks"
+            )
+            try cluster.reconfigure(" id: 3\n", " id: 8\n")
+            let list = try cluster.holdfast([
+                "members", "list", "--config", cluster.configurationPath,
+            ])
+            #expect(list.text.contains("id 3 answers at the address of id 8"), "\(list)")
         }
     }
 

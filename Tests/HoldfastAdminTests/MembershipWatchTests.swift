@@ -180,8 +180,8 @@ struct MembershipDriverTests {
     private func actions(
         _ goal: MembershipGoal,
         _ groups: [GroupMembers]
-    ) -> [MembershipDriver.Action] {
-        let driver = MembershipDriver(KnownCluster(configuration), goal: goal)
+    ) -> [GroupAction] {
+        let driver = MembershipDriver(goal: goal)
         return groups.map { driver.next($0, view(groups)) }
     }
 
@@ -239,7 +239,7 @@ struct MembershipDriverTests {
     @Test("removing or replacing a node id that never existed is refused")
     func unheardOf() {
         let groups = [0, 1].map { group($0, highest: 3, [voter(1), voter(2), voter(3)]) }
-        let refusal = MembershipDriver.Action.refused(
+        let refusal = GroupAction.refused(
             "no node 33 was ever a member of this cluster; 'holdfast members list' "
                 + "lists the members"
         )
@@ -284,12 +284,12 @@ struct MembershipDriverTests {
     func lostAddition() {
         let fourth = configuration.nodes[3]
         let known = group(0, highest: 3, [voter(1), voter(2), voter(3)])
-        func next(_ role: MemberRole) -> MembershipDriver.Action {
+        func next(_ role: MemberRole) -> GroupAction {
             var own = voter(4)
             own.role = role
             var view = view([known])
             view.reports[NodeID(4)] = [group(0, highest: 4, known.members + [own])]
-            let driver = MembershipDriver(KnownCluster(configuration), goal: .voter(fourth))
+            let driver = MembershipDriver(goal: .voter(fourth))
             return driver.next(known, view)
         }
         #expect(next(.joining) == .command(["ADD", "0", "4", fourth.contact]))
@@ -315,7 +315,7 @@ struct MembershipDriverTests {
             new.role = role
             new.isCaughtUp = isCaughtUp
             new.replaces = replaces
-            let driver = MembershipDriver(KnownCluster(configuration), goal: goal)
+            let driver = MembershipDriver(goal: goal)
             return driver.needsLaterCommand(group(0, highest: 4, [voter(1), voter(2), old, new]))
         }
         #expect(needs(.voter(fourth), new: .learner))
@@ -350,10 +350,10 @@ struct MembershipDriverTests {
         learner.role = .learner
         learner.match = 200
         let fourth = configuration.nodes[3]
-        func next(_ goal: MembershipGoal) -> [MembershipDriver.Action] {
+        func next(_ goal: MembershipGoal) -> [GroupAction] {
             actions(goal, [group(0, highest: 4, [voter(1), voter(2), voter(3), learner])])
         }
-        let behind = MembershipDriver.Action.waiting(CatchingUp(match: 200, lacks: 700))
+        let behind = GroupAction.waiting(CatchingUp(match: 200, lacks: 700))
         #expect(next(.learner(fourth)) == [behind])
         #expect(next(.voter(fourth)) == [behind])
         learner.isCaughtUp = true

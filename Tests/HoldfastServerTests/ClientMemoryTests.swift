@@ -48,7 +48,10 @@ struct ClientMemoryTests {
         )
     }
 
-    @Test("of clients that close at once, only the first are read to their ends", arguments: [false, true])
+    @Test(
+        "of clients that close at once, only the first are read to their ends",
+        arguments: [false, true]
+    )
     func unasked(isFirst: Bool) throws {
         let bench = try TestNode()
         let most = HoldfastServer.Limits.unaskedBytesMax
@@ -59,7 +62,9 @@ struct ClientMemoryTests {
             bench.connection.readComplete()
         }
         #expect(bench.connection.parser.bufferedBytes == (isFirst ? 2 * most : 0))
-        #expect(bench.reactor.node.clientMemory.withLockedValue(\.evictedCount) == (isFirst ? 0 : 1))
+        #expect(
+            bench.reactor.node.clientMemory.withLockedValue(\.evictedCount) == (isFirst ? 0 : 1)
+        )
     }
 
     @Test("large and small replies keep their order, and go out in slices")

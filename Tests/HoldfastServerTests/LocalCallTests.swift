@@ -134,7 +134,10 @@ struct ScriptRunnerTests {
         #expect(try bench.written().contains(ErrorReply.recalled.text) == isNode)
     }
 
-    @Test("the waiting write of a silent node is returned, also if it wakes", arguments: [false, true])
+    @Test(
+        "the waiting write of a silent node is returned, also if it wakes",
+        arguments: [false, true]
+    )
     func frozenForwarder(isSilent: Bool) throws {
         let bench = try TestNode()
         bench.connection.state.greeted(as: Array(NodeNames.forwarder.utf8))

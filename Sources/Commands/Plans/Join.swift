@@ -90,7 +90,8 @@ package struct Join: Sendable {
 
     /// About the memory of the parts and their replies.
     package var memoryBytes: Int {
-        let bytes = min(replyBytes, KeyspaceLimits.replyBytes) + 512 * parts.count
+        let bytes =
+            min(replyBytes, KeyspaceLimits.replyBytes) + 512 * parts.count
             + listedCount * MemoryLayout<RESPValue>.stride
         return ReplyFootprint.memory(bytes, inCopies: listedCount)
     }

@@ -8,7 +8,6 @@
 // Before its login a client has one request at a time, and a large one is dropped as it arrives. It
 // gets the error that it would get if it were complete: some clients log in only after that error.
 
-import Transport
 import ClusterConfig
 import Commands
 import HoldfastWire
@@ -18,6 +17,7 @@ import NIOCore
 import RaftCore
 import Requests
 import StateMachine
+import Transport
 
 final class ClientConnection: DispatchClient, TurnTaker {
     /// Why the next request is not parsed.
@@ -99,8 +99,9 @@ final class ClientConnection: DispatchClient, TurnTaker {
 
     func received(_ bytes: inout ByteBuffer) {
         guard phase != .closed else { return }
-        guard isReading || parser.bufferedBytes < Limits.largeRequestBytes
-            || reactor.unaskedInput.admit(bytes.readableBytes, of: id)
+        guard
+            isReading || parser.bufferedBytes < Limits.largeRequestBytes
+                || reactor.unaskedInput.admit(bytes.readableBytes, of: id)
         else { return dropUnread() }
         dispatcher.received(byteCount: bytes.readableBytes)
         parser.feed(&bytes)
@@ -412,7 +413,11 @@ final class ClientConnection: DispatchClient, TurnTaker {
             metadata: ["client": "\(remoteEndpoint)"]
         )
         reactor.node.clientMemory.withLockedValue { $0.evict(clientID) }
-        close(with: .notDone("OVERLOADED too many clients have closed before their requests were read"))
+        close(
+            with: .notDone(
+                "OVERLOADED too many clients have closed before their requests were read"
+            )
+        )
         channel.reset()
     }
 

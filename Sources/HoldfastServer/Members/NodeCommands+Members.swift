@@ -16,7 +16,7 @@ extension NodeCommands {
     /// Returns the list or an error; `nil` if a change was started.
     func start(_ command: MembersCommand) throws(ErrorReply) -> RESPValue? {
         switch command {
-        case .list: return .array(reactor.node.board.snapshot().enumerated().map(Self.members))
+        case .list: return Self.members(at: reactor.node)
         case .add(let group, let id, let contact, let entry):
             guard let node = NodeConfiguration(NodeID(id), contact: contact) else {
                 return .error(
@@ -36,10 +36,15 @@ extension NodeCommands {
             return try begin(.remove(NodeID(id)), of: group)
         case .place(let group, let leader, let voters, let learners):
             // Only a node of the cluster, which has kept its disk and its votes, may be taken back.
-            let nodes = reactor.node.board.snapshot()[0].membership
+            let groups = reactor.node.board.snapshot()
+            let own = groups[Int(try reactor.view.group(numbered: group).rawValue)].membership
             var members: [Member] = []
             for id in voters.union(learners).sorted() {
-                guard let node = nodes[NodeID(id)] else {
+                // One that has left only group 0 may stay as it is, until it is replaced.
+                let staying = own[NodeID(id)].flatMap {
+                    $0.role.isLearner && voters.contains(id) ? nil : $0
+                }
+                guard let node = groups[0].membership[NodeID(id)] ?? staying else {
                     return .error(
                         "UNKNOWNMEMBER node \(id) is not a member of group 0; see HOLDFAST "
                             + "MEMBERS LIST"
@@ -56,15 +61,22 @@ extension NodeCommands {
     private func begin(_ change: MembershipChange, of group: UInt16) throws(ErrorReply)
         -> RESPValue?
     {
-        reactor.submit(
-            ChangeRequest(
-                group: try reactor.view.group(numbered: group),
-                change: change,
-                event: event(of: change),
-                target: target
-            )
+        let request = ChangeRequest(
+            group: try reactor.view.group(numbered: group),
+            change: change,
+            event: event(of: change),
+            target: target
         )
+        if let departure = Departure(request, at: reactor) {
+            departure.check()
+        } else {
+            reactor.submit(request)
+        }
         return nil
+    }
+
+    static func members(at node: NodeContext) -> RESPValue {
+        .array(node.board.snapshot().enumerated().map(members))
     }
 
     private func event(of change: MembershipChange) -> SessionEvent? {

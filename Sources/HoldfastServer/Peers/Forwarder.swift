@@ -84,7 +84,9 @@ final class Forwarder {
         complete(expired, isOpen || (isAlive && channel != nil) ? .busy : .notDone)
         guard let channel, !queue.isEmpty else { return }
         recallIfNeeded()
-        if let sign = queue.signOfLife(at: reactor.ticks) { channel.writeAndFlush(sign, promise: nil) }
+        if let sign = queue.signOfLife(at: reactor.ticks) {
+            channel.writeAndFlush(sign, promise: nil)
+        }
         // Allow an election timeout. A live peer also gets the longest time that a request may take
         // there: waiting for a leader, and then for the commit.
         var limit = timing.electionTicks

@@ -103,7 +103,8 @@ package final class ClientState {
 
     /// Notes a client name in HELLO, by which nodes announce themselves.
     package func greeted(as name: [UInt8]?) {
-        nodeName = [NodeNames.forwarder, NodeNames.probe].first { name == Array($0.utf8) } ?? nodeName
+        nodeName =
+            [NodeNames.forwarder, NodeNames.probe].first { name == Array($0.utf8) } ?? nodeName
     }
 
     package var transactionBytes: Int { transaction.memoryBytes }

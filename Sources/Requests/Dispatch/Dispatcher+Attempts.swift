@@ -249,7 +249,8 @@ extension Dispatcher {
     /// Returns the later writes whose order with this step matters. A script runs alone at its
     /// client's node, so those behind a forwarded one belong to other clients.
     private func writes(after step: RequestStep, of request: ClientRequest) -> [ClientRequest] {
-        presence.hasGivenUp || forwarder.doubts(request.sequence) || step.operation.action.isScript ? [] : pipeline.writes(after: request)
+        presence.hasGivenUp || forwarder.doubts(request.sequence) || step.operation.action.isScript
+            ? [] : pipeline.writes(after: request)
     }
 
     /// Whether a later write to the same slot may have taken effect, which this one could undo.

@@ -142,7 +142,9 @@ package struct ForwardQueue {
 
     /// Returns the bytes to send at this tick, for the peer's `ForwarderWatch`. They get no reply.
     package func signOfLife(at tick: Int) -> ByteBuffer? {
-        guard !isRecalled, let oldest = inFlight.first, tick - oldest.queuedAtTick > 1 else { return nil }
+        guard !isRecalled, let oldest = inFlight.first, tick - oldest.queuedAtTick > 1 else {
+            return nil
+        }
         return ByteBuffer(staticString: "\r\n")
     }
 

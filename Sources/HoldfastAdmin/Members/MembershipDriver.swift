@@ -1,6 +1,5 @@
-// Applies an operator's membership change to all groups. Each step checks the current state and
-// sends the leaders the next command. The driver needs no stored state, so an interrupted command
-// can be run again.
+// Decides the next command that adds a node to a group, or removes one. It depends only on what
+// the nodes report now, so an interrupted change can be run again.
 //
 // The driver sends the commands in capitals; the leader takes the other steps automatically:
 //
@@ -11,13 +10,9 @@
 //
 // `joining` is a learner that the leader promotes once it has caught up. `incoming` and `outgoing`
 // are the roles during joint consensus: a voter of only the new, or only the old configuration.
-//
-// A group is done when its leader reports the target membership and has committed it.
-// `MembershipWatch` decides how long to continue.
 
 package import ClusterConfig
-package import ClusterStatus
-import HoldfastWire
+import ClusterStatus
 package import RaftCore
 import Sealing
 
@@ -31,165 +26,41 @@ package enum MembershipGoal: Hashable, Sendable {
     case absent(NodeID)
     /// The second node is a voter, and the first is not a member.
     case replaced(NodeID, by: NodeConfiguration)
+
+    package var new: NodeConfiguration? {
+        switch self {
+        case .voter(let node), .learner(let node), .replaced(_, let node): node
+        case .absent: nil
+        }
+    }
+
+    package var old: NodeID? {
+        switch self {
+        case .absent(let id), .replaced(let id, _): id
+        case .voter, .learner: nil
+        }
+    }
 }
 
-/// The progress of one group.
-package enum GroupProgress: Hashable, Sendable {
-    case done
-    /// In progress. Carries the new member's progress if the group is waiting for it to catch up.
+/// What one group needs next.
+enum GroupAction: Hashable {
+    /// The arguments of `HOLDFAST MEMBERS`, for the group's leader.
+    case command([String])
+    /// The leader reports the wanted members, which may not be committed yet.
+    case settled
     case waiting(CatchingUp?)
-    /// Like `waiting`, but the group does not reach the goal unless the driver sends another
-    /// command later.
-    case needsCommand(CatchingUp?)
-    /// The leader could not start the change now, and is asked again.
-    case notBegun
-    /// No leader is known, or the leader did not answer the command.
-    case noLeader
-    /// The change is impossible, for this reason.
     case refused(String)
 }
 
-/// How much of a group's data a new member has.
-package struct CatchingUp: Hashable, Sendable {
-    /// The last entry that is durable on the member.
-    package var match: UInt64
-    /// Entries that the member lacks. The number grows if clients write faster than it catches up.
-    package var lacks: UInt64
-    /// Bytes of a snapshot that the member has received so far, during a transfer.
-    package var snapshotBytes: UInt64?
-
-    package init(match: UInt64, lacks: UInt64, snapshotBytes: UInt64? = nil) {
-        self.match = match
-        self.lacks = lacks
-        self.snapshotBytes = snapshotBytes
-    }
-}
-
-package struct MembershipDriver {
-    private let cluster: KnownCluster
-    private let goal: MembershipGoal
+struct MembershipDriver {
+    let goal: MembershipGoal
     /// Whether to continue if too few voters answer to guarantee that the group stays available.
-    private let safety: Safety
-    /// For each group, the leader's term and last index when it first reported the target
-    /// membership.
-    private var pendingCommits: [Int: LeaderPosition] = [:]
-    /// The name and error of each node that gave no report in the last step.
-    package private(set) var problems: [String] = []
-
-    package enum Safety: Hashable, Sendable {
-        case checked
-        case forced
-    }
-
-    private struct LeaderPosition {
-        var term: UInt64
-        var last: UInt64
-    }
-
-    /// The next action for one group.
-    enum Action: Hashable {
-        case command([String])
-        /// The leader reports the target membership, which may not be committed yet.
-        case settled
-        case waiting(CatchingUp?)
-        case refused(String)
-    }
-
-    package init(
-        _ cluster: KnownCluster,
-        goal: MembershipGoal,
-        safety: Safety = .checked
-    ) {
-        self.cluster = cluster
-        self.goal = goal
-        self.safety = safety
-    }
-
-    /// Checks all groups, sends the next commands, and returns the progress of each group.
-    package mutating func step() async -> [GroupProgress] {
-        let view = await MembershipView.fetch(cluster)
-        problems = view.nodes.compactMap { node in
-            view.problems[node.id].map { "\(node.name): \($0)" }
-        }
-        if view.reports.isEmpty,
-            let denial = view.problems.values.first(where: { ProbeError(description: $0).isDenial })
-        {
-            return view.groups.map { _ in .refused(denial) }
-        }
-        var progress: [GroupProgress] = []
-        // The other groups of a placed cluster move by `Rebalance`.
-        for (number, group) in view.groups.prefix(view.isPlaced ? 1 : .max).enumerated() {
-            guard let group else {
-                progress.append(.noLeader)
-                continue
-            }
-            let state = await step(number, group, view)
-            if case .waiting(let member) = state, needsLaterCommand(group) {
-                progress.append(.needsCommand(member))
-            } else {
-                progress.append(state)
-            }
-        }
-        return progress
-    }
-
-    private mutating func step(
-        _ number: Int,
-        _ group: GroupMembers,
-        _ view: MembershipView
-    ) async -> GroupProgress {
-        switch next(group, view) {
-        case .settled:
-            return confirm(number, group)
-        case .waiting(let member):
-            pendingCommits[number] = nil
-            return .waiting(member)
-        case .refused(let text):
-            return .refused(text)
-        case .command(let arguments):
-            pendingCommits[number] = nil
-            guard let leader = view.node(NodeID(group.leader)) else { return .noLeader }
-            return await send(arguments, to: leader)
-        }
-    }
-
-    /// Returns `.done` once the leader has committed the log that it had when it first reported the
-    /// target membership. A membership takes effect before it is committed, so it could still be
-    /// lost.
-    private mutating func confirm(_ number: Int, _ group: GroupMembers) -> GroupProgress {
-        if let pending = pendingCommits[number], pending.term == group.term {
-            return group.commit >= pending.last ? .done : .waiting(nil)
-        }
-        pendingCommits[number] = LeaderPosition(term: group.term, last: group.last)
-        return .waiting(nil)
-    }
-
-    private func send(_ arguments: [String], to leader: NodeConfiguration) async -> GroupProgress {
-        do {
-            let reply = try await NodeProbe.send(
-                leader,
-                ["HOLDFAST", "MEMBERS"] + arguments,
-                using: cluster.encryption
-            )
-            guard case .error(let text) = reply else { return .waiting(nil) }
-            switch text.prefix(while: { $0 != " " }) {
-            case "NOTLEADER", "INPROGRESS": return .notBegun
-            // The change has advanced since the check.
-            case "ALREADYVOTER": return .waiting(nil)
-            // The learner has fallen behind since the check.
-            case "NOTCAUGHTUP": return .needsCommand(nil)
-            default: return .refused(text)
-            }
-        } catch {
-            // The command may have been executed; the next check shows it.
-            return .noLeader
-        }
-    }
-
-    // MARK: The next action
+    var isForced = false
+    /// Appended to the commands that a message suggests.
+    var options = ""
 
     /// Returns the action that moves the group toward the goal.
-    func next(_ group: GroupMembers, _ view: MembershipView) -> Action {
+    func next(_ group: GroupMembers, _ view: MembershipView) -> GroupAction {
         switch goal {
         case .voter(let node): actionForVoter(node, group, view, replacing: nil)
         case .learner(let node): actionForLearner(node, group, view)
@@ -224,7 +95,7 @@ package struct MembershipDriver {
         _ group: GroupMembers,
         _ view: MembershipView,
         replacing old: NodeID?
-    ) -> Action {
+    ) -> GroupAction {
         guard let member = group[node.id] else {
             if let refusal = reasonNotToAdd(node, group, view) { return .refused(refusal) }
             var arguments = ["ADD", "\(group.group)", "\(node.number)", node.contact]
@@ -236,7 +107,7 @@ package struct MembershipDriver {
         case .voter: return group.isJoint ? .waiting(nil) : .settled
         case .learner where member.isCaughtUp:
             return .command(["PROMOTE", "\(group.group)", "\(node.number)"])
-        case .learner, .joining, .incoming: return .waiting(catchingUp(member, group))
+        case .learner, .joining, .incoming: return .waiting(CatchingUp(member, in: group))
         case .outgoing: return .refused(Self.beingRemovedMessage(node))
         case .demoted: return .waiting(nil)
         }
@@ -246,14 +117,16 @@ package struct MembershipDriver {
         _ node: NodeConfiguration,
         _ group: GroupMembers,
         _ view: MembershipView
-    ) -> Action {
+    ) -> GroupAction {
         guard let member = group[node.id] else {
             if let refusal = reasonNotToAdd(node, group, view) { return .refused(refusal) }
             return .command(["ADD", "\(group.group)", "\(node.number)", node.contact, "LEARNER"])
         }
         if let refusal = addressConflict(node, member) { return .refused(refusal) }
         switch member.role {
-        case .learner: return member.isCaughtUp ? .settled : .waiting(catchingUp(member, group))
+        case .learner: return member.isCaughtUp ? .settled : .waiting(CatchingUp(member, in: group))
+        // In a placed cluster the planner decides which members of group 0 vote.
+        case _ where group.placedLeader != nil && member.role != .outgoing: return .settled
         case .joining, .incoming, .voter:
             return .refused("\(node.name) is already a voter or about to become one")
         case .outgoing: return .refused(Self.beingRemovedMessage(node))
@@ -265,11 +138,11 @@ package struct MembershipDriver {
         _ id: NodeID,
         _ group: GroupMembers,
         _ view: MembershipView
-    ) -> Action {
+    ) -> GroupAction {
         if let refusal = reasonUnknown(id, view) { return .refused(refusal) }
         guard let member = group[id] else { return group.isJoint ? .waiting(nil) : .settled }
         guard member.role != .outgoing else { return .waiting(nil) }
-        if safety == .checked, let text = unavailabilityRisk(of: id, group, view) {
+        if !isForced, let text = unavailabilityRisk(of: id, group, view) {
             return .refused(text)
         }
         return .command(["REMOVE", "\(group.group)", "\(id.rawValue)"])
@@ -280,7 +153,7 @@ package struct MembershipDriver {
         _ node: NodeConfiguration,
         _ group: GroupMembers,
         _ view: MembershipView
-    ) -> Action {
+    ) -> GroupAction {
         // Check this before adding the new node, or it would join without replacing any node.
         if let refusal = reasonUnknown(old, view) { return .refused(refusal) }
         let isEitherNodeMember = view.reports.values.joined().contains { group in
@@ -290,6 +163,7 @@ package struct MembershipDriver {
             return .refused(
                 "node \(old.rawValue) is no longer a member, so it cannot be replaced; "
                     + "to add \(node.name), run: holdfast members add --node \(node.name.shellWord)"
+                    + options
             )
         }
         let isOldNodeVoter = group[old]?.role == .voter
@@ -328,20 +202,10 @@ package struct MembershipDriver {
 
     /// Returns an error message if `id` can never have been a member. All groups are considered,
     /// since an interrupted change may not have reached some of them.
-    private func reasonUnknown(_ id: NodeID, _ view: MembershipView) -> String? {
+    func reasonUnknown(_ id: NodeID, _ view: MembershipView) -> String? {
         guard id.rawValue > view.highestID || id.rawValue == 0 else { return nil }
         return "no node \(id.rawValue) was ever a member of this cluster; 'holdfast members list' "
             + "lists the members"
-    }
-
-    private func catchingUp(_ member: ListedMember, _ group: GroupMembers) -> CatchingUp? {
-        member.match.map { match in
-            CatchingUp(
-                match: match,
-                lacks: group.last > match ? group.last - match : 0,
-                snapshotBytes: member.snapshotBytes
-            )
-        }
     }
 
     /// Returns an error message if the group knows the node under another name or address.

@@ -6,6 +6,8 @@
 //
 // Even `--no-wait` allows a few checks, so that a leader that was just elected is asked again.
 
+import ClusterStatus
+
 /// Tracks one membership change.
 package struct MembershipWatch {
     /// When to stop checking.
@@ -93,7 +95,7 @@ package struct MembershipWatch {
     /// a new high. The number of missing entries does not count, since it grows with each write;
     /// nor does data that the member had before, lost, and now receives again.
     private mutating func hasAdvanced(_ progress: [GroupProgress]) -> Bool {
-        if best.isEmpty { best = progress.map { _ in BestProgress() } }
+        if best.count < progress.count { best = progress.map { _ in BestProgress() } }
         let done = progress.count { $0 == .done }
         var hasAdvanced = done > doneMax
         doneMax = max(doneMax, done)
@@ -150,5 +152,49 @@ extension [GroupProgress] {
             parts.append("missing entries by group: \(shown)\(missing.count > 6 ? ", ..." : "")")
         }
         return parts.joined(separator: "; ")
+    }
+}
+
+/// The progress of one group.
+package enum GroupProgress: Hashable, Sendable {
+    case done
+    /// In progress. Carries the new member's progress if the group is waiting for it to catch up.
+    case waiting(CatchingUp?)
+    /// Like `waiting`, but the group does not reach the goal unless the driver sends another
+    /// command later.
+    case needsCommand(CatchingUp?)
+    /// The leader could not start the change now, and is asked again.
+    case notBegun
+    /// No leader is known, or the leader did not answer the command.
+    case noLeader
+    /// The change is impossible, for this reason.
+    case refused(String)
+}
+
+/// How much of a group's data a new member has.
+package struct CatchingUp: Hashable, Sendable {
+    /// The last entry that is durable on the member.
+    package var match: UInt64
+    /// Entries that the member lacks. The number grows if clients write faster than it catches up.
+    package var lacks: UInt64
+    /// Bytes of a snapshot that the member has received so far, during a transfer.
+    package var snapshotBytes: UInt64?
+
+    package init(match: UInt64, lacks: UInt64, snapshotBytes: UInt64? = nil) {
+        self.match = match
+        self.lacks = lacks
+        self.snapshotBytes = snapshotBytes
+    }
+}
+
+extension CatchingUp {
+    /// Returns `nil` unless the report is a leader's.
+    init?(_ member: ListedMember, in group: GroupMembers) {
+        guard let match = member.match else { return nil }
+        self.init(
+            match: match,
+            lacks: group.last - min(match, group.last),
+            snapshotBytes: member.snapshotBytes
+        )
     }
 }
