@@ -20,9 +20,11 @@ final class JoiningTests {
     deinit { try? FileManager.default.removeItem(atPath: path) }
 
     /// Opens the directory as the node `id` of a configuration with these nodes.
-    private func open(as id: UInt64, founders: [Int], joining: [Int]) throws -> RecoveredNode {
+    private func open(as id: UInt64, founders: [Int], joining: [Int], setting: String = "") throws
+        -> RecoveredNode
+    {
         var yaml = "cluster-id: 11111111222233334444555555555555\ngroups: 2\n"
-        yaml += "at-rest: {encryption: off}\nnodes:\n"
+        yaml += "\(setting)\nat-rest: {encryption: off}\nnodes:\n"
         for id in founders + joining {
             yaml +=
                 "  - {name: n\(id), id: \(id), host: h\(id), cluster-port: 1, standalone-port: 2, "
@@ -56,6 +58,15 @@ final class JoiningTests {
         let node = try open(as: 1, founders: [1], joining: [])
         #expect(node.bootstrap == nil && !BootstrapMark(directory: path).exists)
         try node.store.close()
+    }
+
+    @Test("take over the directory of a replaced node whose first startup has failed")
+    func failedPredecessor() throws {
+        #expect(throws: StartError.self) {
+            _ = try self.open(as: 2, founders: [1, 2], joining: [3], setting: "replicas: 3")
+        }
+        try #require(!filesBelow(path).isEmpty)
+        try open(as: 4, founders: [1], joining: [3, 4], setting: "replicas: 3").store.close()
     }
 
     @Test("take over the directory of a replaced node only if that has no data")

@@ -77,22 +77,21 @@ struct NodeRecovery {
                 )
             }
             var contents = try readOrRepair(directory, logger)
-            let skipped: ArraySlice<SkippedCommand>
             do {
-                skipped = try skips(in: directory)
+                let skipped = try skips(in: directory)
                     .run(
                         on: &contents.groups,
                         in: contents.store,
                         isJoining: first == .join,
                         logger
                     )
+                var node = try makeNode(contents, directory, logger)
+                node.groupsWithNewSkips = skipped.map(\.group)
+                return node
             } catch {
                 contents.store.abandon()
                 throw error
             }
-            var node = try makeNode(contents, directory, logger)
-            node.groupsWithNewSkips = skipped.map(\.group)
-            return node
         } catch let error as StartError {
             throw error
         } catch let error as LogStoreError {
@@ -412,21 +411,27 @@ struct NodeRecovery {
         let initialMembers: InitialMembers
         switch first {
         case .bootstrap:
-            do {
-                initialMembers = try configuration.initialMembers(on: configuration.founders)
-            } catch {
-                throw .reason(
-                    .configuration(
-                        "\(directory) is new, and the nodes without 'join: true' cannot start a "
-                            + "cluster: \(error)"
-                    )
-                )
-            }
+            initialMembers = try foundingMembers(in: directory)
             if hasPeers { try markBootstrap(in: directory) }
         case .join: initialMembers = .none
         }
         try file.write(initialMembers.memberships)
         return initialMembers
+    }
+
+    /// Returns the members of a new cluster, or throws if the configuration cannot start one.
+    func foundingMembers(in directory: String) throws(StartError) -> InitialMembers {
+        do {
+            return try configuration.initialMembers(on: configuration.founders)
+        } catch {
+            throw .reason(
+                .configuration(
+                    "\(directory) is new, and the nodes without 'join: true' cannot start a "
+                        + "cluster: \(error). If this node has lost its disk, give it a new 'id' "
+                        + "and 'join: true': see docs/operations/replace.md"
+                )
+            )
+        }
     }
 
     /// Creates the bootstrap mark: a file that makes this node wait until all nodes agree that the

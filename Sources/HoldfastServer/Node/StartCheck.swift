@@ -105,6 +105,9 @@ package struct StartCheck {
         } catch {
             throw .reason(FatalReason(error))
         }
+        if !hasData, recovery.first == .bootstrap {
+            _ = try recovery.foundingMembers(in: directory)
+        }
         // Only the log, which is not read here, shows whether a joiner without snapshots is unused.
         let isUnused = access.snapshotIndexes.values.allSatisfy { $0 == .zero }
         _ = try recovery.skips(in: directory)

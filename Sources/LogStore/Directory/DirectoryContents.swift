@@ -50,6 +50,16 @@ package struct DirectoryContents {
         }
     }
 
+    /// Returns whether the log of every group is empty, and always was. Needs no snapshots.
+    static func isLogUnused(_ path: String, _ identity: Identity, keys: SealingKeys) throws -> Bool
+    {
+        let lock = try DataDirectory.lock(path)
+        defer { DataDirectory.unlock(lock) }
+        try identity.requireSupportedFormat(path)
+        return try readJournal(path, identity, keys) { _, _ in }
+            .allSatisfy { $0.entries.isEmpty && $0.base == .origin }
+    }
+
     /// Returns no votes if they are unreadable: a valid journal contains them, too.
     private static func votes(
         in path: String,

@@ -18,7 +18,7 @@ package struct UnusedDirectory {
     /// The node that has created the directory.
     package var node: NodeID { identity.node.node }
 
-    /// Returns `nil` unless the directory is intact and unused, and was created by a node of
+    /// Returns `nil` unless the directory has an intact, unused log, and was created by a node of
     /// `cluster` whose id `isRetired`.
     package init?(
         _ path: String,
@@ -32,13 +32,8 @@ package struct UnusedDirectory {
             // This comes first, to spare reading a large directory.
             (try? Self.snapshots(in: path, cluster).names())?.allSatisfy({ $0.position == .origin })
                 == true,
-            let contents = try? DirectoryContents.read(
-                path,
-                keys: keys,
-                progress: { _, _ in },
-                load: { _ in }
-            ),
-            contents.groups.allSatisfy(\.entries.isEmpty)
+            // A first startup that failed may have written only some of the snapshots, or none.
+            (try? DirectoryContents.isLogUnused(path, identity, keys: keys)) == true
         else { return nil }
         self.path = path
         self.identity = identity
