@@ -31,8 +31,10 @@ package struct ClusterConfiguration: Hashable, Sendable {
     package var logLevel = LogLevel.info
     /// The name of the master at the Sentinel ports; the default is that of Redis' examples.
     package var sentinelName = "mymaster"
+    /// The setting `database-0`; `nil` if the file does not have it.
+    package var isTogetherWanted: Bool?
     /// Whether a new cluster keeps all keys of database 0 in one group.
-    package var startsTogether = false
+    package var startsTogether: Bool { isTogetherWanted == true }
     package var scripts = ScriptRule.on
     /// The commands that the nodes remove from their logs at startup, the oldest first.
     package var skippedCommands: [SkippedCommand] = []

@@ -49,15 +49,16 @@ extension ClusterConfiguration {
         nodes = try Self.nodes(&root, arePlaced: replicas != nil)
         logLevel = try Self.logLevel(&root)
         sentinelName = try root.word("sentinel-name") ?? sentinelName
-        let placement = try root.text("database-0") ?? "spread"
-        guard ["together", "spread"].contains(placement) else {
-            throw root.error("database-0", "must be 'together' or 'spread', not '\(placement)'")
+        if let placement = try root.text("database-0") {
+            guard ["together", "spread"].contains(placement) else {
+                throw root.error("database-0", "must be 'together' or 'spread', not '\(placement)'")
+            }
+            isTogetherWanted = placement == "together"
         }
-        startsTogether = placement == "together"
         scripts = try Self.scripts(&root)
         skippedCommands = try Self.skippedCommands(&root, groupCount: groupCount)
         do {
-            _ = try planner(for: nodes)
+            _ = try plannerWithZonesAsSpelled(for: nodes)
         } catch {
             throw root.error("replicas", "cannot be placed: \(error)")
         }

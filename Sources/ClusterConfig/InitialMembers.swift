@@ -23,15 +23,39 @@ package struct InitialMembers: Hashable, Sendable {
     }
 }
 
+/// Why a configuration's nodes and zones cannot hold its replicas.
+package struct PlacementError: Error, CustomStringConvertible {
+    package let description: String
+}
+
 extension ClusterConfiguration {
     /// Returns the planner for these nodes; `nil` without `replicas`.
-    package func planner(for nodes: [NodeConfiguration]) throws(PlanError) -> Planner? {
-        guard let replicas else { return nil }
-        let zones = Dictionary(nodes.map { ($0.id, $0.zone) }) { first, _ in first }
-        return try Planner(zones, replicas: replicas)
+    package func planner(for nodes: [NodeConfiguration]) throws(PlacementError) -> Planner? {
+        if replicas != nil, let (one, other) = nodes.zonesThatDifferInCase {
+            throw PlacementError(
+                description: "the zones '\(one)' and '\(other)' differ only in case: spell them "
+                    + "alike if they are one zone, or else rename one"
+            )
+        }
+        return try plannerWithZonesAsSpelled(for: nodes)
     }
 
-    package func initialMembers(on nodes: [NodeConfiguration]) throws(PlanError) -> InitialMembers {
+    /// Accepts zones that differ only in case: a cluster that already runs with them must start.
+    func plannerWithZonesAsSpelled(for nodes: [NodeConfiguration]) throws(PlacementError)
+        -> Planner?
+    {
+        guard let replicas else { return nil }
+        let zones = Dictionary(nodes.map { ($0.id, $0.zone) }) { first, _ in first }
+        do {
+            return try Planner(zones, replicas: replicas)
+        } catch {
+            throw PlacementError(description: error.description)
+        }
+    }
+
+    package func initialMembers(on nodes: [NodeConfiguration]) throws(PlacementError)
+        -> InitialMembers
+    {
         guard let planner = try planner(for: nodes) else {
             return InitialMembers([Membership(bootstrap: nodes)])
         }
@@ -47,6 +71,19 @@ extension ClusterConfiguration {
                 )
             }
         )
+    }
+}
+
+extension [NodeConfiguration] {
+    /// Two spellings of what is probably one zone, which could then get a group's majority.
+    package var zonesThatDifferInCase: (String, String)? {
+        var spellings: [String: String] = [:]
+        for zone in compactMap(\.zone) {
+            if let other = spellings.updateValue(zone, forKey: zone.lowercased()), other != zone {
+                return (other, zone)
+            }
+        }
+        return nil
     }
 }
 

@@ -49,6 +49,19 @@ struct Init: ParsableCommand {
     )
     var listen: String?
 
+    @Option(help: "On how many nodes each group is: 3 or 5 (default: on all).")
+    var replicas: Int?
+
+    @Option(
+        help: "With --replicas: the zone of each host, separated by commas, such as a,b,c,a,b,c."
+    )
+    var zones: String?
+
+    @Option(
+        help: "The number of groups (default: 12; with --replicas and over six nodes, 4 for each)."
+    )
+    var groups: Int?
+
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
@@ -56,6 +69,7 @@ struct Init: ParsableCommand {
         guard directory != "", data != "" else {
             throw ValidationError("\(data == "" ? "--data" : "--directory") is empty")
         }
+        guard zones.map(Self.items) != [] else { throw ValidationError("--zones is empty") }
     }
 
     func run() {
@@ -68,12 +82,21 @@ struct Init: ParsableCommand {
                 hosts: hosts.flatMap(Self.items),
                 names: names.map(Self.items) ?? [],
                 listen: listen,
-                data: absolutePath(data)
+                data: absolutePath(data),
+                replicas: replicas,
+                zones: zones.map(Self.items) ?? [],
+                groups: groups
             ).write(to: directory)
         } catch {
             fail(error.reason)
         }
-        if cluster.nodes.count.isMultiple(of: 2) {
+        if let replicas, cluster.nodes.count > replicas {
+            reportError(
+                "note: every node holds all of Redis database 0. Give applications other "
+                    + "databases, or set 'database-0: spread' before the first start"
+            )
+        }
+        if replicas == nil, cluster.nodes.count.isMultiple(of: 2) {
             reportError(
                 "warning: \(cluster.nodes.count) nodes survive no more failures than "
                     + "\(cluster.nodes.count - 1), because a majority must run"
@@ -110,12 +133,13 @@ private struct NextSteps {
                 "peerPort": .number(node.peerPort),
                 "httpPort": node.httpPort.map { .number($0) } ?? .null,
                 "sentinelPort": node.sentinelPort.map { .number($0) } ?? .null,
-                "data": .text(node.dataDirectory),
+                "data": .text(node.dataDirectory), "zone": .text(node.zone),
             ]
         }
         return [
             "clusterId": .text(cluster.cluster.text), "config": .text(config), "keys": .text(keys),
-            "nodes": .list(nodes),
+            "nodes": .list(nodes), "groups": .number(cluster.groupCount),
+            "replicas": cluster.replicas.map { .number($0) } ?? .null,
         ]
     }
 

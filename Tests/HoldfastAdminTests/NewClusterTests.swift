@@ -47,6 +47,43 @@ final class NewClusterTests {
         #expect(nodes.allSatisfy { $0.listen == "::" })
     }
 
+    @Test("replicas and zones are written, with groups for the number of nodes", arguments: [6, 9])
+    func placed(count: Int) throws {
+        let zones = (0..<count).map { ["a", "1", "Null"][$0 % 3] }
+        let written = try NewCluster(
+            hosts: (1...count).map { "db\($0)" },
+            replicas: 3,
+            zones: zones
+        )
+        .write(to: directory)
+        #expect(written.nodes.map(\.zone) == zones)
+        #expect(written.replicas == 3 && written.groupCount == (count == 6 ? 12 : 36))
+    }
+
+    @Test(
+        "a placement that cannot work is explained, and nothing is written",
+        arguments: [
+            (3, ["a", "A", "b"], "'a' and 'A' differ only in case"),
+            (3, ["a", "a", "b"], "need 3 zones"), (3, ["a", "b"], "2 zones for 3 hosts"),
+            (nil, ["a", "b", "c"], "needs --replicas"), (4, [], "3 or 5"), (5, [], "need 5 nodes"),
+        ] as [(Int?, [String], String)]
+    )
+    func wrongPlacement(replicas: Int?, zones: [String], hint: String) {
+        let error = #expect(throws: SetupError.self) {
+            try NewCluster(hosts: ["x", "y", "z"], replicas: replicas, zones: zones)
+                .write(to: self.directory)
+        }
+        #expect(error?.reason.message.contains(hint) == true, "\(error?.reason.message ?? "")")
+        #expect(!FileManager.default.fileExists(atPath: directory))
+    }
+
+    @Test("zones that differ only in case are read for a running cluster, but start no new one")
+    func zonesInOtherCase() throws {
+        let yaml = try NewCluster(hosts: ["x", "y", "z"], replicas: 3, zones: ["a", "A", "b"]).yaml
+        let running = try ClusterConfiguration(yaml: yaml, file: "f")
+        #expect(throws: PlacementError.self) { try running.initialMembers(on: running.nodes) }
+    }
+
     @Test("the group of a service's directory can read the keys")
     func sharedDirectory() throws {
         try NewCluster.createDirectory(directory)

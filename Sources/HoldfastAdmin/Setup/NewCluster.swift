@@ -33,13 +33,27 @@ package struct NewCluster {
         hosts: [String],
         names: [String] = [],
         listen: String? = nil,
-        data: String = defaultData
+        data: String = defaultData,
+        replicas: Int? = nil,
+        zones: [String] = [],
+        groups: Int? = nil
     ) throws(SetupError) {
-        guard (1...7).contains(hosts.count) else {
-            throw SetupError(.usage("a cluster has 1 to 7 nodes, not \(hosts.count): name 3 or 5"))
+        guard (1...(replicas == nil ? 7 : 32)).contains(hosts.count) else {
+            throw SetupError(
+                .usage(
+                    "a cluster has 1 to 7 nodes, not \(hosts.count): name 3 or 5, or up to 32 with "
+                        + "--replicas 3"
+                )
+            )
         }
-        guard names.isEmpty || names.count == hosts.count else {
-            throw SetupError(.usage("--names has \(names.count) names for \(hosts.count) hosts"))
+        for (what, list) in [("names", names), ("zones", zones)]
+        where !list.isEmpty && list.count != hosts.count {
+            throw SetupError(.usage("--\(what) has \(list.count) \(what) for \(hosts.count) hosts"))
+        }
+        guard zones.isEmpty || replicas != nil else {
+            throw SetupError(
+                .usage("--zones needs --replicas: without it, every node has all data")
+            )
         }
         let hosts = try hosts.map(Self.parseHost)
         guard hosts.allSatisfy(HostName.isLoopback) || !hosts.contains(where: HostName.isLoopback)
@@ -48,13 +62,29 @@ package struct NewCluster {
                 .usage("other machines cannot reach a loopback address: name this machine instead")
             )
         }
-        let settings = """
+        var settings = """
             # Connections are encrypted, with certificates that the nodes derive from the keys.
             transport:
               peers: tls
               clients: tls
             """
-        self.init(settings: settings, hosts: hosts, names: names, listen: listen, data: data)
+        if groups != nil || replicas != nil {
+            settings += "\n\n# Shard groups. Only a restore changes their number.\n"
+            settings += "groups: \(groups ?? (hosts.count <= 6 ? 12 : 4 * hosts.count))"
+        }
+        if let replicas {
+            settings +=
+                "\n\n# On how many nodes each group is. Group 0, with database 0, is on all.\n"
+            settings += "replicas: \(replicas)"
+        }
+        self.init(
+            settings: settings,
+            hosts: hosts,
+            names: names,
+            zones: zones,
+            listen: listen,
+            data: data
+        )
     }
 
     /// Nodes that share a host get consecutive ports, and a subdirectory of `data` each.
@@ -62,6 +92,7 @@ package struct NewCluster {
         settings: String,
         hosts: [String],
         names: [String] = [],
+        zones: [String] = [],
         listen: String? = nil,
         port: Int = defaultPort,
         data: String?
@@ -94,6 +125,7 @@ package struct NewCluster {
             let listen = listen ?? (isName ? "0.0.0.0" : nil)
             let fields: [(String, String?)] = [
                 ("id", "\(index + 1)"), ("host", host), ("listen", listen),
+                ("zone", zones.isEmpty ? nil : zones[index]),
                 ("cluster-port", "\(first)"), ("standalone-port", "\(first + Self.portDistance)"),
                 ("peer-port", "\(first + 2 * Self.portDistance)"),
                 ("http-port", "\(first + 3 * Self.portDistance)"),
@@ -146,6 +178,11 @@ package struct NewCluster {
             configuration = try ClusterConfiguration(yaml: yaml, file: path)
         } catch {
             throw SetupError(.usage("the configuration would be invalid: \(error.problem)"))
+        }
+        do {
+            _ = try configuration.planner(for: configuration.nodes)
+        } catch {
+            throw SetupError(.usage("the groups cannot be placed: \(error)"))
         }
         var status = stat()
         for file in [keys, path] where lstat(file, &status) == 0 {

@@ -124,6 +124,14 @@ package struct HoldfastNode: Service {
                 """
             )
         }
+        if configuration.replicas != nil,
+            let (one, other) = configuration.nodes.zonesThatDifferInCase
+        {
+            logger.warning(
+                "two zones differ only in case, and count as two: correct 'zone', then rebalance",
+                metadata: ["zones": "\(one),\(other)"]
+            )
+        }
         warn(of: configuration.gateway, logger)
         guard let node = configuration.nodes.first(where: { HostName.isWildcard($0.host) }) else {
             return
