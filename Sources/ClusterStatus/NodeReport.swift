@@ -42,6 +42,9 @@ package struct NodeReport: Sendable {
     /// The ids of all keys that the node's files need, separated by commas, with `clear` for
     /// unencrypted files; `unknown` if some files cannot be read.
     package var sealingKeysInUse = ""
+    /// The keys for data, and those for connections; `nil` without any, or from an older release.
+    package var atRestKeys: HeldKeys?
+    package var transportKeys: HeldKeys?
     /// Seconds until the node's certificate expires.
     package var certificateSeconds: Int64?
     /// The names of the nodes that a new node waits for before it bootstraps its cluster.
@@ -162,6 +165,8 @@ extension NodeReport {
             "cluster_id:\(clusterID)",
         ]
         if let uptimeMilliseconds { lines.append("uptime_in_milliseconds:\(uptimeMilliseconds)") }
+        if let atRestKeys { lines.append("at_rest_keys:\(atRestKeys.text)") }
+        if let transportKeys { lines.append("transport_keys:\(transportKeys.text)") }
         if let certificateSeconds {
             lines.append("tls_cert_expires_in_seconds:\(certificateSeconds)")
         }
@@ -221,6 +226,8 @@ extension NodeReport {
         repairing = info.number("groups_repairing")
         sealingKey = info["sealing_key"] ?? ""
         sealingKeysInUse = info["sealing_keys_in_use"] ?? ""
+        atRestKeys = HeldKeys(text: info["at_rest_keys"])
+        transportKeys = HeldKeys(text: info["transport_keys"])
         certificateSeconds = info["tls_cert_expires_in_seconds"].flatMap { Int64($0) }
         refuses = (info["refuses_disks_of"] ?? "").split(separator: ",").compactMap { UInt64($0) }
         waitsFor = (info["waits_for"] ?? "").split(separator: ",").map(String.init)

@@ -42,6 +42,8 @@ package struct Restore {
         package var groupCount: Int
         package var sessions = 0
         package var values = 0
+        /// Whether database 0 is together.
+        package var isTogether = false
         /// Sessions that were ended.
         package var ended = 0
         /// Handles that match no live session of the backup.
@@ -53,6 +55,8 @@ package struct Restore {
     package typealias Progress = (_ what: String, _ done: Int, _ total: Int) -> Void
 
     private let file: String
+    /// Keys files for reading the backup, besides the configuration's.
+    private let oldKeys: [String]
     private let configuration: ClusterConfiguration
     private let node: NodeConfiguration
     private let directory: String
@@ -64,6 +68,7 @@ package struct Restore {
 
     package init(
         file: String,
+        oldKeys: [String] = [],
         configuration: ClusterConfiguration,
         node: NodeConfiguration,
         directory: String,
@@ -72,6 +77,7 @@ package struct Restore {
         progress: @escaping Progress
     ) {
         self.file = file
+        self.oldKeys = oldKeys
         self.configuration = configuration
         self.node = node
         self.directory = directory
@@ -100,14 +106,17 @@ package struct Restore {
             throw .reason(.usage("\(file) is not a regular file; copy the backup to one"))
         }
         do {
-            let backup = try BackupReader(path: file, keys: keys)
+            _ = try configuration.planner(for: configuration.nodes)
+            let backup = try BackupReader(path: file, keys: keysForBackup(keys.ring))
             try check(backup.header)
             if case .listed(let list) = ending { try check(list, of: backup.header) }
             guard try StagedDirectory.isVacant(directory) else { throw notEmpty }
             var levels: Set<ClusterLevel> = []
             for group in groups.prefix(backup.header.groupCount) {
                 progress("groups read", Int(group.rawValue), backup.header.groupCount)
-                levels.insert(try loadStateMachine(of: group, in: backup).level)
+                let machine = try loadStateMachine(of: group, in: backup)
+                if group.rawValue == 0 { try checkFirstDatabase(isTogether: machine.isTogether) }
+                levels.insert(machine.level)
             }
             guard levels.count == 1 || backup.header.groupCount == groups.count else {
                 throw StartError.reason(
@@ -118,6 +127,16 @@ package struct Restore {
                 )
             }
             return try createDirectory(backup, keys)
+        } catch LogStoreError.missingKey(let key, _) {
+            throw .reason(
+                .configuration(
+                    "\(file) is sealed with the key \(key), which the configuration's keys lack: "
+                        + "pass --keys with a file that has it. 'holdfast keys remove' has kept it "
+                        + "as \(RemovedKeys(of: "FILE").path(of: key)), if it was removed"
+                )
+            )
+        } catch let error as PlacementError {
+            throw .reason(.configuration("the groups cannot be placed: \(error)"))
         } catch let error as LogStoreError {
             throw .reason(FatalReason(error))
         } catch let error as StartError {
@@ -131,7 +150,34 @@ package struct Restore {
         (0..<configuration.groupCount).map { GroupID(UInt16($0)) }
     }
 
+    /// Returns all keys that may open the backup. The new directory needs none of the old ones.
+    private func keysForBackup(_ ring: KeyRing?) throws(StartError) -> SealingKeys {
+        var old: [KeyRing] = []
+        do throws(KeySourceError) {
+            for path in oldKeys { old.append(try KeyFile.read(path)) }
+        } catch .missingFile(let path) {
+            throw .reason(.usage("--keys names \(path), which does not exist"))
+        } catch {
+            throw .reason(FatalReason(error))
+        }
+        if case .file(let path) = configuration.atRest.source {
+            old += RemovedKeys(of: path).readable()
+        }
+        return SealingKeys(ring, seals: false, oldRings: old)
+    }
+
     // MARK: Validation
+
+    private func checkFirstDatabase(isTogether: Bool) throws(StartError) {
+        guard let wanted = configuration.isTogetherWanted, wanted != isTogether else { return }
+        let placement = isTogether ? "together" : "spread"
+        throw .reason(
+            .configuration(
+                "database 0 is \(placement) in \(file), and a restore cannot change that: set "
+                    + "'database-0: \(placement)' in the configuration"
+            )
+        )
+    }
 
     private func check(_ header: BackupHeader) throws(StartError) {
         let isMultiple = configuration.groupCount.isMultiple(of: header.groupCount)
@@ -264,6 +310,7 @@ package struct Restore {
                 position: position,
                 membership: members.of(group, at: node.id)
             )
+            if group.rawValue == 0 { summary.isTogether = machine.isTogether }
             summary.sessions += machine.gauges.sessions
             summary.values += machine.gauges.values
             for word in [machine.digest.rawValue, mark.position.term.rawValue] { state.write(word) }

@@ -148,7 +148,7 @@ extension LogStoreError: CustomStringConvertible {
         case .missingKey(let key, let name):
             "\(name) is sealed with the key \(key), which this node does not have. Add it to the "
                 + "keys that the configuration names under 'at-rest'. 'holdfast keys list FILE' "
-                + "shows the keys in a file."
+                + "shows the keys in a file; 'holdfast keys add FILE \(key)' adds a removed one."
         case .noSpaceToSeal(let directory, let needed, let free):
             "encrypting the data in \(directory) needs \(needed) bytes of free space, but only "
                 + "\(free) are free. Free some space and start again, or start with "

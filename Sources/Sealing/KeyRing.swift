@@ -91,6 +91,22 @@ extension KeyRing {
         return KeyRing(unchecked: entries + [entry], active: active)
     }
 
+    /// Returns the ring with the key `id` of `other`, as an inactive one. The key is
+    /// sorted in by its age, so that a rotation does not mistake an old key for the `newest`.
+    package func adding(_ id: KeyID, from other: KeyRing) throws(KeyRingError) -> KeyRing {
+        let entry = try other.only(id).entries[0]
+        var entries = try adding(entry).entries.dropLast()
+        let index = entries.firstIndex { $0.created.unixSeconds >= entry.created.unixSeconds }
+        entries.insert(entry, at: index ?? entries.endIndex)
+        return KeyRing(unchecked: Array(entries), active: active)
+    }
+
+    /// Returns a ring of the key `id` alone.
+    package func only(_ id: KeyID) throws(KeyRingError) -> KeyRing {
+        guard let entry = entries.first(where: { $0.id == id }) else { throw .unknownKey(id) }
+        return KeyRing(entry)
+    }
+
     /// Returns the ring with `id` as its active key. Objects that were sealed before keep their
     /// key.
     package func activating(_ id: KeyID) throws(KeyRingError) -> KeyRing {
@@ -98,8 +114,7 @@ extension KeyRing {
         return KeyRing(unchecked: entries, active: id)
     }
 
-    /// Returns the ring without the key `id`. Objects that were sealed with it can never be read
-    /// again.
+    /// Returns the ring without the key `id`. It cannot open objects sealed with that key.
     package func removing(_ id: KeyID) throws(KeyRingError) -> KeyRing {
         guard contains(id) else { throw .unknownKey(id) }
         guard id != active else { throw .isActive(id) }

@@ -12,13 +12,16 @@ package final class SealingKeys: Sendable {
     private let state: Mutex<KeyRing?>
     /// Whether new objects are sealed. If not, old ones can still be opened.
     private let seals: Bool
+    /// Further keys, which only open objects.
+    private let oldRings: [KeyRing]
 
-    /// Creates the holder. `ring` may be `nil` only if nothing is to be sealed; then no sealed
-    /// object can be opened.
-    package init(_ ring: KeyRing?, seals: Bool) {
+    /// Creates the holder. `ring` may be `nil` only if nothing is to be sealed; then only
+    /// `oldRings` can open sealed objects.
+    package init(_ ring: KeyRing?, seals: Bool, oldRings: [KeyRing] = []) {
         precondition(ring != nil || !seals, "nothing is sealed without a key")
         state = Mutex(ring)
         self.seals = seals
+        self.oldRings = oldRings
     }
 
     /// Seals nothing and can open nothing.
@@ -29,7 +32,12 @@ package final class SealingKeys: Sendable {
 
     package var ring: KeyRing? { state.withLock { $0 } }
 
-    package func has(_ key: KeyID) -> Bool { ring?.contains(key) == true }
+    package func has(_ key: KeyID) -> Bool { ring(with: key) != nil }
+
+    private func ring(with key: KeyID) -> KeyRing? {
+        if let ring, ring.contains(key) { return ring }
+        return oldRings.first { $0.contains(key) }
+    }
 
     /// Uses this ring from now on.
     package func replace(with ring: KeyRing) {
@@ -48,7 +56,7 @@ package final class SealingKeys: Sendable {
         _ head: SealedHead,
         purpose: String
     ) throws(SealError) -> SealingContext {
-        guard let ring else { throw .missingKey(head.key) }
+        guard let ring = ring(with: head.key) else { throw .missingKey(head.key) }
         return try Sealer.resume(head, ring, purpose: purpose)
     }
 }

@@ -154,6 +154,15 @@ struct RestoreCommand: ParsableCommand {
     )
     var groups: Int?
 
+    @Option(
+        help: """
+            A further keys file for reading the backup, such as one that 'keys remove' wrote. Not \
+            needed if that is still beside the configuration's keys file. Can be repeated.
+            """,
+        completion: .file()
+    )
+    var keys: [String] = []
+
     @Flag(help: "End all sessions; values are kept.")
     var endAll = false
 
@@ -185,6 +194,7 @@ struct RestoreCommand: ParsableCommand {
         let ending = ending()
         let restore = Restore(
             file: file,
+            oldKeys: keys,
             configuration: configuration,
             node: nodeConfiguration,
             directory: directory,
@@ -240,11 +250,14 @@ struct RestoreCommand: ParsableCommand {
 }
 
 extension Restore.Summary {
+    private var firstDatabase: String { isTogether ? "together" : "spread" }
+
     fileprivate func lines(_ directory: String, _ ending: Restore.Ending) -> [String] {
         let taken = CreationTime(unixSeconds: takenAt).map { "\($0)" } ?? "an unknown time"
         var lines = [
             "\(directory): \(groupCount) groups, \(sessions) sessions, \(values) values",
             "from the backup of \(taken), of cluster \(cluster)",
+            "database 0 is \(firstDatabase), as in the backup",
         ]
         if case .none = ending {
             lines.append(
@@ -268,6 +281,7 @@ extension Restore.Summary {
         "{\"cluster\":\(cluster.quoted),\"takenAt\":\(takenAt),\"groups\":\(groupCount)"
             + ",\"sessions\":\(sessions),\"values\":\(values),\"ended\":\(ended)"
             + ",\"unknown\":\(unknown),\"state\":\(state.quoted)"
+            + ",\"database0\":\(firstDatabase.quoted)"
             + ",\"listCompleteUntil\":\(completeUntil?.unixSeconds.description ?? "null")}"
     }
 }

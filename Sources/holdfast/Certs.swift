@@ -3,6 +3,7 @@
 import ArgumentParser
 import ClusterConfig
 import NodeBasics
+import Sealing
 import Transport
 
 struct Certs: ParsableCommand {
@@ -28,8 +29,15 @@ struct CertsAuthority: ParsableCommand {
 
     @OptionGroup var cluster: ConfigurationOptions
 
+    @Option(help: "A keys file to use instead of the configuration's.", completion: .file())
+    var keys: String?
+
     func run() {
-        let configuration = cluster.load()
+        var configuration = cluster.load()
+        if let keys {
+            configuration.transport = configuration.transport ?? .init()
+            configuration.transport?.keys = .file(keys)
+        }
         if let files = configuration.transport?.files {
             reportError(
                 "warning: clients cannot verify the nodes with this authority, because the nodes "

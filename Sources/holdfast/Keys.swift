@@ -1,10 +1,7 @@
-// Implements `holdfast keys`, which manages the keys that encrypt data at rest. It changes only the
-// keys file and contacts no node; the operator copies the file to all nodes, like the
-// configuration. It must never print a key.
+// Implements the commands of `holdfast keys` that read or change a keys file. They contact no node,
+// so they cannot know which step is safe, and refer to `KeysStatus` for the next one.
 //
-// A rotation has three steps, so that no node ever receives data that it cannot read: `new`, then
-// copy the file to all nodes; `rotate`, then copy it again; and `remove` once no data is encrypted
-// with the old key.
+// They must never print a key, or destroy one.
 
 import ArgumentParser
 import HoldfastAdmin
@@ -15,14 +12,17 @@ struct Keys: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Creates, rotates, removes and lists the keys that encrypt data at rest.",
         discussion: """
-            To change the key: run 'new', copy the file to all nodes and send SIGHUP to each \
-            holdfastd; then run 'rotate', and copy and signal again. Keep a copy of the file apart \
-            from the data: without its keys, encrypted data can never be read again.
+            To change the key, run 'new'. Then run 'status' and do what it prints, until it names \
+            no further step. Keep a copy of the file apart from the data: without its keys, \
+            encrypted data can never be read again.
 
             Exit codes: 0 done, 1 refused, 64 wrong arguments, 74 the file cannot be written or \
             read, 78 the file's contents or permissions are invalid.
             """,
-        subcommands: [KeysNew.self, KeysRotate.self, KeysRemove.self, KeysList.self]
+        subcommands: [
+            KeysNew.self, KeysStatus.self, KeysRotate.self, KeysRemove.self, KeysAdd.self,
+            KeysList.self,
+        ]
     )
 }
 
@@ -40,7 +40,7 @@ struct KeysNew: ParsableCommand {
 
     func run() throws {
         keys.lock()
-        guard let ring = keys.readIfExists() else {
+        guard let ring = keys.readIfExists(keys.file) else {
             let first = KeyRing(active: .now)
             keys.write(first)
             printOutput("created \(keys.file) with the active key \(first.active)")
@@ -51,9 +51,8 @@ struct KeysNew: ParsableCommand {
             try ring.addingKey(created: .now)
         }
         printOutput("added the key \(added.newest), which is not active")
-        printOutput(
-            "copy the file to all nodes and send SIGHUP to each holdfastd; then run 'rotate'"
-        )
+        printOutput("before 'rotate', all nodes need it, and clients with TLS need a new ca.pem")
+        keys.printNextStep()
     }
 }
 
@@ -61,7 +60,10 @@ struct KeysRotate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rotate",
         abstract: "Makes a key active: new data is encrypted with it.",
-        discussion: "All nodes must have the key. Existing data still needs the previous key."
+        discussion: """
+            All nodes must have the key, and clients with TLS its authority: see 'status'. \
+            Existing data still needs the previous key.
+            """
     )
 
     @OptionGroup var keys: KeysFile
@@ -79,17 +81,17 @@ struct KeysRotate: ParsableCommand {
         }
         try keys.change { () throws(KeyRingError) in try ring.activating(id) }
         printOutput("the key \(id) is active in \(keys.file), instead of \(ring.active)")
-        printOutput("copy the file to all nodes and send SIGHUP to each holdfastd")
-        printOutput("keep the old key while any data is encrypted with it")
+        printOutput("a node that reads this file locks out TLS clients that lack the new ca.pem")
+        keys.printNextStep()
     }
 }
 
 struct KeysRemove: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Removes a key that is not active from the file.",
+        abstract: "Moves a key that is not active to a file of its own.",
         discussion:
-            "Data that is still encrypted with it, including backups, can never be read again."
+            "That file is FILE.removed-KEY. Older backups need it: see 'holdfast restore --keys'."
     )
 
     @OptionGroup var keys: KeysFile
@@ -101,8 +103,54 @@ struct KeysRemove: ParsableCommand {
         keys.lock()
         let ring = keys.read()
         let id = parseKeyID(key)
-        try keys.change { () throws(KeyRingError) in try ring.removing(id) }
+        let removed = RemovedKeys(of: keys.file)
+        try keys.change { () throws(KeyRingError) in
+            let (rest, key) = (try ring.removing(id), try ring.only(id))
+            // First, so that a crash leaves the key in both files instead of in neither.
+            do throws(KeySourceError) {
+                try removed.keep(key)
+            } catch {
+                keys.terminate(for: error)
+            }
+            return rest
+        }
         printOutput("removed the key \(id) from \(keys.file)")
+        printOutput("it is now in \(removed.path(of: id)): keep that as long as older backups")
+        keys.printNextStep()
+    }
+}
+
+struct KeysAdd: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "add",
+        abstract: "Adds a removed key again, or a key of another file. It does not become active."
+    )
+
+    @OptionGroup var keys: KeysFile
+
+    @Argument(help: "The key's id.")
+    var key: String
+
+    @Option(
+        help: "The keys file that has the key (default: FILE.removed-KEY).",
+        completion: .file()
+    )
+    var from: String?
+
+    func run() throws {
+        keys.lock()
+        let ring = keys.read()
+        let id = parseKeyID(key)
+        guard !ring.contains(id) else {
+            return printOutput("\(keys.file) already has the key \(id)")
+        }
+        let path = from ?? RemovedKeys(of: keys.file).path(of: id)
+        guard let other = keys.readIfExists(path) else {
+            fail(.usage("\(path) does not exist: pass --from with a file that has the key \(id)"))
+        }
+        try keys.change { () throws(KeyRingError) in try ring.adding(id, from: other) }
+        printOutput("added the key \(id), which is not active")
+        keys.printNextStep()
     }
 }
 
@@ -149,7 +197,14 @@ struct KeysFile: ParsableArguments {
         }
     }
 
-    fileprivate func read() -> KeyRing {
+    fileprivate func printNextStep() {
+        printOutput([
+            "before you copy the file, ask the nodes for the next step (with --config, if needed):",
+            "     holdfast keys status \(file.shellWord)",
+        ])
+    }
+
+    func read() -> KeyRing {
         do {
             return try KeyFile.read(file)
         } catch {
@@ -157,9 +212,9 @@ struct KeysFile: ParsableArguments {
         }
     }
 
-    fileprivate func readIfExists() -> KeyRing? {
+    fileprivate func readIfExists(_ path: String) -> KeyRing? {
         do {
-            return try KeyFile.read(file)
+            return try KeyFile.read(path)
         } catch .missingFile {
             return nil
         } catch {
@@ -189,7 +244,7 @@ struct KeysFile: ParsableArguments {
         return ring
     }
 
-    private func terminate(for error: KeySourceError) -> Never {
+    fileprivate func terminate(for error: KeySourceError) -> Never {
         if case .io = error { fail(.disk("\(error)")) }
         fail(.configuration("\(error)"))
     }

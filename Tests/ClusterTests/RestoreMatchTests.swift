@@ -67,6 +67,29 @@ struct RestoreMatchTests {
         }
     }
 
+    @Test(
+        "another 'database-0' than the backup's is refused; without one, the backup decides",
+        arguments: [("together", "spread"), ("spread", "together")]
+    )
+    func firstDatabase(old: String, new: String) async throws {
+        let (right, wrong) = ("database-0: \(old)", "database-0: \(new)")
+        try await TestCluster.with(nodeCount: 1, groupCount: 2, settings: [right]) { cluster in
+            try await cluster.waitUntilWritable(at: "n1")
+            let file = cluster.data("backup")
+            #expect(try cluster.backup(to: file).code == 0)
+            try end("n1", of: cluster)
+            try cluster.reconfigure("11111111222233334444555555555555", UUID().uuidString)
+            try cluster.reconfigure(right, wrong)
+            let (code, text) = try cluster.restore("n1", from: file)
+            #expect(code == 78 && text.contains("set '\(right)'"), "\(text)")
+            try cluster.reconfigure(wrong, right)
+            #expect(try cluster.restore("n1", from: file).code == 0)
+            try cluster.reconfigure(right, "")
+            let unset = try cluster.restore("n1", from: file, ["--data", cluster.data("other")])
+            #expect(unset.code == 0 && unset.text.contains("database 0 is \(old)"))
+        }
+    }
+
     @Test("empty nodes start no cluster with a restored one, but can join it")
     func emptyNodes() async throws {
         try await withBackup { cluster, file, tokens in

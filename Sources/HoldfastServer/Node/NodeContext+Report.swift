@@ -33,7 +33,9 @@ extension NodeContext {
         }
         report.certificateSeconds = encryption.secondsToExpiry
         report.sealingKey = keys.keys.current.map { "\($0)" } ?? "off"
+        report.atRestKeys = keys.keys.ring.map(HeldKeys.init)
         report.sealingKeysInUse = keysInUse
+        report.transportKeys = encryption.login.ring.map(HeldKeys.init)
         report.unknownIDs = guesses.report(at: now)
         report.denials = denials.report(at: now)
         addResources(to: &report)

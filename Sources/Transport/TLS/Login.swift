@@ -7,7 +7,7 @@
 package import HoldfastWire
 import NodeBasics
 import RaftCore
-import Sealing
+package import Sealing
 import Synchronization
 
 package final class Login: Sendable {
@@ -29,11 +29,11 @@ package final class Login: Sendable {
         self.user = user.map { [$0.name, $0.password] }
     }
 
-    /// Replaces the keys after a reload.
-    func use(_ ring: KeyRing?) { keys.withLock { $0 = ring } }
+    /// Replaces the keys, as after a reload.
+    package func use(_ ring: KeyRing?) { keys.withLock { $0 = ring } }
 
     /// The keys in use; `nil` if there are none or the cluster is unknown.
-    var ring: KeyRing? { cluster.isEmpty ? nil : keys.withLock { $0 } }
+    package var ring: KeyRing? { cluster.isEmpty ? nil : keys.withLock { $0 } }
 
     /// Whether this process can create and check proofs.
     package var hasKeys: Bool { ring != nil }

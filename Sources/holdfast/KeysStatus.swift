@@ -1,0 +1,119 @@
+// Implements `holdfast keys status`: where a change of keys stands, and its next step.
+
+import ArgumentParser
+import Bytes
+import ClusterConfig
+import ClusterStatus
+import HoldfastAdmin
+import Sealing
+
+struct KeysStatus: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status",
+        abstract: "Compares a keys file with the running nodes, and prints the next step.",
+        discussion: """
+            It changes nothing. Exit codes: 0 done, 1 the keys of a node are unknown, the file is \
+            another cluster's, or the step of --until was not reached.
+            """
+    )
+
+    enum Goal: String, CaseIterable, ExpressibleByArgument {
+        case rotate, remove, done
+    }
+
+    @OptionGroup var keys: KeysFile
+    @OptionGroup var cluster: ConfigurationOptions
+    @OptionGroup var connection: ConnectionOptions
+
+    @Option(help: "Wait until this is the next step.")
+    var until: Goal?
+
+    @Option(help: "How many seconds --until waits at most.")
+    var timeout: UInt32 = 600
+
+    @Flag(help: "Print one JSON object instead of text.")
+    var json = false
+
+    func run() async throws {
+        let (ring, configuration) = (keys.read(), cluster.load())
+        let nodes = connection.cluster(of: configuration)
+        let start = ContinuousClock.now
+        var reported = ""
+        while true {
+            let survey = await KeySurvey(ring, in: keys.file, configuration, nodes)
+            let advice = KeyAdvice(survey, file: keys.file, config: cluster.path ?? "")
+            let elapsed = ContinuousClock.now - start
+            guard until != nil, survey.change.isUpToNodes, elapsed < .seconds(timeout) else {
+                return try finish(survey.change, advice)
+            }
+            if elapsed > .seconds(2), advice.state != reported {
+                reported = advice.state
+                reportError("waiting: \(reported)")
+            }
+            // Nodes do not announce a change of their keys.
+            try await Task.sleep(for: .milliseconds(250))
+        }
+    }
+
+    private func finish(_ change: KeyChange, _ advice: KeyAdvice) throws {
+        printOutput(json ? [change.json(advice).encoded] : change.lines(advice))
+        if let until, advice.name != until.rawValue {
+            reportError("the next step is '\(advice.name)', not '\(until.rawValue)'")
+            throw ExitCode(1)
+        }
+        if [.reachNodes, .otherFile].contains(change.next) { throw ExitCode(1) }
+    }
+}
+
+extension KeyChange {
+    /// Whether the next step can change while the file stays as it is. A refused login is final.
+    fileprivate var isUpToNodes: Bool {
+        switch next {
+        case .copy, .wait: true
+        case .reachNodes:
+            !unknown.map { ProbeError(description: $0.problem) }
+                .contains { $0.isDenial || $0.isDistrust }
+        case .otherFile, .add, .rotateBack, .rotate, .remove, .done: false
+        }
+    }
+
+    fileprivate func lines(_ advice: KeyAdvice) -> [String] {
+        func list(_ keys: [KeyID]) -> String {
+            keys.isEmpty ? "-" : keys.map(\.description).joined(separator: ",")
+        }
+        func row(_ name: String, _ keys: HeldKeys, _ inUse: String) -> String {
+            name.padded(12) + "\(keys.active)".padded(18) + list(keys.older + keys.newer).padded(18)
+                + inUse
+        }
+        var lines = ["".padded(12) + "active".padded(18) + "other keys".padded(18) + "data needs"]
+        lines.append(row("the file", file, "-"))
+        lines += nodes.map { row($0.name, $0.keys, $0.inUse.map(list) ?? "unknown") }
+        lines += unknown.map { $0.name.padded(12) + $0.problem }
+        lines += ["", advice.state]
+        for (number, action) in zip(1..., advice.actions) {
+            lines += ["\(number). \(action.text)"] + action.commands.map { "     " + $0 }
+        }
+        return lines + (next == .done ? [] : ["Then run this command again."])
+    }
+
+    fileprivate func json(_ advice: KeyAdvice) -> JSON {
+        func list(_ keys: [KeyID]) -> JSON { .list(keys.map { .text($0.description) }) }
+        let nodes = nodes.map { node -> JSON in
+            [
+                "name": .text(node.name), "active": .text(node.keys.active.description),
+                "keys": list(node.keys.all), "inUse": node.inUse.map(list) ?? .null,
+            ]
+        }
+        let unknown = unknown.map {
+            ["name": .text($0.name), "problem": .text($0.problem)] as JSON
+        }
+        let actions = advice.actions.map { action -> JSON in
+            ["text": .text(action.text), "commands": .list(action.commands.map { .text($0) })]
+        }
+        return [
+            "next": .text(advice.name), "active": .text(file.active.description),
+            "keys": list(file.all), "nodes": .list(nodes), "unknown": .list(unknown),
+            "actions": .list(actions),
+        ]
+    }
+}
