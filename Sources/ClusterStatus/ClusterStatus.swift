@@ -55,9 +55,7 @@ package struct ClusterStatus: Sendable {
     package static func fetchAllMembers(_ cluster: KnownCluster) async -> ClusterStatus {
         let status = await fetch(cluster)
         guard !status.unaskedMembers.isEmpty else { return status }
-        var all = cluster
-        all.nodes = await MembershipView.fetch(cluster).nodes
-        return await fetch(all)
+        return await fetch(cluster.withAllMembers())
     }
 
     private static func report(
@@ -112,18 +110,25 @@ package struct ClusterStatus: Sendable {
         Set((0..<groupCount).flatMap { view(of: $0)?.members ?? [] }).sorted()
     }
 
-    private var unaskedMembers: [UInt64] {
+    var unaskedMembers: [UInt64] {
         memberIDs.filter { id in !nodes.contains { $0.id == id } }
     }
 
-    /// What is wrong with the members themselves, and not with one node.
-    package var memberProblems: [String] {
-        let listed = isPlaced ? leader(of: 0)?.groups[0].members : nil
-        return unaskedMembers.map { "node \($0): is a member, but its address is unknown" }
-            + memberIDs.filter { listed?.contains($0) == false }.map {
-                "node \($0): was removed only from group 0. Finish that with: "
-                    + "holdfast members remove --node id:\($0)"
-            }
+    /// The changes of members that have reached only some groups.
+    package var unfinishedChanges: [String] {
+        guard !isPlaced else { return unfinishedRemovals }
+        let lists = (0..<groupCount).compactMap { leader(of: $0)?.groups[$0].members }
+        return memberIDs.filter { id in Set(lists.map { $0.contains(id) }).count > 1 }.map {
+            "node \($0): is a member of only some groups; if its 'members' command has ended, run it again"
+        }
+    }
+
+    private var unfinishedRemovals: [String] {
+        guard isPlaced, let listed = leader(of: 0)?.groups[0].members else { return [] }
+        return memberIDs.filter { !listed.contains($0) }.map {
+            "node \($0): was removed only from group 0. Once no node runs 0.2.0, finish that with: "
+                + "holdfast members remove --node id:\($0)"
+        }
     }
 
     package var isPlaced: Bool { nodes.contains(where: \.isPlaced) }
@@ -182,7 +187,7 @@ package struct ClusterStatus: Sendable {
                 }
             }
         }
-        return reasons
+        return reasons + unfinishedRemovals
     }
 
     /// Returns how many committed entries a node lacks. Entries that it has applied but not stored

@@ -22,7 +22,10 @@ package struct ClusterVerdict: Sendable {
     package init(_ status: ClusterStatus) {
         let groups = (0..<status.groupCount).map { GroupHealth($0, status) }
         let members = status.nodes.filter { node in groups.contains { $0.mayInclude(node) } }
-        reasons = members.compactMap { Self.problem(of: $0, groups) } + status.memberProblems
+        reasons =
+            members.compactMap { Self.problem(of: $0, groups) }
+            + status.unaskedMembers.map { "node \($0): is a member, but its address is unknown" }
+            + status.unfinishedChanges
         (level, text) = Self.judge(groups, isFlawless: reasons.isEmpty, isPlaced: status.isPlaced)
     }
 

@@ -58,6 +58,15 @@ package struct KnownCluster: Sendable {
         return report
     }
 
+    /// Returns the cluster with the members that its configuration lacks.
+    package func withAllMembers() async -> KnownCluster {
+        var all = self
+        all.nodes += await MembershipView.fetch(self).nodes.filter {
+            !nodes.map(\.id).contains($0.id)
+        }
+        return all
+    }
+
     private static func discover(
         _ node: NodeConfiguration,
         _ encryption: Encryption

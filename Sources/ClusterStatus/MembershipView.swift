@@ -141,6 +141,9 @@ package struct MembershipView: Sendable {
     /// The groups of which no leader has answered.
     package var leaderless: [Int] { groups.indices.filter { groups[$0] == nil } }
 
+    /// Whether the leader of group 0 does not list the node.
+    package func hasLeft(_ id: NodeID) -> Bool { groups[0].map { $0[id] == nil } == true }
+
     /// Returns the placed groups that must move away before a node may leave the cluster.
     package func groups(needing id: NodeID) -> [Int] {
         groups.indices.filter { number in

@@ -84,8 +84,8 @@ package struct UpgradeStatus: Sendable {
         return status
     }
 
-    /// Raises all groups to `target`. Throws if the cluster refuses.
-    package func finalize(_ cluster: KnownCluster) async throws(ProbeError) {
+    /// Raises all groups to `target`, and returns the nodes that lag. Throws if the cluster refuses.
+    package func finalize(_ cluster: KnownCluster) async throws(ProbeError) -> [String] {
         guard let index = nodes.firstIndex(where: { $0.levels?.highestSupported == target }) else {
             throw ProbeError(description: "no node answers")
         }
@@ -100,10 +100,14 @@ package struct UpgradeStatus: Sendable {
         // Followers report the level a moment later, and until then `status` would ask for another
         // `finalize`. A node that lags longer does not undo the step.
         let end = ContinuousClock.now + .seconds(5)
-        while await Self.fetch(from: cluster).level != target, ContinuousClock.now < end,
-            !Task.isCancelled
-        {
-            // Nothing announces that moment, so poll. Cancellation ends the loop above.
+        while true {
+            let lagging = await Self.fetch(from: cluster).nodes.filter {
+                $0.levels?.lowestActive != target
+            }
+            if lagging.isEmpty || ContinuousClock.now >= end || Task.isCancelled {
+                return lagging.map(\.name)
+            }
+            // Nothing announces that moment, so poll.
             try? await Task.sleep(for: .milliseconds(50))
         }
     }

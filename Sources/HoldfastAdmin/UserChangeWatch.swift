@@ -11,6 +11,8 @@ package struct UserChangeWatch {
 
     /// The nodes that accepted this process's login before the change.
     private let hadAccepted: Set<UInt64>
+    /// The nodes that have left group 0, but still serve other groups.
+    private let halfRemoved: Set<UInt64>
     /// The change is after this index. A leader of an earlier release reports its log with a delay.
     private let committedBefore: UInt64
     /// An index of group 0 that covers the change; `nil` until a leader has reported one.
@@ -22,6 +24,10 @@ package struct UserChangeWatch {
     /// Creates the watch from the cluster's status before the change.
     package init(before: ClusterStatus) {
         hadAccepted = Set(before.nodes.filter { $0.problem == nil }.map(\.id))
+        let listed = before.leader(of: 0)?.groups[0].members
+        halfRemoved = Set(
+            before.nodes.filter { $0.isMember && listed?.contains($0.id) == false }.map(\.id)
+        )
         committedBefore = before.leader(of: 0)?.groups[0].commit ?? 0
     }
 
@@ -53,7 +59,9 @@ package struct UserChangeWatch {
         }
         for node in status.nodes {
             // A removed node gets no more changes, and serves no keys.
-            if leader?.members.contains(node.id) == false || hasChange(node) {
+            if leader?.members.contains(node.id) == false && !halfRemoved.contains(node.id)
+                || hasChange(node)
+            {
                 reasons[node.id] = nil
                 finished.insert(node.id)
             } else {

@@ -21,6 +21,8 @@ package struct Move {
         package var isRepairing = false
         /// Whether it may begin to get the group's data now.
         package var hasRoom = true
+        /// Whether it was removed from group 0, and so does not learn of new nodes.
+        package var hasLeft = false
 
         package init() {}
     }
@@ -52,6 +54,8 @@ package struct Move {
     package func next(toward plan: GroupPlan) -> Step {
         guard !membership.isJoint else { return .wait }
         let voters = membership.voters
+        let successors = voters.filter { node($0).isUp && !node($0).hasLeft }
+        if node(leader).hasLeft, !successors.isEmpty { return handOver(among: successors, plan) }
         let missing = plan.voters.filter { !voters.contains($0) }
         let surplus = voters.filter { !plan.voters.contains($0) }
         guard !missing.isEmpty else {

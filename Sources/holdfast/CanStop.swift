@@ -39,6 +39,7 @@ struct CanStop: AsyncParsableCommand {
 
     func run() async throws {
         var knownCluster = await cluster.discover()
+        let configured = knownCluster.nodes.map(\.id)
         let unchecked = await MembershipView.fetch(knownCluster)
         // Members that the configuration lacks count for a majority, so check them too.
         knownCluster.nodes = unchecked.nodes
@@ -47,7 +48,7 @@ struct CanStop: AsyncParsableCommand {
         let unfit = status.nodes.filter {
             $0.isStopping || $0.repairing > 0 || ![.ok, .low].contains($0.disk)
         }
-        let (name, ids) = targets(in: view)
+        let (name, ids) = targets(in: view, configured)
         let obstacles = StopCheck.obstacles(
             to: ids,
             view,
@@ -69,13 +70,22 @@ struct CanStop: AsyncParsableCommand {
         }
     }
 
-    private func targets(in view: MembershipView) -> (name: String, ids: Set<NodeID>) {
+    private func targets(in view: MembershipView, _ configured: [NodeID]) -> (
+        name: String, ids: Set<NodeID>
+    ) {
         if let zone {
             let ids = Set(view.nodes.filter { $0.zone == zone }.map(\.id))
             guard !ids.isEmpty else {
                 fail(.usage("the configuration has no node in zone '\(zone)'"))
             }
-            return (zone, ids)
+            // A member that the configuration lacks may be in this zone.
+            let unknown = view.nodes.filter { !configured.contains($0.id) }
+            for node in unknown {
+                reportError(
+                    "warning: the configuration lacks \(node.name), so it counts as in zone \(zone)"
+                )
+            }
+            return (zone, ids.union(unknown.map(\.id)))
         }
         let target = view.requireNode(node ?? "")
         return (target.name, [target.id])

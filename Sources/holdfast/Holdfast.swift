@@ -62,7 +62,8 @@ struct Ready: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
-        let notReadyReasons = await ClusterStatus.fetch(cluster.discover()).notReadyReasons
+        let notReadyReasons = await ClusterStatus.fetchAllMembers(cluster.discover())
+            .notReadyReasons
         guard notReadyReasons.isEmpty else {
             reportError("not ready: \(notReadyReasons.joined(separator: "; "))")
             throw ExitCode(1)
@@ -88,7 +89,7 @@ struct Leader: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let status = await cluster.discover().requireAccess()
+        let status = await cluster.discover().withAllMembers().requireAccess()
         let isTogether = status.nodes.contains(where: \.isTogether)
         var group = status.group(of: key)
         if let database, database > 0 || isTogether {

@@ -57,7 +57,7 @@ extension ClusterStatus {
                     + "to do"
             )
         }
-        lines += memberProblems
+        lines += unfinishedChanges
         if let advice = accessAdvice { lines.append(advice) }
         let absent = nodes.allSatisfy { $0.problem != nil } ? "?" : "none"
         lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]

@@ -58,7 +58,7 @@ struct UpgradeStatusCommand: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let (status, target) = await options.fetchStatus(options.cluster.connect())
+        let (status, target) = await options.fetchStatus(options.cluster.connect().withAllMembers())
         options.show(status, target)
     }
 }
@@ -76,7 +76,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let cluster = await options.cluster.connect()
+        let cluster = await options.cluster.connect().withAllMembers()
         let (status, target) = await options.fetchStatus(cluster)
         if status.level != target {
             guard status.blockingNodes.isEmpty else {
@@ -84,7 +84,11 @@ struct UpgradeFinalize: AsyncParsableCommand {
                 throw ExitCode(1)
             }
             do {
-                try await status.finalize(cluster)
+                for name in try await status.finalize(cluster) {
+                    reportError(
+                        "warning: \(name) has not reached the level yet; see 'holdfast status'"
+                    )
+                }
             } catch {
                 reportError("\(error)")
                 throw ExitCode(1)

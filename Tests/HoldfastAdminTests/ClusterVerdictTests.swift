@@ -46,6 +46,21 @@ struct ClusterVerdictTests {
         #expect(ClusterVerdict(status).text == "Serving; one more failure stops it")
     }
 
+    @Test(
+        "a voter that nobody has asked, and a change that has reached only some groups, are warnings"
+    )
+    func members() {
+        #expect(line(status(["1 2", "1 2"])) == "warning: Serving; one more failure stops it")
+        for isPlaced in [false, true] {
+            var nodes = status(["1 2", "1 2", "1 2"]).nodes
+            nodes[0].isPlaced = isPlaced
+            nodes[0].groups[0].members = [1, 2]
+            let changed = ClusterStatus(nodes: nodes, groupCount: 2)
+            #expect(ClusterVerdict(changed).level == .warning)
+            #expect(changed.unfinishedChanges.map { $0.hasSuffix("--node id:3") } == [isPlaced])
+        }
+    }
+
     private func line(_ status: ClusterStatus) -> String {
         let verdict = ClusterVerdict(status)
         return "\(verdict.level): \(verdict.text)"

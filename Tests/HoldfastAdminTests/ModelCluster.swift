@@ -168,7 +168,10 @@ final class ModelCluster {
                 case (false, false): .learner
                 case (false, true): .incoming
                 }
-            if role == .incoming || old[id] == nil, groups[0].members[id] == nil {
+            // A leader that has left group 0 may not know any other node.
+            if role == .incoming || old[id] == nil,
+                [id, command.leader.id].contains(where: { groups[0].members[$0] == nil })
+            {
                 throw ErrorReply("UNKNOWNMEMBER")
             }
             if role == .incoming, old[id] == nil || !group.caughtUp.contains(id) {

@@ -5,6 +5,7 @@ import Commands
 import HoldfastWire
 import NIOCore
 import NIOEmbedded
+import RaftCore
 import StateMachine
 import Testing
 
@@ -113,5 +114,17 @@ struct BeforeLoginTests {
             write.promise?.succeed()
         }
         #expect(replies == 2_000)
+    }
+
+    @Test("a node that has left only group 0 lets no stranger write to its other groups")
+    func halfRemoved() throws {
+        let bench = try TestNode()
+        _ = bench.node.users.replace(with: [User(name: [97], role: .app, verifier: [])])
+        bench.node.users.recordMembership(in: GroupID(0), isRemoved: true)
+        #expect([false, true].map(bench.node.users.isNodeRemoved) == [false, true])
+        bench.reactor.view.loginRule = .removed
+        bench.reactor.view.isPlaced = true
+        bench.receive("SET a 1\r\n")
+        #expect(try bench.written().hasPrefix("-UNAVAILABLE"))
     }
 }

@@ -145,13 +145,18 @@ package struct Procedure {
                     )
                 )
             }
-            if let new = change.new, !hasJoined || view.groups[0].map({ $0[new.id] == nil }) == true
-            {
+            if let new = change.new, !hasJoined || view.hasLeft(new.id) {
+                // Only a committed member can have got a vote.
+                if change.old == nil, view.groups[0]?[new.id]?.role == .voter { return stop(.done) }
                 enter(.joining, now)
                 return [view.groups[0].map { driver(.learner(new)).next($0, view) }]
             }
             guard let old = change.old else { return stop(.done) }
-            guard rebalance == nil, view.groups(needing: old).isEmpty else {
+            // A leader that has left group 0 would never learn of this removal.
+            let isLedByMembers = !view.groups.dropFirst().contains {
+                $0.map { view.hasLeft(NodeID($0.leader)) } == true
+            }
+            guard rebalance == nil, view.groups(needing: old).isEmpty, isLedByMembers else {
                 return move(draining: [old], view, now)
             }
             enter(.leaving, now)
@@ -200,9 +205,7 @@ package struct Procedure {
             }
         }
         guard let rebalance else { return view.groups.map { _ in .waiting(nil) } }
-        if let first = view.groups[0],
-            let gone = rebalance.voters.sorted().first(where: { first[$0] == nil })
-        {
+        if let gone = rebalance.voters.sorted().first(where: view.hasLeft) {
             return stop(
                 .unfinished("\(view.name(of: gone)) was removed meanwhile; run this command again")
             )
@@ -321,6 +324,7 @@ package struct Procedure {
         hasJoined = true
         rebalance = nil
         stage = nil
+        progress = []
         return nil
     }
 }

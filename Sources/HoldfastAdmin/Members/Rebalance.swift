@@ -52,7 +52,7 @@ package struct Rebalance {
         } catch {
             guard !down.isEmpty else { throw error }
             throw RebalanceError(
-                "\(silence(down)). Start what is down, or add nodes in its place; with the others "
+                "\(silence(down)). Start what is down; with the others "
                     + "alone, \(error.text)"
             )
         }
@@ -99,7 +99,11 @@ package struct Rebalance {
                 try configuration.planner(for: ids.compactMap(view.node))?.plan(from: before)
                 ?? before
         } catch {
-            throw RebalanceError("\(error)")
+            let zones = Set(ids.map { configuration.node($0)?.zone ?? "\($0)" })
+            let isShort = zones.count < configuration.replicas ?? 0
+            throw RebalanceError(
+                "\(error)" + (isShort ? "; add a node first (docs/operations/grow.md)" : "")
+            )
         }
         bytes = groups.map(\.bytes)
         nodes = view.nodes.filter { !view.roles(of: $0.id).isEmpty }
@@ -176,17 +180,21 @@ package struct Rebalance {
 
     /// Returns why nodes that answer cannot take their next groups.
     func obstacles(_ view: MembershipView) -> [String] {
-        voters.sorted().compactMap { id in
-            let awaited = view.groups.compactMap(\.self).filter {
-                plans[$0.group].voters.contains(id) && $0[id]?.role != .voter
-            }
-            guard !awaited.isEmpty, let report = view.resources[id] else { return nil }
-            guard awaited.contains(where: { fits($0, on: id, view) }) else {
-                return "\(report.name): its 'limits.max-memory' leaves no room for "
-                    + awaited.map(\.group).asGroups
-            }
-            return report.condition == "up" ? nil : "\(report.name): \(report.condition)"
+        let upgrades = nodes.filter { view.hasLeft($0.id) && !view.roles(of: $0.id).isEmpty }.map {
+            "\($0.name) has left only group 0, which nodes of 0.2.0 cannot repair"
         }
+        return upgrades
+            + voters.sorted().compactMap { id in
+                let awaited = view.groups.compactMap(\.self).filter {
+                    plans[$0.group].voters.contains(id) && $0[id]?.role != .voter
+                }
+                guard !awaited.isEmpty, let report = view.resources[id] else { return nil }
+                guard awaited.contains(where: { fits($0, on: id, view) }) else {
+                    return "\(report.name): its 'limits.max-memory' leaves no room for "
+                        + awaited.map(\.group).asGroups
+                }
+                return report.condition == "up" ? nil : "\(report.name): \(report.condition)"
+            }
     }
 
     /// A node may have to wait until another of its groups has moved away.
@@ -206,6 +214,7 @@ package struct Rebalance {
         let own = view.reports[id] ?? []
         node.zone = view.node(id)?.zone
         node.isUp = view.isAnswering(id)
+        node.hasLeft = view.hasLeft(id)
         node.isCaughtUp = group[id]?.isCaughtUp == true
         node.isRepairing = own.dropFirst(group.group).first?.isRepairing == true
         node.hasRoom = node.isUp && !isBusy && fits(group, on: id, view)

@@ -145,11 +145,7 @@ extension Reactor {
     func reportRemoval(from group: LocalGroup) {
         guard group.memberState != .removed else { return }
         group.memberState = .removed
-        // Group 0 lists the nodes of a placed cluster.
-        let isLast = group.id.rawValue == 0 && node.board.isPlaced
-        for id in isLast ? directory.entries.indices.map({ GroupID(UInt16($0)) }) : [group.id] {
-            node.users.recordMembership(in: id, isRemoved: true)
-        }
+        node.users.recordMembership(in: group.id, isRemoved: true)
         // Removal from the last group changes the login rule, which the reactor of group 0
         // publishes with the users.
         let first = reactors[0]

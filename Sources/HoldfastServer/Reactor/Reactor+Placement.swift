@@ -67,7 +67,6 @@ extension Reactor {
             into: &group.effects
         )
         (group.isDropping, group.memberState, group.wasRepairing) = (true, .unknown, false)
-        node.users.recordMembership(in: group.id, isRemoved: false)
         node.snapshots.cancel(group.id, freeing: old)
         diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
         markDirty(group)

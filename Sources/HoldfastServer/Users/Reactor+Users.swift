@@ -35,7 +35,7 @@ extension Reactor {
 
     /// `isProtected` means that the cluster refuses remote clients until it has a user.
     private func currentRule(isProtected: Bool) -> LoginRule {
-        if node.users.isNodeRemoved { return .removed }
+        if node.users.isNodeRemoved(isPlaced: node.board.isPlaced) { return .removed }
         if !node.users.areKnown { return .unknown }
         if node.users.isLoginRequired { return .needed }
         // Without the cluster's keys, refusing remote clients would also lock out the other nodes.

@@ -71,8 +71,12 @@ final class UserDirectory: Sendable {
         set { state.withLockedValue { $0.rule = newValue } }
     }
 
-    /// Whether this node was removed from all groups.
-    var isNodeRemoved: Bool { state.withLockedValue { $0.removals.count == groupCount } }
+    /// Whether this node was removed from all groups. Group 0 lists the nodes of a placed cluster.
+    func isNodeRemoved(isPlaced: Bool) -> Bool {
+        state.withLockedValue {
+            isPlaced ? $0.removals.contains(GroupID(0)) : $0.removals.count == groupCount
+        }
+    }
 
     func recordMembership(in group: GroupID, isRemoved: Bool) {
         state.withLockedValue { state in

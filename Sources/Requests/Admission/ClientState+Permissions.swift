@@ -117,7 +117,9 @@ extension ClientState {
     private func authorizeOnRemovedNode(_ request: ClientRequest) -> RefusalReason? {
         let isForOperators = request.access.requiresClusterPort
         switch request.operation {
-        case .keyed(let keyed) where origin.port == .cluster && !keyed.isPinned: return nil
+        case .keyed(let keyed) where origin.port == .cluster && !keyed.isPinned:
+            // A node that has left only group 0 would serve the request, whoever has sent it.
+            return node.isPlaced && host.hasUsers ? .removedNode : nil
         case .local where request.usesData: return .removedNode
         case .local where !(isForOperators && host.hasUsers): return nil
         case .keyed, .local, .multiGroup, nil:
