@@ -101,8 +101,7 @@ package struct Restore {
             let reason = String(cString: strerror(errno))
             throw .reason(.usage("\(file) cannot be read: \(reason)"))
         }
-        var status = stat()
-        guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
+        guard FileStatus(file)?.isRegular == true else {
             throw .reason(.usage("\(file) is not a regular file; copy the backup to one"))
         }
         do {

@@ -7,6 +7,7 @@ import Bytes
 package import ClusterConfig
 import FoundationEssentials
 import Glibc
+import LogStore
 package import NodeBasics
 import RaftCore
 import Sealing
@@ -184,8 +185,7 @@ package struct NewCluster {
         } catch {
             throw SetupError(.usage("the groups cannot be placed: \(error)"))
         }
-        var status = stat()
-        for file in [keys, path] where lstat(file, &status) == 0 {
+        for file in [keys, path] where faccessat(AT_FDCWD, file, F_OK, AT_SYMLINK_NOFOLLOW) == 0 {
             throw SetupError(
                 .refused(
                     "\(file) exists, and nothing was changed: a cluster may depend on it. For "
@@ -196,10 +196,10 @@ package struct NewCluster {
         }
         try Self.createDirectory(directory)
         // A directory with the set-group-id bit, such as the package's, belongs to a service.
-        let isShared = stat(directory, &status) == 0 && status.st_mode & S_ISGID != 0
+        let group = FileStatus(directory)?.inheritedGroup
         try createConfiguration(path)
         do {
-            try KeyFile.create(KeyRing(active: .now), at: keys, for: isShared ? status.st_gid : nil)
+            try KeyFile.create(KeyRing(active: .now), at: keys, for: group)
         } catch {
             unlink(path)
             throw SetupError(.disk("\(error)"))

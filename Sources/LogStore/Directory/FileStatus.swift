@@ -8,6 +8,9 @@ package struct FileStatus: Hashable, Sendable {
     package let number: UInt64
     package let size: UInt64
     package let isPipe: Bool
+    package let isRegular: Bool
+    /// The group that a directory with the set-group-id bit gives to new files.
+    package let inheritedGroup: UInt32?
     /// The last change of the content, owner or permissions.
     package let changeSeconds: Int
     package let changeNanoseconds: Int
@@ -31,6 +34,8 @@ package struct FileStatus: Hashable, Sendable {
         number = UInt64(status.st_ino)
         size = UInt64(clamping: status.st_size)
         isPipe = status.st_mode & S_IFMT == S_IFIFO
+        isRegular = status.st_mode & S_IFMT == S_IFREG
+        inheritedGroup = status.st_mode & S_ISGID != 0 ? status.st_gid : nil
         changeSeconds = status.st_ctim.tv_sec
         changeNanoseconds = status.st_ctim.tv_nsec
     }
