@@ -43,9 +43,10 @@ extension ClusterStatus {
 
 /// Reports that the cluster refused the login, and ends the process with exit code 1.
 func failForDenial(_ error: ProbeError) -> Never {
-    reportError(
-        "the cluster refused the login; nothing was done (\(error)). Check --user and the "
-            + "password, or the keys and 'cluster-id' of the configuration"
-    )
+    let advice =
+        error.description.hasPrefix("NOPERM")
+        ? "The user's role does not allow this; give a --user with the role operator"
+        : "Check --user and the password, or the keys and 'cluster-id' of the configuration"
+    reportError("the cluster refused the login; nothing was done (\(error)). \(advice)")
     exit(1)
 }
