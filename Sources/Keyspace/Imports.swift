@@ -1,10 +1,15 @@
 // The commands with which `holdfast import` copies keys from another server, while applications
 // may use both.
 //
-// An import must never replace or revive a key that a client has written or deleted here. Keys from
+// An import must never replace or revive a key that a client has created or deleted here. Keys from
 // before the import are known by their versions. During the import, each key that a client names in
 // a write leaves a mark, even if it does not exist: a logout may come before the session's copy.
+//
+// From cluster level 4 on, each copy has a mark too, with an `ImportReceipt`. The tool reads a
+// key's state, decides, and names that state in its write, which does nothing if a client was
+// faster. IMPORT.PUT and IMPORT.DEL are the steps of level 3.
 
+import Bytes
 package import HoldfastWire
 
 enum Imports {
@@ -33,6 +38,38 @@ enum Imports {
             write: del
         ),
         .init(
+            "IMPORT.STATE key",
+            "Returns whether a key is a copy and how clients have changed it, its deadline at the "
+                + "source, and its note.",
+            [.imports],
+            price: .lookupEach,
+            read: state
+        ),
+        .init(
+            "IMPORT.COPY key type unix-milliseconds part parts state note item...",
+            "Stores a copied key with a note, and returns 1; or 0 if the key is in another state.",
+            [.grows, .imports],
+            level: .fourth,
+            price: .importPart + .importReceipt,
+            write: copy
+        ),
+        .init(
+            "IMPORT.NOTE key unix-milliseconds state note",
+            "Does the same, and keeps the key's value.",
+            [.grows, .imports],
+            level: .fourth,
+            price: .expiry + .importReceipt,
+            write: note
+        ),
+        .init(
+            "IMPORT.DROP key state",
+            "Deletes a copy if it is in this state, and returns whether it did.",
+            [.imports],
+            level: .fourth,
+            price: .expiry + .expiry,
+            write: drop
+        ),
+        .init(
             "IMPORT.END",
             "Ends the import, and frees the marks of written keys. Returns 0 if there is none.",
             [.wholeDatabase, .imports],
@@ -49,7 +86,11 @@ enum Imports {
         guard call.count == 2 || keyspace.databases[Int(call.database)].importVersion == 0 else {
             throw .importEnded
         }
-        keyspace.databases[Int(Database.marks(of: call.database))].markBytes = 0
+        let marks = Int(Database.marks(of: call.database))
+        if keyspace.hasImportReceipts, keyspace.databases[Int(call.database)].importVersion != 0 {
+            keyspace.databases[marks].importVersion = keyspace.lastVersion
+        }
+        keyspace.databases[marks].markBytes = 0
         keyspace.databases[Int(call.database)].importVersion = keyspace.lastVersion
         keyspace.databases[Int(call.database)].importEndsAt = keyspace.time.advanced(
             by: KeyspaceLimits.importWindow
@@ -62,46 +103,10 @@ enum Imports {
         return .integer(keyspace.isImporting(call.database) ? 1 : 0)
     }
 
-    /// A collection comes in parts, numbered from 0, and appears with the last one.
     static func put(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        let (milliseconds, part, parts) = (
-            try call.integer(3), try call.integer(4), try call.integer(5)
-        )
-        let deadline =
-            milliseconds < 0 ? nil : MachineTime(millisecondsSince1970: UInt64(milliseconds))
-        let (isString, isHash) = (call.equals(2, "STRING"), call.equals(2, "HASH"))
-        guard part >= 0, part < parts,
-            isString
-                ? call.count == 7 : isHash ? call.count.isMultiple(of: 2) : call.equals(2, "SET")
-        else { throw .syntax }
+        let (deadline, part) = (try call.importDeadline(3), try Part(call, itemsFrom: 6))
         guard let target = try importable(&keyspace, call) else { return .integer(0) }
-        guard !isString else {
-            keyspace.store(call[6], in: target, deadline.map { .to(.at($0)) } ?? .clear)
-            return .integer(1)
-        }
-        let kind: RecordKind = isHash ? .hash : .set
-        var staged = keyspace.entry(DatabaseKey(call[1], in: Database.stage(of: call.database)))
-        let positions = stride(from: 6, to: call.count, by: isHash ? 2 : 1)
-        guard part == 0 || staged.record != nil else {
-            throw ErrorReply("ERR the first part is missing")
-        }
-        try keyspace.checkRoom(
-            for: positions.map { call[$0] },
-            in: try keyspace.collection(part == 0 ? nil : staged.record, kind)
-        )
-        if part == 0, let old = staged.record.take() { keyspace.remove(old) }
-        let owner = keyspace.open(staged, kind)
-        for index in positions {
-            keyspace.put(call[index], isHash ? call[index + 1] : [], in: owner)
-        }
-        if part == parts - 1 {
-            keyspace.move(owner, to: target, deadline: deadline)
-        } else {
-            keyspace.change(
-                .to(.at(keyspace.databases[Int(call.database)].importEndsAt)),
-                of: owner
-            )
-        }
+        try part.store(in: target, of: &keyspace, until: time(deadline))
         return .integer(1)
     }
 
@@ -115,13 +120,123 @@ enum Imports {
     private static func importable(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply)
         -> Keyspace.Entry?
     {
-        guard keyspace.isImporting(call.database) else { throw .importEnded }
-        guard keyspace.find(DatabaseKey(call[1], in: Database.marks(of: call.database))) == nil
-        else { return nil }
-        let entry = keyspace.entry(call.key(1))
-        let version =
-            entry.record.map { ValueLayout.version(of: keyspace.records.payload($0)) } ?? .max
-        return version > keyspace.databases[Int(call.database)].importVersion ? entry : nil
+        let state = try keyspace.importState(of: call.key(1)).state
+        return [.absent, .copy, .dropped].contains(state) ? keyspace.entry(call.key(1)) : nil
+    }
+
+    // MARK: With receipts
+
+    static func state(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
+        -> RESPValue
+    {
+        let (state, receipt) = try keyspace.importState(of: call.key(1))
+        return .array([
+            .status(state.rawValue), .integer(Int64(bitPattern: receipt?.deadline ?? .max)),
+            .bulk(Array(receipt?.note ?? [])[...]),
+        ])
+    }
+
+    static func copy(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        let part = try Part(call, itemsFrom: 8)
+        guard var next = try update(keyspace, call, deadlineAt: 3, stateAt: 6) else {
+            return .integer(0)
+        }
+        try part.store(in: keyspace.entry(call.key(1)), of: &keyspace, until: next.deadline)
+        if next.receipt.state == .changed { next.receipt.state = .renewed }
+        if part.isLast { keyspace.mark(call.key(1), with: next.receipt) }
+        return .integer(1)
+    }
+
+    static func note(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        guard let next = try update(keyspace, call, deadlineAt: 2, stateAt: 3),
+            let record = keyspace.find(call.key(1))
+        else { return .integer(0) }
+        if next.deadline != keyspace.records.deadline(record) {
+            keyspace.change(next.deadline.map { .to(.at($0)) } ?? .clear, of: record)
+        }
+        keyspace.mark(call.key(1), with: next.receipt)
+        return .integer(1)
+    }
+
+    static func drop(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
+        let (state, receipt) = try keyspace.importState(of: call.key(1))
+        guard call.expects(state, at: 2), let record = keyspace.find(call.key(1)) else {
+            return .integer(0)
+        }
+        keyspace.delete(record)
+        if var receipt {
+            receipt.state = .dropped
+            keyspace.mark(call.key(1), with: receipt)
+        }
+        return .integer(1)
+    }
+
+    /// Returns a key's next receipt and deadline; `nil` if its state is not the expected one.
+    private static func update(_ keyspace: Keyspace, _ call: Call, deadlineAt: Int, stateAt: Int)
+        throws(ErrorReply) -> (receipt: ImportReceipt, deadline: MachineTime?)?
+    {
+        let (source, note) = (try call.importDeadline(deadlineAt), call[stateAt + 1])
+        guard note.count <= ImportReceipt.noteBytesMax else { throw .syntax }
+        let (state, old) = try keyspace.importState(of: call.key(1))
+        guard call.expects(state, at: stateAt) else { return nil }
+        var next = ImportReceipt(state: .copy, deadline: source, note: note)
+        guard state != .copy, let record = keyspace.find(call.key(1)) else {
+            return (next, time(source))
+        }
+        // An earlier key may have been written here before this import.
+        next.state = state == .renewed ? .renewed : .changed
+        let here = keyspace.records.deadline(record)?.millisecondsSince1970 ?? .max
+        return (next, time(old?.merged(here: here, source: source) ?? max(here, source)))
+    }
+
+    private static func time(_ milliseconds: UInt64) -> MachineTime? {
+        milliseconds == .max ? nil : MachineTime(millisecondsSince1970: milliseconds)
+    }
+}
+
+/// A string, or a part of a collection. Parts count from 0, and the key appears with the last one.
+private struct Part {
+    let isLast: Bool
+    private let isFirst: Bool
+    private let kind: RecordKind
+    private let call: Call
+    private let start: Int
+
+    init(_ call: Call, itemsFrom start: Int) throws(ErrorReply) {
+        let (part, parts) = (try call.integer(4), try call.integer(5))
+        let (isString, isHash) = (call.equals(2, "STRING"), call.equals(2, "HASH"))
+        guard part >= 0, part < parts,
+            isString
+                ? call.count == start + 1
+                : isHash ? call.count.isMultiple(of: 2) : call.equals(2, "SET")
+        else { throw .syntax }
+        kind = isString ? .string : isHash ? .hash : .set
+        (isFirst, isLast) = (part == 0, isString || part == parts - 1)
+        (self.call, self.start) = (call, start)
+    }
+
+    func store(in target: Keyspace.Entry, of keyspace: inout Keyspace, until deadline: MachineTime?)
+        throws(ErrorReply)
+    {
+        guard kind != .string else {
+            return keyspace.store(call[start], in: target, deadline.map { .to(.at($0)) } ?? .clear)
+        }
+        var staged = keyspace.entry(DatabaseKey(call[1], in: Database.stage(of: call.database)))
+        let positions = stride(from: start, to: call.count, by: kind == .hash ? 2 : 1)
+        guard isFirst || staged.record != nil else {
+            throw ErrorReply("ERR the first part is missing")
+        }
+        try keyspace.checkRoom(
+            for: positions.map { call[$0] },
+            in: try keyspace.collection(isFirst ? nil : staged.record, kind)
+        )
+        if isFirst, let old = staged.record.take() { keyspace.remove(old) }
+        let owner = keyspace.open(staged, kind)
+        for index in positions {
+            keyspace.put(call[index], kind == .hash ? call[index + 1] : [], in: owner)
+        }
+        guard !isLast else { return keyspace.move(owner, to: target, deadline: deadline) }
+        keyspace.change(.to(.at(keyspace.databases[Int(call.database)].importEndsAt)), of: owner)
     }
 }
 
@@ -140,15 +255,55 @@ extension Keyspace {
         }
     }
 
+    /// Marks the `earlier` keys of a write before it gives them a new version.
+    mutating func markEarlier(of call: Call) {
+        guard databases[Int(Database.marks(of: call.database))].importVersion != 0,
+            !call.command.flags.contains(.imports)
+        else { return }
+        for key in call.keys where !records.isFull {
+            guard case (.earlier, nil)? = try? importState(of: key) else { continue }
+            mark(key, with: ImportReceipt(state: .earlier, deadline: 0, note: []))
+        }
+    }
+
     mutating func markWritten(by call: Call) {
         guard !call.command.flags.contains(.imports) else { return }
-        let end = databases[Int(call.database)].importEndsAt
         for key in call.keys where !records.isFull {
             let mark = entry(DatabaseKey(key.name, in: Database.marks(of: key.database)))
-            guard mark.record == nil else { continue }
-            store([], in: mark, .to(.at(end)))
-            countIfMark(mark.key)
+            let old = ImportReceipt(value(of: mark.record))
+            let new = old?.written(isRenewal: call.command.flags.contains(.renews))
+            if mark.record == nil || new != old { self.mark(key, with: new) }
         }
+    }
+
+    fileprivate mutating func mark(_ key: DatabaseKey, with receipt: ImportReceipt?) {
+        let mark = entry(DatabaseKey(key.name, in: Database.marks(of: key.database)))
+        store(receipt?.bytes ?? [], in: mark, .to(.at(databases[Int(key.database)].importEndsAt)))
+        guard mark.record == nil else { return }
+        countIfMark(mark.key)
+    }
+
+    fileprivate func importState(of key: DatabaseKey) throws(ErrorReply) -> (
+        state: ImportState, receipt: ImportReceipt?
+    ) {
+        guard isImporting(key.database) else { throw .importEnded }
+        let marks = Database.marks(of: key.database)
+        let (mark, record) = (find(DatabaseKey(key.name, in: marks)), find(key))
+        if let receipt = ImportReceipt(value(of: mark)) {
+            switch (receipt.state, record) {
+            case (.copy, nil): return (.absent, receipt)
+            case (.dropped, nil): return (.dropped, receipt)
+            case (_, nil): return (.own, nil)
+            // IMPORT.PUT has stored the key again.
+            case (.dropped, _): return (.copy, nil)
+            default: return (receipt.state, receipt)
+            }
+        }
+        guard let record else { return (mark == nil ? .absent : .own, nil) }
+        let version = ValueLayout.version(of: records.payload(record))
+        guard version > databases[Int(marks)].importVersion else { return (.earlier, nil) }
+        let isCopy = mark == nil && version > databases[Int(key.database)].importVersion
+        return (isCopy ? .copy : .own, nil)
     }
 
     mutating func countIfMark(_ key: DatabaseKey) {
@@ -172,6 +327,14 @@ extension Keyspace {
 }
 
 extension Call {
+    fileprivate func importDeadline(_ position: Int) throws(ErrorReply) -> UInt64 {
+        UInt64(exactly: try integer(position)) ?? .max
+    }
+
+    fileprivate func expects(_ state: ImportState, at position: Int) -> Bool {
+        state != .own && self[position].elementsEqual(state.rawValue.utf8)
+    }
+
     /// Returns the command that ends the import into a database.
     package static func endingImport(into database: UInt8) -> Call? {
         var end = Call([ArraySlice("IMPORT.END".utf8)])

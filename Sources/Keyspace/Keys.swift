@@ -43,7 +43,7 @@ enum Keys {
         .init(
             "PERSIST key",
             "Removes the expiry of a key.",
-            [.fast],
+            [.fast, .renews],
             price: .expiry,
             write: persist
         ),
@@ -169,7 +169,7 @@ enum Keys {
         .init(
             "\(syntax) [NX|XX|GT|LT]",
             "Sets a key to expire \(when).",
-            [.fast],
+            [.fast, .renews],
             handling: handling,
             price: .expiry,
             write: expire

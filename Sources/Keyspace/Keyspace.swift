@@ -41,6 +41,8 @@ package struct Keyspace: Sendable {
     package var isVersioned = true
     /// Whether `Price.budget` limits transactions, which it does from cluster level 4 on.
     var isPriced = true
+    /// Whether imports keep an `ImportReceipt` of each copy, which they do from cluster level 4 on.
+    var hasImportReceipts = true
     /// Each change of a value takes the next version, so a key never has the same one twice.
     var lastVersion = ValueLayout.firstVersion
     var flushSweep: FlushSweep?
@@ -59,6 +61,7 @@ package struct Keyspace: Sendable {
     package mutating func follow(_ level: ClusterLevel) {
         isVersioned = level >= .third
         isPriced = level >= .fourth
+        hasImportReceipts = level >= .fourth
     }
 
     package func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 {

@@ -29,6 +29,8 @@ package final class RedisCommand: Sendable {
         package static var getsWithoutOptions: Flags { Flags(rawValue: 16) }
         /// Has no key, and concerns each group that has a part of the database (`Join`).
         package static var wholeDatabase: Flags { Flags(rawValue: 32) }
+        /// Changes only a deadline, so an import may still update the value.
+        package static var renews: Flags { Flags(rawValue: 64) }
         /// Chooses by `Call.seed`.
         package static var random: Flags { Flags(rawValue: 128) }
         /// Is a step of an import, and does not count as a client's write.
@@ -122,9 +124,11 @@ extension Keyspace {
         records.steps &+= call.steps
         guard let write = call.command.write else { return read(call, now: time) }
         if call.command.flags.contains(.grows), isNearlyFull { return RESPValue(.recordLimit) }
+        let leavesMarks = isImporting(call.database)
+        if leavesMarks { markEarlier(of: call) }
         do {
             let reply = try write(&self, call)
-            if isImporting(call.database) { markWritten(by: call) }
+            if leavesMarks { markWritten(by: call) }
             return reply
         } catch {
             return RESPValue(error)

@@ -58,7 +58,7 @@ enum Strings {
         .init(
             "GETEX key [\(expiry)|PERSIST]",
             "Returns the value of a key, and optionally sets or removes its expiry.",
-            [.fast, .getsWithoutOptions],
+            [.fast, .getsWithoutOptions, .renews],
             price: .oldValue + .expiry,
             write: getex
         ),

@@ -1,3 +1,4 @@
+import Bytes
 import HoldfastWire
 import Testing
 
@@ -25,6 +26,45 @@ struct ImportTests {
                 "IMPORT.DEL copy; IMPORT.DEL before; IMPORT.DEL changed; EXISTS copy before changed"
             ) == "1; 0; 0; 2"
         )
+    }
+
+    @Test(
+        "a receipt records a client's write, and a step that has not seen it does nothing",
+        arguments: [
+            ("EXPIRE k 9", "renewed"), ("GETEX k EX 9", "renewed"), ("PERSIST k", "renewed"),
+            ("SET k v", "changed"), ("APPEND k v; EXPIRE k 9", "changed"), ("DEL k", "own"),
+            ("EXPIRE k 0", "own"), ("IMPORT.DROP k copy; SET k v", "own"),
+        ]
+    )
+    mutating func receipts(write: String, state: String) {
+        _ = run("IMPORT.BEGIN; IMPORT.COPY k string 2000000 0 1 absent n v; \(write)")
+        #expect(
+            run("IMPORT.STATE k") == (state == "own" ? "[own -1 '']" : "[\(state) 2000000 'n']")
+        )
+        #expect(run("IMPORT.COPY k string -1 0 1 copy n v; IMPORT.NOTE k -1 copy n") == "0; 0")
+        #expect(run("IMPORT.DROP k copy; IMPORT.DEL k") == "0; 0")
+        #expect(run("IMPORT.DROP k \(state)") == (state == "own" ? "0" : "1"))
+        #expect(run.keyspace.checkInvariants().isEmpty)
+    }
+
+    @Test(
+        "the later deadline counts, unless one was shortened",
+        arguments: [(7, 5, 7), (7, 8, 8), (3, 8, 3), (7, 3, 3)]
+    )
+    mutating func deadlines(here: Int, source: Int, merged: Int) {
+        _ = run("IMPORT.BEGIN; IMPORT.COPY k string 5000000 0 1 absent n v; EXPIREAT k \(here)000")
+        #expect(run("IMPORT.NOTE k \(source)000000 renewed n; EXPIRETIME k") == "1; \(merged)000")
+    }
+
+    @Test(
+        "from level 4 on, AGAIN knows the keys that may be earlier copies",
+        arguments: [true, false]
+    )
+    mutating func earlier(isCurrent: Bool) {
+        run.keyspace.follow(isCurrent ? .fourth : .third)
+        #expect(run("SET k v; IMPORT.BEGIN; IMPORT.STATE k") == "OK; OK; [own -1 '']")
+        _ = run("IMPORT.END; IMPORT.BEGIN AGAIN; SET k saved")
+        #expect(run("IMPORT.STATE k").hasPrefix(isCurrent ? "[earlier" : "[own") && put("k") == "0")
     }
 
     @Test("a collection appears with its last part")

@@ -300,6 +300,13 @@ extension Tariff {
         )
     }
 
+    static let importReceipt = Tariff { _, call in
+        Price(
+            added: Forecast.memory(of: call.key(1)) + ImportReceipt.bytesMax,
+            steps: 2 * Forecast.steps(changing: call.key(1))
+        )
+    }
+
     /// Drops the indexes of databases, in which an array holds several keys.
     static let flush = Tariff { forecast, _ in
         let keys = forecast.keyspace?.databases.reduce(0) { $0 + $1.index.count } ?? .max

@@ -1,0 +1,69 @@
+// What a running import remembers of each key that it has copied. A receipt is the value of the
+// key's mark; the mark of a key that was never copied is empty.
+
+/// How a key relates to the running import.
+package enum ImportState: String, CaseIterable, Sendable {
+    /// The key does not exist, and no client has named it in a write.
+    case absent
+    /// A copy that no client has written.
+    case copy
+    /// A copy of which clients have changed only the deadline.
+    case renewed
+    /// A copy that a client has written.
+    case changed
+    /// A copy that the import has deleted.
+    case dropped
+    /// A key from before an import that follows an ended one. It may be a copy.
+    case earlier
+    /// A key that clients have created or deleted. The import never changes it.
+    case own
+}
+
+package struct ImportReceipt: Equatable {
+    /// One of `states`.
+    var state: ImportState
+    /// The key's deadline at the source in milliseconds; `UInt64.max` for none.
+    var deadline: UInt64
+    /// Only the tool reads it.
+    var note: ArraySlice<UInt8>
+
+    /// Deadlines of servers before Redis 7 are calculated, and vary by the time of a request.
+    package static let toleranceMilliseconds: UInt64 = 2_000
+    static let noteBytesMax = 48
+    static let bytesMax = headerBytes + noteBytesMax
+    private static let headerBytes = 9
+    /// The first byte is an index of this list.
+    private static let states: [ImportState] = [.copy, .renewed, .changed, .dropped, .earlier]
+
+    var bytes: ArraySlice<UInt8> {
+        let tag = UInt8(Self.states.firstIndex(of: state) ?? 0)
+        return [tag] + withUnsafeBytes(of: deadline.bigEndian) { ArraySlice($0) } + note
+    }
+
+    /// Returns the receipt after a client's write; `nil` if the key is now the client's own.
+    func written(isRenewal: Bool) -> ImportReceipt? {
+        guard state != .dropped else { return nil }
+        guard state != .earlier else { return self }
+        var next = self
+        next.state = isRenewal && state != .changed ? .renewed : .changed
+        return next
+    }
+
+    /// Returns the later deadline, unless either side has shortened it: that may end a session.
+    func merged(here: UInt64, source: UInt64) -> UInt64 {
+        let earlier = min(here, source)
+        let isShortened = earlier < deadline && deadline - earlier > Self.toleranceMilliseconds
+        return isShortened ? earlier : max(here, source)
+    }
+}
+
+extension ImportReceipt {
+    init?(_ bytes: ArraySlice<UInt8>?) {
+        guard let bytes, bytes.count >= Self.headerBytes, let tag = bytes.first,
+            tag < Self.states.count
+        else { return nil }
+        state = Self.states[Int(tag)]
+        deadline = bytes.prefix(Self.headerBytes).dropFirst().reduce(0) { $0 << 8 | UInt64($1) }
+        note = bytes.dropFirst(Self.headerBytes)
+    }
+}
