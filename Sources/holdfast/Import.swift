@@ -8,6 +8,8 @@ import NodeBasics
 import Synchronization
 import UnixSignals
 
+extension ImportPreference: ExpressibleByArgument {}
+
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
@@ -15,11 +17,13 @@ struct ImportCommand: AsyncParsableCommand {
         discussion: """
             The source is only read. Run this before the applications switch over, and again \
             afterwards: a repeat copies what has changed, and deletes the copies of keys that the \
-            source has deleted. It never replaces or revives a key that a client has written or \
-            deleted in the cluster. Repeats are possible for three days, or until --finish.
+            source has deleted. It never replaces or revives a key that a client has created or \
+            deleted in the cluster. Repeats are possible for three days, or until --finish. Any \
+            node of a Redis Cluster stands for all of it. With --user it needs the role operator.
 
-            Exit codes: 0 done, 1 keys were skipped or differ, 64 wrong arguments, 69 the source \
-            or the cluster has failed or refused, 130 interrupted.
+            Exit codes: 0 done, 1 keys were skipped, are undecided or differ, 64 wrong arguments, \
+            69 the source or the cluster has failed or refused, or the source has changed, 130 \
+            interrupted.
             """
     )
 
@@ -27,6 +31,10 @@ struct ImportCommand: AsyncParsableCommand {
 
     @Argument(help: "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for TLS.")
     var source: String?
+
+    /// The parser's own error would quote a second URL with its password.
+    @Argument(help: .private)
+    var surplus: [String] = []
 
     @Option(
         help: "A file with the source's password, which the list of processes then does not show.",
@@ -39,6 +47,27 @@ struct ImportCommand: AsyncParsableCommand {
         completion: .file()
     )
     var sourceCa: String?
+
+    @Option(help: "A PEM file with the client certificate for the source.", completion: .file())
+    var sourceCert: String?
+
+    @Option(help: "A PEM file with its private key (default: the same file).", completion: .file())
+    var sourceKey: String?
+
+    @Option(help: "The DNS name in the source's certificate (default: the host of each server).")
+    var sourceName: String?
+
+    @Flag(help: "Continues with a source that has restarted, failed over or moved.")
+    var newSource = false
+
+    @Option(help: "The side that wins for undecided keys. 'source' may delete and replace them.")
+    var prefer: ImportPreference?
+
+    @Option(
+        help: "A new file for the names of the keys that are skipped, undecided or different.",
+        completion: .file()
+    )
+    var list: String?
 
     @Option(help: "The cluster's database, 0 to 15 (default: that of the source).")
     var database: Int?
@@ -82,8 +111,17 @@ struct ImportCommand: AsyncParsableCommand {
                 "the cluster has the databases 0 to 15; choose one with --database"
             )
         }
-        guard sourceCa == nil || url?.usesTLS == true else {
-            throw ValidationError("--source-ca needs rediss://")
+        guard surplus.isEmpty else {
+            throw ValidationError("name only one source, and put the pattern of --match in quotes")
+        }
+        guard (sourceCa ?? sourceCert ?? sourceName) == nil || url?.usesTLS == true else {
+            throw ValidationError("--source-ca, --source-cert and --source-name need rediss://")
+        }
+        guard sourceKey == nil || sourceCert != nil else {
+            throw ValidationError("--source-key needs --source-cert")
+        }
+        guard !(compare || finish) || prefer == nil && !newSource else {
+            throw ValidationError("--prefer and --new-source do not apply to --compare or --finish")
         }
     }
 
@@ -111,11 +149,11 @@ struct ImportCommand: AsyncParsableCommand {
         var bar = ProgressBar()
         let report: Import.Report
         do throws(ProbeError) {
-            var run = try await Import(into: known, database: number)
-            (run.pattern, run.cursor) = (match, "\(resume)")
+            let run = try await Import(into: known, database: number)
+            configure(run)
             run.progress = { label, done, total, cursor in
                 bar.show(label, done, of: total)
-                Self.position.withLock { $0 = cursor }
+                if canResume { Self.position.withLock { $0 = cursor } }
             }
             guard let url, !finish else {
                 guard try await run.finish() else {
@@ -129,9 +167,9 @@ struct ImportCommand: AsyncParsableCommand {
                 )
             }
             if compare {
-                try await run.compare(with: url, authority: sourceCa)
+                try await run.compare(with: url)
             } else {
-                try await run.copy(from: url, authority: sourceCa, again: again)
+                try await run.copy(from: url)
             }
             report = run.report
         } catch {
@@ -144,20 +182,20 @@ struct ImportCommand: AsyncParsableCommand {
             )
         }
         bar.clear()
+        for warning in report.warnings { reportError("warning: \(warning)") }
         show(report)
-        if again {
-            reportError(
-                "warning: the copies of the import that has ended are neither updated nor deleted, "
-                    + "so users who have logged out at the source may still be logged in here. "
-                    + "Run --compare. If no application uses this database yet, run FLUSHDB and "
-                    + "import with --again"
-            )
-        }
-        guard Self.problems.allSatisfy({ report.counts[$0] == nil }) else { throw ExitCode(1) }
+        if report.counts.keys.contains(where: \.isProblem) { throw ExitCode(1) }
     }
 
-    private static var problems: [Import.Report.Result] {
-        [.skipped, .different, .missing, .extra]
+    /// A position in one server's scan means nothing to another server.
+    private var canResume: Bool { !compare && !newSource }
+
+    private func configure(_ run: Import) {
+        (run.pattern, run.cursor) = (match, canResume ? "\(resume)" : "0")
+        (run.preference, run.isAgain, run.acceptsNewSource) = (prefer, again, newSource)
+        (run.tls.authority, run.tls.name) = (sourceCa, sourceName)
+        (run.tls.certificate, run.tls.key) = (sourceCert, sourceKey)
+        if let names = list.map(KeyList.init) { run.onProblem = { names.add($0.rawValue, $1) } }
     }
 
     private func show(_ report: Import.Report) {
@@ -171,15 +209,26 @@ struct ImportCommand: AsyncParsableCommand {
             : [
                 (.copied, "copied"), (.deleted, "deleted, as at the source"),
                 (.kept, "left as they were written or deleted here"),
-                (.skipped, "cannot be copied"),
+                (.skipped, "cannot be copied"), (.undecided, "are undecided, and were left alone"),
             ]
         guard !json else {
             let members = results.map { "\"\($0.0.rawValue)\":\(report.counts[$0.0] ?? 0)" }
             return printOutput("{\(members.joined(separator: ","))}")
         }
         for (result, text) in results {
-            let examples = Self.problems.contains(result) ? report.examples[result] ?? [] : []
-            printOutput(["\(report.counts[result] ?? 0) keys \(text)"] + examples.map { "  \($0)" })
+            let reasons = report.reasons[result, default: [:]].sorted { $0.key < $1.key }
+            printOutput(
+                ["\(report.counts[result] ?? 0) keys \(text)"] + reasons.map { "  \($1): \($0)" }
+            )
+        }
+        if report.counts[.undecided] != nil {
+            printOutput(
+                "Repeat with --prefer source to make the undecided keys match the source, which "
+                    + "may log users out, or with --prefer cluster, which may miss logouts."
+            )
+        }
+        if list == nil, report.counts.keys.contains(where: \.isProblem) {
+            printOutput("--list FILE writes the names of these keys to a file.")
         }
     }
 }

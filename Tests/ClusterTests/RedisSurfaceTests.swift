@@ -179,7 +179,7 @@ struct RedisSurfaceTests {
                 let result = try cluster.holdfast(words + options)
                 return "\(result.code) \(result.text.split(separator: "\n").last ?? "")"
             }
-            #expect(try run() == #"0 {"copied":5,"deleted":0,"kept":0,"skipped":0}"#)
+            #expect(try run() == #"0 {"copied":5,"deleted":0,"kept":0,"skipped":0,"undecided":0}"#)
             #expect(
                 try run("--compare")
                     == #"0 {"equal":5,"different":0,"missing":0,"extra":0,"skipped":0}"#
@@ -192,7 +192,7 @@ struct RedisSurfaceTests {
                 ask(target, "DEL", "ended") == ":1" && ask(target, "SET", "changed", "2") == "+OK"
             )
             #expect(ask(source, "DEL", "gone") == ":1" && ask(source, "RPUSH", "list", "a") == ":1")
-            #expect(try run() == #"1 {"copied":2,"deleted":1,"kept":2,"skipped":1}"#)
+            #expect(try run() == #"1 {"copied":2,"deleted":1,"kept":2,"skipped":1,"undecided":0}"#)
             #expect(ask(target, "MGET", "gone", "ended", "changed") == "$-1 $-1 2")
             #expect(
                 try run("--compare")

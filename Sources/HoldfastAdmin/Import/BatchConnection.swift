@@ -19,26 +19,28 @@ func words(_ text: String, _ more: Words = []) -> Words {
 
 struct BatchConnection: Sendable {
     private let channel: any Channel
-    private let name: String
+    let name: String
+    private var isSource = false
+
+    /// Stands for a reply beyond the parser's limits. It ends the batch and the connection.
+    static let oversized = RESPValue.error("OVERSIZED")
 
     /// Longer than a node waits for a leader and a commit, by default.
     private static let timeout = TimeAmount.seconds(30)
 
-    /// Connects and logs in to a server. `authority` is a PEM file, in place of the system's.
-    init(to url: RedisURL, authority: String?) async throws(ProbeError) {
-        name = "the source \(url.address)"
+    /// Connects and logs in to a server.
+    init(to url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
+        (name, isSource) = ("the source \(url.address)", true)
         do {
-            var tls = TLSConfiguration.makeClientConfiguration()
-            tls.allowOnlyModernCiphers()
-            if let authority {
-                tls.trustRoots = .certificates(try PEMText(file: authority).certificates())
-            }
-            let context = url.usesTLS ? try NIOSSLContext(configuration: tls) : nil
+            let context = url.usesTLS ? try tls.context() : nil
             channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connect(host: url.host, port: url.port)
                 .flatMapThrowing { channel in
                     if let context {
-                        try channel.pipeline.syncOperations.addTLSClient(context, host: url.host)
+                        try channel.pipeline.syncOperations.addTLSClient(
+                            context,
+                            host: tls.name ?? url.host
+                        )
                     }
                     try channel.pipeline.syncOperations.addHandler(BatchHandler())
                     return channel
@@ -47,6 +49,18 @@ struct BatchConnection: Sendable {
             throw ProbeError(
                 description: "\(name): \((error as? TLSProblem)?.description ?? "not reachable")"
             )
+        }
+        do {
+            // Any reply shows that TLS works.
+            _ = try await send([words("DBSIZE")])
+        } catch {
+            let advice =
+                !url.usesTLS
+                ? "If the port has TLS, use rediss://"
+                : error.description.contains("its certificate")
+                    ? "--source-ca sets the authority, and --source-name the expected name"
+                    : tls.advice
+            throw ProbeError(description: "\(error). \(advice)")
         }
         if let password = url.password {
             try await require(words("AUTH", (url.user.map { [$0] } ?? []) + [password]))
@@ -115,7 +129,25 @@ struct BatchConnection: Sendable {
     }
 
     func refusal(_ error: ErrorReply) -> ProbeError {
-        ProbeError(description: "\(name) replied: \(error.text)")
+        ProbeError(description: "\(name) replied: \(isSource ? Self.explain(error) : error.text)")
+    }
+
+    /// Replaces the text of a source's error, which may quote a key or the password.
+    static func explain(_ error: ErrorReply) -> String {
+        switch error.code {
+        case "NOAUTH", "WRONGPASS": "\(error.code); check the user and the password"
+        case "NOPERM":
+            "NOPERM; its user needs +@read and +select, and access to all keys of --match"
+        case "DENIED": "DENIED; it is in protected mode, so give it a password"
+        case "LOADING", "BUSY", "MASTERDOWN", "CLUSTERDOWN":
+            "\(error.code); wait until it serves its keys again"
+        case "MOVED", "ASK", "TRYAGAIN":
+            "\(error.code); slots of the Redis Cluster are moving, or its user needs +info"
+        case "ERR" where error.isTooManyClients: ErrorReply.tooManyClients.text
+        case "ERR" where error.isUnknownCommand:
+            "ERR unknown command; name a Redis server, not a Sentinel or a proxy"
+        default: "an error; check that it has this database, and whether it needs a password"
+        }
     }
 
     func close() { channel.close(promise: nil) }
@@ -133,10 +165,13 @@ private final class BatchHandler: ChannelDuplexHandler {
 
     private var parser = ReplyParser()
     private var batch: Batch?
+    /// Why the connection ended, which may be before the first batch.
+    private var failure: ProbeError?
     private var replies: [RESPValue] = []
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let next = unwrapOutboundIn(data)
+        if let failure { next.replies.fail(failure) }
         var bytes = ByteBuffer()
         for command in next.commands { RequestEncoder.encode(command, into: &bytes) }
         (batch, replies) = (next, [])
@@ -152,7 +187,10 @@ private final class BatchHandler: ChannelDuplexHandler {
                 if replies.count == batch?.commands.count { batch.take()?.replies.succeed(replies) }
             }
         } catch {
-            end("its reply is too large, or not in the protocol of Redis", context)
+            if error == .tooLarge {
+                batch.take()?.replies.succeed(replies + [BatchConnection.oversized])
+            }
+            end("its reply is not in the protocol of Redis", context)
         }
     }
 
@@ -172,6 +210,7 @@ private final class BatchHandler: ChannelDuplexHandler {
     }
 
     private func end(_ reason: String, _ context: ChannelHandlerContext) {
+        failure = failure ?? ProbeError(description: reason)
         batch.take()?.replies.fail(ProbeError(description: reason))
         context.close(promise: nil)
     }

@@ -1,241 +1,250 @@
-// Copies the keys of a Redis server into a cluster, or compares the two. The cluster decides which
-// keys a copy may replace (`Imports` in `Keyspace`), so each step can be repeated, and a run needs
-// no state but the cursor of its scan.
+// Copies the keys of a Redis server into a cluster, or compares the two. `ImportRules` decides for
+// each key, and the cluster remembers what was copied, so a run needs no state but its cursor.
+//
+// It must never put a key's name into an error or a report: names contain the ids of sessions.
 
-import ClusterConfig
 package import ClusterStatus
 import Commands
 import HoldfastWire
 import Keyspace
 
-package struct Import {
-    /// Counts of keys by what happened to them, and a few names for each count.
+package final class Import {
+    /// Counts of keys by what happened to them, and by the reason.
     package struct Report {
         package enum Result: String, CaseIterable {
-            case copied, deleted, kept, skipped
+            case copied, deleted, kept, skipped, undecided
             case equal, different, missing, extra
+
+            package var isProblem: Bool { ![.copied, .deleted, .kept, .equal].contains(self) }
         }
 
-        package private(set) var counts: [Result: Int] = [:]
-        package private(set) var examples: [Result: [String]] = [:]
-
-        fileprivate mutating func count(_ result: Result, _ key: [UInt8], _ reason: String = "") {
-            counts[result, default: 0] += 1
-            guard examples[result, default: []].count < 5 else { return }
-            // Only the beginning: the rest of a name is usually a session's id.
-            let name = String(decoding: key.prefix(min(32, max(4, key.count - 12))), as: UTF8.self)
-            examples[result, default: []].append(
-                name + (name.utf8.count < key.count ? "..." : "")
-                    + (reason.isEmpty ? "" : " (\(reason))")
-            )
-        }
+        package fileprivate(set) var counts: [Result: Int] = [:]
+        package fileprivate(set) var reasons: [Result: [String: Int]] = [:]
+        package fileprivate(set) var warnings: [String] = []
     }
 
     package var pattern = "*"
-    /// The position in the source's scan up to which all keys are done.
+    package var tls = SourceTLS()
+    package var preference: ImportPreference?
+    /// Whether the import may follow one that has ended.
+    package var isAgain = false
+    package var acceptsNewSource = false
+    /// The position in the source's scan up to which all keys are done; 0 with several masters.
     package var cursor = "0"
     package private(set) var report = Report()
-    package var progress: (_ label: String, _ done: Int, _ total: Int, _ cursor: String) -> Void = {
-        _,
-        _,
-        _,
-        _ in
-    }
+    package var progress: ((_ label: String, _ done: Int, _ total: Int, _ cursor: String) -> Void)?
+    package var onProblem: ((Report.Result, _ key: [UInt8]) -> Void)?
 
-    private let cluster: KnownCluster
-    private let database: Int
-    private var target: BatchConnection
+    private let target: ImportTarget
 
-    /// Deadlines of servers before Redis 7 are calculated, and vary by the time of a request.
-    private static let deadlineTolerance: Int64 = 2_000
-    /// With a majority, one of these attempts comes after any election.
-    private static let attempts = 5
+    private typealias Key = (name: [UInt8], value: StoredKey)
+
+    /// A client's writes can change a key's state three times; a lost reply and a limit add two.
+    private static let rounds = 6
 
     package init(into cluster: KnownCluster, database: Int) async throws(ProbeError) {
-        (self.cluster, self.database) = (cluster, database)
-        target = try await Self.connect(cluster, database, first: 0)
-    }
-
-    private static func connect(_ cluster: KnownCluster, _ database: Int, first: Int)
-        async throws(ProbeError) -> BatchConnection
-    {
-        var problems: [String] = []
-        for step in cluster.nodes.indices {
-            do {
-                return try await BatchConnection(
-                    to: cluster.nodes[(first + step) % cluster.nodes.count],
-                    of: cluster,
-                    database: database
-                )
-            } catch {
-                problems.append(error.description)
-            }
-        }
-        throw ProbeError(description: problems.joined(separator: "; "))
+        target = try await ImportTarget(cluster, database: database)
     }
 
     /// Ends the import. Returns whether one was running.
-    package mutating func finish() async throws(ProbeError) -> Bool {
-        try await require(words("IMPORT.END")) != .integer(0)
-    }
+    package func finish() async throws(ProbeError) -> Bool { try await target.end() }
 
-    /// Copies all keys, and deletes the copies of those that the source no longer has.
-    package mutating func copy(from url: RedisURL, authority: String?, again: Bool)
-        async throws(ProbeError)
-    {
-        let source = KeyReader(connection: try await BatchConnection(to: url, authority: authority))
-        defer { source.connection.close() }
+    /// Deletes the copies of keys that the source has deleted, and copies all others.
+    package func copy(from url: RedisURL) async throws(ProbeError) {
+        let source = try await ImportSource(url, tls: tls)
+        if source.shardCount > 1 { cursor = "0" }
         // A source that refuses to be read must not use up the first import.
-        _ = try await source.page(from: "0", matching: pattern)
-        try await require(words(again ? "IMPORT.BEGIN AGAIN" : "IMPORT.BEGIN"))
-        var (done, total) = (0, try await source.count())
-        repeat {
-            let (keys, next) = try await source.page(from: cursor, matching: pattern)
-            try await store(keys, try await source.read(keys))
-            (cursor, done) = (next, done + keys.count)
-            progress("keys copied", done, max(done, total), cursor)
-        } while cursor != "0"
-        try await forKeysOnlyHere(source) { run, keys throws(ProbeError) in
-            for (key, reply) in zip(
-                keys,
-                try await run.send(keys.map { words("IMPORT.DEL", [$0]) })
-            ) {
-                if let error = reply.asError { throw run.target.refusal(error) }
-                if reply == .integer(1) { run.report.count(.deleted, key) }
-            }
+        _ = try await source.page(of: 0, from: "0", matching: pattern)
+        try await target.begin(again: isAgain)
+        warnOfLimits(source)
+        // Logouts come first, because a full memory may stop the copying.
+        let missing = try await survey(source)
+        for start in stride(from: 0, to: missing.count, by: KeyReader.pageSize) {
+            let keys = try await source.missing(Array(missing[start...].prefix(KeyReader.pageSize)))
+            try await update(keys.map { ($0, .absent) }, from: source)
+            progress?("deletions checked", start, missing.count, cursor)
         }
+        try await scan(source, "keys copied") { keys throws(ProbeError) in
+            try await update(keys, from: source)
+        }
+        // Fails if a group has ended the import since its last step.
+        try await target.begin(again: false)
     }
 
-    package mutating func compare(with url: RedisURL, authority: String?) async throws(ProbeError) {
-        let source = KeyReader(connection: try await BatchConnection(to: url, authority: authority))
-        defer { source.connection.close() }
-        var (done, total) = (0, try await source.count())
-        repeat {
-            let (keys, next) = try await source.page(from: cursor, matching: pattern)
-            let pairs = zip(
-                try await source.read(keys),
-                try await KeyReader(connection: target).read(keys)
-            )
-            for (key, pair) in zip(keys, pairs) {
-                switch pair {
+    package func compare(with url: RedisURL) async throws(ProbeError) {
+        let source = try await ImportSource(url, tls: tls)
+        // A comparison of some keys proves nothing.
+        cursor = "0"
+        try await scan(source, "keys compared") { keys throws(ProbeError) in
+            for (key, here) in zip(keys, try await target.reader.read(keys.map(\.name))) {
+                switch (key.value, here) {
                 case (.absent, _): break
-                case (.unsupported(let reason), _): report.count(.skipped, key, reason)
-                case (_, .absent): report.count(.missing, key)
-                case (
-                    .present(let type, let items, let end),
-                    .present(let ownType, let ownItems, let ownEnd)
-                )
-                where type == ownType && items == ownItems:
-                    let isEqual = (end &- ownEnd).magnitude <= Self.deadlineTolerance
-                    report.count(isEqual ? .equal : .different, key, isEqual ? "" : "deadline")
-                default: report.count(.different, key, "value")
+                case (.unsupported(let reason), _): count(.skipped, key.name, reason)
+                case (_, .absent): count(.missing, key.name)
+                default:
+                    let difference = key.value.difference(from: here)
+                    count(difference == nil ? .equal : .different, key.name, difference)
                 }
             }
-            (cursor, done) = (next, done + keys.count)
-            progress("keys compared", done, max(done, total), cursor)
-        } while cursor != "0"
-        try await forKeysOnlyHere(source) { run, keys in
-            for key in keys { run.report.count(.extra, key) }
+        }
+        try await scanHere { keys throws(ProbeError) in
+            for key in try await source.missing(keys) { count(.extra, key) }
         }
     }
 
-    private mutating func forKeysOnlyHere(
-        _ source: KeyReader,
-        _ body: (inout Import, Words) async throws(ProbeError) -> Void
-    ) async throws(ProbeError) {
-        var (position, done, total) = ("0", 0, try await KeyReader(connection: target).count())
-        repeat {
-            let (keys, next) = try await KeyReader(connection: target).page(
-                from: position,
-                matching: pattern
+    private func warnOfLimits(_ source: ImportSource) {
+        if !target.hasReceipts {
+            report.warnings.append(
+                "below cluster level 4 an import does not notice another source, nor the logout of "
+                    + "a key that was written here; upgrade the cluster"
             )
-            // An error is no absence: a node of Redis Cluster replies MOVED for the others' keys.
-            let replies = try await source.connection.send(keys.map { words("TYPE", [$0]) })
-            try await body(&self, zip(keys, replies).filter { $0.1 == .status("none") }.map(\.0))
-            (position, done) = (next, done + keys.count)
-            progress("keys here checked", done, max(done, total), cursor)
-        } while position != "0"
+        } else if source.origin.servers == 0 {
+            report.warnings.append(
+                "the source does not report its run id, so a restart or a flush is noticed only if "
+                    + "most keys are missing; grant its user +info"
+            )
+        }
     }
 
-    private mutating func store(_ keys: Words, _ values: [StoredKey]) async throws(ProbeError) {
-        var small: [(key: [UInt8], command: Words)] = []
-        for (key, value) in zip(keys, values) {
-            if case .unsupported(let reason) = value { try await skip(key, reason) }
-            let parts = Self.commands(for: key, value)
-            guard parts.count > 1 else {
-                small += parts.map { (key, $0) }
-                continue
+    /// Returns the keys that may have to be deleted. Throws if the source seems to be a wrong one.
+    private func survey(_ source: ImportSource) async throws(ProbeError) -> Words {
+        var (survey, found) = (CopySurvey(), Words())
+        try await scanHere { keys throws(ProbeError) in
+            let known = zip(keys, try await target.histories(of: keys)).filter {
+                $0.1.state != .own
             }
-            // One at a time, so that the last part cannot follow one that has failed.
-            var reply = RESPValue.integer(1)
-            for part in parts where reply == .integer(1) { reply = try await send([part])[0] }
-            try await count(key, reply)
+            let (missing, rules) = (try await source.missing(known.map(\.0)), rules(source))
+            for (key, history) in known {
+                survey.add(history, isMissing: missing.contains(key), by: rules)
+            }
+            found += missing
         }
-        for ((key, _), reply) in zip(small, try await send(small.map(\.command))) {
-            try await count(key, reply)
-        }
-    }
-
-    private mutating func count(_ key: [UInt8], _ reply: RESPValue) async throws(ProbeError) {
-        guard let error = reply.asError else {
-            return report.count(reply == .integer(1) ? .copied : .kept, key)
-        }
-        guard error != .importEnded else {
+        guard !survey.isOtherSource || acceptsNewSource else {
             throw ProbeError(
-                description: "\(target.refusal(error)). It ended during this run: by --finish or "
-                    + "FLUSHDB, or because the memory had no room for its marks, which a node logs"
+                description: "the copies are from another server or database, or the source has "
+                    + "restarted, failed over or changed its masters; nothing was done. It lacks "
+                    + "\(found.count) of \(survey.copies) copied keys. Check the URL. If this "
+                    + "source has the current data, add --new-source"
             )
         }
-        guard error.code == "ERR" else { throw target.refusal(error) }
-        try await skip(key, error.message)
+        guard survey.isEmptied, preference != .source else { return found }
+        guard preference == .cluster else {
+            throw ProbeError(
+                description: "the source lacks \(survey.deletions) of \(survey.copies) keys, so it "
+                    + "may have lost its data; nothing was done. Check the URL. Add --prefer "
+                    + "cluster to keep their copies, or --prefer source to delete them"
+            )
+        }
+        for key in found { count(.kept, key) }
+        return []
     }
 
-    /// An earlier copy of the key is outdated, and may have rights that were taken away since.
-    private mutating func skip(_ key: [UInt8], _ reason: String) async throws(ProbeError) {
-        report.count(.skipped, key, reason)
-        guard key.count <= RequestBounds.keyBytesMax else { return }
-        try await require(words("IMPORT.DEL", [key]))
+    private func rules(_ source: ImportSource) -> ImportRules {
+        ImportRules(
+            origin: source.origin,
+            milliseconds: source.milliseconds,
+            preference: preference
+        )
     }
 
-    private static func commands(for key: [UInt8], _ value: StoredKey) -> [Words] {
-        guard case .present(let type, let items, let deadline) = value else { return [] }
-        var (parts, bytes): ([Words], Int) = ([[]], 0)
-        for (name, value) in items {
-            if bytes > 0,
-                parts[parts.count - 1].count >= 4_000
-                    || bytes + name.count + value.count > 256 * 1_024
-            {
-                parts.append([])
-                bytes = 0
+    /// Takes a step for each key, and decides again for keys whose state has changed meanwhile.
+    private func update(_ all: [Key], from source: ImportSource) async throws(ProbeError) {
+        let rules = rules(source)
+        var keys = all.filter { $0.name.count <= RequestBounds.keyBytesMax }
+        for key in all where key.name.count > RequestBounds.keyBytesMax {
+            count(.skipped, key.name, "a name of more than \(RequestBounds.keyBytesMax) bytes")
+        }
+        for _ in 0..<Self.rounds where !keys.isEmpty {
+            let histories = try await target.histories(of: keys.map(\.name))
+            let steps = try await steps(keys, histories, rules)
+            let replies = try await target.run(
+                keys.indices.map {
+                    target.commands(
+                        steps[$0],
+                        keys[$0].name,
+                        keys[$0].value,
+                        histories[$0].state,
+                        from: rules.origin
+                    )
+                }
+            )
+            keys = keys.indices.compactMap { record(steps[$0], on: keys[$0], replies[$0]) }
+        }
+        for key in keys { count(.undecided, key.name, "written by another run at the same time") }
+    }
+
+    private func steps(_ keys: [Key], _ histories: [KeyHistory], _ rules: ImportRules)
+        async throws(ProbeError) -> [ImportRules.Step]
+    {
+        let written = keys.indices.filter { [.changed, .earlier].contains(histories[$0].state) }
+        let values = try await target.reader.read(written.map { keys[$0].name })
+        let here = Dictionary(uniqueKeysWithValues: zip(written, values))
+        return histories.enumerated().map { index, history in
+            if let digest = keys[index].value.digest {
+                return rules.step(for: history, digest: digest, here: here[index]?.digest)
             }
-            parts[parts.count - 1] += type == "hash" ? [name, value] : [name]
-            bytes += name.count + value.count
-        }
-        return parts.enumerated().map {
-            words("IMPORT.PUT", [key] + words("\(type) \(deadline) \($0) \(parts.count)", $1))
+            guard keys[index].value != .absent else { return rules.step(forMissing: history) }
+            // The copy of a skipped key is outdated, and may have rights that were taken away.
+            return [.copy, .renewed].contains(history.state) ? .drop : .keep
         }
     }
 
-    @discardableResult
-    private mutating func require(_ command: Words) async throws(ProbeError) -> RESPValue {
-        let reply = try await send([command])[0]
-        if let error = reply.asError { throw target.refusal(error) }
-        return reply
+    /// Counts the result of a step, or returns the key if it needs another one.
+    private func record(_ step: ImportRules.Step, on key: Key, _ reply: RESPValue) -> Key? {
+        if let error = reply.asError { return (key.name, .unsupported(error.message)) }
+        var step = step
+        if reply != .integer(1) {
+            guard !target.hasReceipts else { return key }
+            step = isAgain && preference != .cluster ? .undecided(.unknown) : .keep
+        }
+        switch (step, key.value) {
+        case (_, .unsupported(let reason)): count(.skipped, key.name, reason)
+        case (.copy, _): count(.copied, key.name)
+        case (.drop, _): count(.deleted, key.name)
+        case (.undecided(let doubt), _): count(.undecided, key.name, doubt.rawValue)
+        case (.keep, .absent) where preference != .cluster: break
+        case (.keep, _), (.note, _): count(.kept, key.name)
+        }
+        return nil
     }
 
-    /// Sends commands that can be repeated, if need be to another node.
-    private mutating func send(_ commands: [Words]) async throws(ProbeError) -> [RESPValue] {
-        for attempt in 1..<Self.attempts {
-            if let replies = try? await target.send(commands),
-                !replies.contains(where: {
-                    ["UNAVAILABLE", "OVERLOADED"].contains($0.asError?.code)
-                })
-            {
-                return replies
-            }
-            target.close()
-            target = try await Self.connect(cluster, database, first: attempt)
+    private func count(_ result: Report.Result, _ key: [UInt8], _ reason: String? = nil) {
+        report.counts[result, default: 0] += 1
+        if let reason { report.reasons[result, default: [:]][reason, default: 0] += 1 }
+        if result.isProblem { onProblem?(result, key) }
+    }
+
+    private func scan(
+        _ source: ImportSource,
+        _ label: String,
+        _ body: ([Key]) async throws(ProbeError) -> Void
+    )
+        async throws(ProbeError)
+    {
+        let (total, isWhole) = (try await source.count(), cursor == "0")
+        var (done, position) = (0, cursor)
+        for shard in 0..<source.shardCount {
+            repeat {
+                let page = try await source.page(of: shard, from: position, matching: pattern)
+                try await body(zip(page.keys, page.values).map { ($0, $1) })
+                (position, done) = (page.next, done + page.keys.count)
+                if source.shardCount == 1 { cursor = position }
+                progress?(label, done, max(done, total), cursor)
+            } while position != "0"
         }
-        return try await target.send(commands)
+        if done == 0, isWhole {
+            report.warnings.append("the source has no such keys; check its database and --match")
+        }
+    }
+
+    private func scanHere(_ body: (Words) async throws(ProbeError) -> Void) async throws(ProbeError)
+    {
+        var (position, done, total) = ("0", 0, try await target.reader.count())
+        repeat {
+            let (keys, next) = try await target.reader.page(from: position, matching: pattern)
+            try await body(keys)
+            (position, done) = (next, done + keys.count)
+            progress?("keys here checked", done, max(done, total), "0")
+        } while position != "0"
     }
 }

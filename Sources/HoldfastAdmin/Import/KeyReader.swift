@@ -13,13 +13,82 @@ enum StoredKey: Equatable {
     case unsupported(String)
     /// `items` has one value, or each member with a hash's value. The deadline is -1 for none.
     case present(type: String, items: [[UInt8]: [UInt8]], deadline: Int64)
+
+    /// A hash of the type and the value.
+    var digest: UInt64? {
+        guard case .present(let type, let items, _) = self else { return nil }
+        let kind = SipHash.hash(ArraySlice(type.utf8), seed: HashSeed(low: 0, high: 0))
+        return items.reduce(0) { (sum: UInt64, item) in
+            let name = SipHash.hash(item.key[...], seed: HashSeed(low: kind, high: 0))
+            return sum &+ SipHash.hash(item.value[...], seed: HashSeed(low: name, high: 0))
+        }
+    }
+
+    func difference(from other: StoredKey) -> String? {
+        guard case .present(let type, let items, let end) = self,
+            case .present(type, items, let otherEnd) = other
+        else { return "value" }
+        return (end &- otherEnd).magnitude <= ImportReceipt.toleranceMilliseconds ? nil : "deadline"
+    }
+
+    fileprivate static let replaced = unsupported("replaced while it was read; run this again")
+    fileprivate static let oversized = unsupported(
+        "a value of more than \(KeyspaceLimits.valueBytes) bytes"
+    )
 }
 
-struct KeyReader {
-    let connection: BatchConnection
+final class KeyReader {
+    private var connection: BatchConnection
+    private let connect: () async throws(ProbeError) -> BatchConnection
+    private var hasFieldDeadlines = false
 
     /// Keys per page. Their values are in memory together.
-    private static let pageSize = 200
+    static let pageSize = 200
+    private static let fieldsPerRequest = 1_000
+
+    var name: String { connection.name }
+
+    static var now: Int64 {
+        var clock = timespec()
+        clock_gettime(CLOCK_REALTIME, &clock)
+        return Int64(clock.tv_sec) * 1_000 + Int64(clock.tv_nsec) / 1_000_000
+    }
+
+    init(_ connect: @escaping () async throws(ProbeError) -> BatchConnection)
+        async throws(ProbeError)
+    {
+        connection = try await connect()
+        self.connect = connect
+    }
+
+    convenience init(source url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
+        try await self.init { () async throws(ProbeError) in
+            try await BatchConnection(to: url, tls: tls)
+        }
+        // A server that has the command refuses its lack of arguments instead.
+        hasFieldDeadlines = try await send([words("HPTTL")])[0].asError?.isUnknownCommand != true
+    }
+
+    deinit { connection.close() }
+
+    func refusal(_ error: ErrorReply) -> ProbeError { connection.refusal(error) }
+
+    /// Returns one reply for each command. After an oversized reply it connects again.
+    func send(_ commands: [Words]) async throws(ProbeError) -> [RESPValue] {
+        var replies: [RESPValue] = []
+        while replies.count < commands.count {
+            replies += try await connection.send(Array(commands[replies.count...]))
+            if replies.last == BatchConnection.oversized { connection = try await connect() }
+        }
+        return replies
+    }
+
+    /// Returns those of the keys that do not exist. An error is neither absence nor presence.
+    func missing(_ keys: Words) async throws(ProbeError) -> Words {
+        let replies = try await send(keys.map { words("TYPE", [$0]) })
+        if let error = replies.compactMap(\.asError).first { throw refusal(error) }
+        return zip(keys, replies).filter { $0.1 == .status("none") }.map(\.0)
+    }
 
     func page(from cursor: String, matching pattern: String) async throws(ProbeError) -> (
         keys: Words, next: String
@@ -44,17 +113,15 @@ struct KeyReader {
 
     func count() async throws(ProbeError) -> Int {
         if case .integer(let count) = try await connection.send([words("DBSIZE")])[0] {
-            Int(clamping: count)
+            Int(UInt32(clamping: count))
         } else {
             0
         }
     }
 
     func read(_ keys: Words) async throws(ProbeError) -> [StoredKey] {
-        var clock = timespec()
-        clock_gettime(CLOCK_REALTIME, &clock)
-        let now = Int64(clock.tv_sec) * 1_000 + Int64(clock.tv_nsec) / 1_000_000
-        let facts = try await connection.send(
+        let now = Self.now
+        let facts = try await send(
             keys.flatMap { key in
                 ["TYPE", "STRLEN", "PEXPIRETIME", "PTTL"].map { words($0, [key]) }
             }
@@ -70,9 +137,7 @@ struct KeyReader {
             }
             guard type != "none", ttl != -2 else { continue }
             if case .integer(let bytes) = length, bytes > KeyspaceLimits.valueBytes {
-                found[index] = .unsupported(
-                    "a value of more than \(KeyspaceLimits.valueBytes) bytes"
-                )
+                found[index] = .oversized
             } else if !["string", "hash", "set"].contains(type) {
                 found[index] = .unsupported("the type \(type)")
             } else if case .integer(let deadline) = end, deadline != -2 {
@@ -82,13 +147,45 @@ struct KeyReader {
                 wanted.append((index, type, ttl < 0 ? -1 : now &+ ttl))
             }
         }
-        let firsts = try await connection.send(
+        let firsts = try await send(
             wanted.map { Self.request($0.type, keys[$0.index], from: "0") }
         )
         for ((index, type, deadline), first) in zip(wanted, firsts) {
             found[index] = try await value(of: keys[index], type, deadline, first)
         }
+        if hasFieldDeadlines { try await checkFields(of: keys, &found) }
         return found
+    }
+
+    /// Marks hashes whose fields expire as unsupported: a copy of such a field would never end.
+    private func checkFields(of keys: Words, _ values: inout [StoredKey]) async throws(ProbeError) {
+        var parts: [(index: Int, fields: Words)] = []
+        for case (let index, .present("hash", let items, _)) in values.enumerated() {
+            let fields = Array(items.keys)
+            for start in stride(from: 0, to: fields.count, by: Self.fieldsPerRequest) {
+                parts.append((index, Array(fields[start...].prefix(Self.fieldsPerRequest))))
+            }
+        }
+        let replies = try await send(
+            parts.map {
+                words("HPTTL", [keys[$0.index]] + words("fields \($0.fields.count)", $0.fields))
+            }
+        )
+        for ((index, fields), reply) in zip(parts, replies) {
+            guard case .array(let times) = reply else { throw refusal(reply.asError ?? .syntax) }
+            guard case .present(let type, var items, let deadline) = values[index] else { continue }
+            // The field has expired or was deleted since it was read.
+            for (field, time) in zip(fields, times) where time == .integer(-2) {
+                items[field] = nil
+            }
+            if times.contains(where: { $0 != .integer(-1) && $0 != .integer(-2) }) {
+                values[index] = .unsupported("a hash whose fields have deadlines")
+            } else if items.isEmpty {
+                values[index] = try await missing([keys[index]]).isEmpty ? .replaced : .absent
+            } else {
+                values[index] = .present(type: type, items: items, deadline: deadline)
+            }
+        }
     }
 
     private static func request(_ type: String, _ key: [UInt8], from cursor: String) -> Words {
@@ -102,13 +199,17 @@ struct KeyReader {
     {
         var (reply, items) = (first, [[UInt8]: [UInt8]]())
         while true {
-            // The key was deleted since its type was read, and perhaps created again.
-            if reply == .null || reply.asError?.code == "WRONGTYPE" { return .absent }
+            if reply == .null { return .absent }
+            if reply == BatchConnection.oversized { return .oversized }
+            if reply.asError?.code == "WRONGTYPE" { return .replaced }
             if let error = reply.asError { throw connection.refusal(error) }
             if case .bulk(let value) = reply {
                 return .present(type: type, items: [Array(value): []], deadline: deadline)
             }
             let (page, next) = try Self.page(in: reply)
+            guard page.allSatisfy({ $0.count <= KeyspaceLimits.valueBytes }) else {
+                return .oversized
+            }
             for index in stride(from: 0, to: page.count, by: type == "hash" ? 2 : 1) {
                 items[page[index]] = type == "hash" ? page.dropFirst(index + 1).first : []
             }
@@ -116,10 +217,12 @@ struct KeyReader {
                 return .unsupported("more than \(KeyspaceLimits.members) members")
             }
             guard next != "0" else {
+                // A deletion between two pages looks like the end of the scan.
+                if page.isEmpty, try await !missing([key]).isEmpty { return .absent }
                 return items.isEmpty
                     ? .absent : .present(type: type, items: items, deadline: deadline)
             }
-            reply = try await connection.send([Self.request(type, key, from: next)])[0]
+            reply = try await send([Self.request(type, key, from: next)])[0]
         }
     }
 }

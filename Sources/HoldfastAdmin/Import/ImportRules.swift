@@ -1,0 +1,172 @@
+// Decides what an import does with each key, by comparing the source and the cluster with what was
+// last copied. If either choice could log a user in or out by mistake, the operator decides.
+
+import Keyspace
+
+/// The data set from which a key was copied.
+struct Origin: Equatable {
+    /// A hash of the servers' identities; 0 if one is unknown.
+    var servers: UInt64
+    /// A hash of their counts of flushes and evictions.
+    var losses: UInt64
+    var database: UInt64
+
+    func differs(from other: Origin) -> Bool {
+        database != other.database || servers != other.servers && servers != 0 && other.servers != 0
+    }
+}
+
+extension Origin {
+    init(_ all: [SourceServer], database: Int) {
+        func hash(_ texts: [String]) -> UInt64 {
+            SipHash.hash(
+                ArraySlice(texts.sorted().joined(separator: ",").utf8),
+                seed: HashSeed(low: 0, high: 0)
+            )
+        }
+        let identities = all.compactMap(\.identity)
+        servers = identities.count == all.count ? hash(identities) : 0
+        losses = hash(all.map { "\($0.flushes) \($0.evictions)" })
+        self.database = UInt64(database)
+    }
+}
+
+/// What the tool stores in a copy's receipt.
+struct CopyNote: Equatable {
+    var origin: Origin
+    var digest: UInt64
+    var isSet: Bool
+
+    var bytes: [UInt8] {
+        [origin.servers, origin.losses, origin.database << 1 | (isSet ? 1 : 0), digest].flatMap {
+            withUnsafeBytes(of: $0.bigEndian) { Array($0) }
+        }
+    }
+}
+
+extension CopyNote {
+    init?(_ bytes: ArraySlice<UInt8>) {
+        guard bytes.count == 32 else { return nil }
+        func word(_ index: Int) -> UInt64 {
+            bytes.dropFirst(8 * index).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        }
+        origin = Origin(servers: word(0), losses: word(1), database: word(2) >> 1)
+        (digest, isSet) = (word(3), word(2) & 1 == 1)
+    }
+}
+
+/// What the cluster knows of a key.
+struct KeyHistory {
+    var state: ImportState
+    /// The deadline at the source when the key was last read there; -1 for none.
+    var deadline: Int64 = -1
+    var note: CopyNote?
+
+    var isCopy: Bool { [.copy, .renewed, .changed].contains(state) }
+}
+
+/// The side that wins if the import cannot decide.
+package enum ImportPreference: String, CaseIterable, Sendable { case source, cluster }
+
+struct ImportRules {
+    enum Step: Equatable {
+        case copy, drop, keep
+        /// Keeps the value, and records the source's version as seen.
+        case note
+        case undecided(Doubt)
+    }
+
+    enum Doubt: String {
+        case otherSource = "copied from another source, or before a restart or failover"
+        case lost = "missing at a source that has flushed or evicted keys"
+        case expired = "in use here; expired at the source, or deleted there before that"
+        case conflict = "changed both here and at the source"
+        case deleted = "deleted at the previous source, but present at this one"
+        case earlier = "older than this import, and different or missing at the source"
+        case unknown = "written here or by the ended import; only cluster level 4 can update them"
+    }
+
+    var origin: Origin
+    var milliseconds: Int64
+    var preference: ImportPreference?
+
+    /// Decides for a key that the source has. `here` is the digest of the cluster's value, which
+    /// only the states `changed` and `earlier` need.
+    func step(for key: KeyHistory, digest: UInt64, here: UInt64?) -> Step {
+        switch key.state {
+        case .own: return .keep
+        case .absent, .copy: return .copy
+        case .dropped:
+            // A restart from an old dump brings ended sessions back.
+            return key.note?.origin.differs(from: origin) == true
+                ? choose(.deleted, .copy, .keep) : .copy
+        case .renewed: return key.note?.digest == digest ? .note : .copy
+        case .changed:
+            return key.note?.digest == digest || here == digest
+                ? .note : choose(.conflict, .copy, .note)
+        case .earlier: return here == digest ? .note : choose(.earlier, .copy, .note)
+        }
+    }
+
+    func step(forMissing key: KeyHistory) -> Step {
+        guard key.isCopy || key.state == .earlier else { return .keep }
+        return doubt(aboutMissing: key).map { choose($0, .drop, .keep) } ?? .drop
+    }
+
+    /// Returns why the key's absence at the source may be no logout.
+    func doubt(aboutMissing key: KeyHistory) -> Doubt? {
+        guard key.state != .earlier else { return .earlier }
+        guard let note = key.note else { return nil }
+        guard !note.origin.differs(from: origin) else { return .otherSource }
+        if isVerified(key), note.origin.losses != origin.losses { return .lost }
+        guard key.state != .copy else { return nil }
+        if key.deadline >= 0,
+            key.deadline - Int64(ImportReceipt.toleranceMilliseconds) <= milliseconds
+        {
+            return .expired
+        }
+        // A set lists a user's sessions. Without it, "log out everywhere" would miss the new ones.
+        return key.state == .changed && note.isSet ? .conflict : nil
+    }
+
+    func isVerified(_ key: KeyHistory) -> Bool {
+        origin.servers != 0 && key.note?.origin.servers == origin.servers
+    }
+
+    private func choose(_ doubt: Doubt, _ source: Step, _ cluster: Step) -> Step {
+        preference.map { $0 == .source ? source : cluster } ?? .undecided(doubt)
+    }
+}
+
+/// Counts the copies in the cluster, to check the source before anything changes.
+struct CopySurvey {
+    private(set) var copies = 0
+    /// The number of copies that would be deleted as logouts.
+    private(set) var deletions = 0
+    private var hasUnverifiedDeletion = false
+    private var hasSameOrigin = false
+    private var hasOtherOrigin = false
+
+    /// At a source that is known to be the same, fewer deletions are taken for logouts.
+    private static let manyDeletions = 100
+
+    var isOtherSource: Bool { hasOtherOrigin && !hasSameOrigin }
+    var isEmptied: Bool {
+        2 * deletions > copies && (hasUnverifiedDeletion || deletions >= Self.manyDeletions)
+    }
+
+    mutating func add(_ key: KeyHistory, isMissing: Bool, by rules: ImportRules) {
+        guard key.isCopy else { return }
+        copies += 1
+        if let origin = key.note?.origin {
+            if origin.differs(from: rules.origin) {
+                hasOtherOrigin = true
+            } else {
+                hasSameOrigin = true
+            }
+        }
+        guard isMissing, rules.doubt(aboutMissing: key) == nil else { return }
+        deletions += 1
+        if !rules.isVerified(key) { hasUnverifiedDeletion = true }
+    }
+}

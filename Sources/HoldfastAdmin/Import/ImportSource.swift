@@ -1,0 +1,115 @@
+// Reads the source of an import: one server, or all masters of a Redis Cluster. After each read it
+// checks that the server is still the same, so no result comes from a source that has lost keys
+// during the run.
+
+import ClusterStatus
+import HoldfastWire
+
+final class ImportSource {
+    private struct Shard {
+        let reader: KeyReader
+        var server: SourceServer
+        /// The node's view of itself; `nil` outside of a cluster.
+        let node: SourceNode?
+    }
+
+    private var shards: [Shard] = []
+    /// The index of each slot's shard.
+    private var owners = [Int](repeating: 0, count: HashSlot.count)
+    private let database: Int
+
+    var shardCount: Int { shards.count }
+    /// The latest clock of the servers and of this host.
+    var milliseconds: Int64 { shards.map(\.server.milliseconds).reduce(KeyReader.now, max) }
+    var origin: Origin { Origin(shards.map(\.server), database: database) }
+
+    init(_ url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
+        database = url.database
+        let first = try await KeyReader(source: url, tls: tls)
+        let server = SourceServer(try await first.send(SourceServer.requests))
+        if server.isCluster {
+            try await follow(first, url, tls)
+        } else {
+            shards = [Shard(reader: first, server: server, node: nil)]
+        }
+        for index in shards.indices { try await verify(index) }
+    }
+
+    private func follow(_ first: KeyReader, _ url: RedisURL, _ tls: SourceTLS)
+        async throws(ProbeError)
+    {
+        for master in try await Self.masters(first) {
+            var address = url
+            (address.host, address.port) = (
+                master.host.isEmpty ? url.host : master.host, master.port
+            )
+            let reader = master.isReplying ? first : try await KeyReader(source: address, tls: tls)
+            let server = SourceServer(try await reader.send(SourceServer.requests))
+            guard let node = try await Self.masters(reader).first(where: \.isReplying) else {
+                throw Self.unsettled
+            }
+            shards.append(Shard(reader: reader, server: server, node: node))
+        }
+        guard let found = SourceNode.owners(shards.compactMap(\.node)) else { throw Self.unsettled }
+        owners = found
+    }
+
+    private static func masters(_ reader: KeyReader) async throws(ProbeError) -> [SourceNode] {
+        guard let text = try await reader.send([words("CLUSTER NODES")])[0].bulkText else {
+            throw ProbeError(
+                description: "\(reader.name) is part of a Redis Cluster, and does not list the "
+                    + "other masters; grant its user +cluster|nodes"
+            )
+        }
+        return SourceNode.masters(in: text)
+    }
+
+    /// A scan misses a key that moves to a master that it has passed.
+    private static let unsettled = ProbeError(
+        description: "the source is a Redis Cluster whose slots are moving or have no master, so "
+            + "keys could be missed; import after its resharding or failover has ended"
+    )
+
+    private func verify(_ index: Int) async throws(ProbeError) {
+        let (reader, old) = (shards[index].reader, shards[index].server)
+        let new = SourceServer(try await reader.send(SourceServer.requests))
+        if let problem = new.problem { throw ProbeError(description: "\(reader.name) \(problem)") }
+        guard new.identity == old.identity, new.flushes == old.flushes else {
+            throw ProbeError(
+                description: "\(reader.name) was restarted, replaced or flushed during this "
+                    + "run; check that it still has its keys"
+            )
+        }
+        shards[index].server = new
+        guard let node = shards[index].node else { return }
+        guard try await Self.masters(reader).contains(node) else { throw Self.unsettled }
+    }
+
+    func count() async throws(ProbeError) -> Int {
+        var count = 0
+        for shard in shards { count += try await shard.reader.count() }
+        return count
+    }
+
+    func page(of shard: Int, from cursor: String, matching pattern: String) async throws(ProbeError)
+        -> (keys: Words, values: [StoredKey], next: String)
+    {
+        let page = try await shards[shard].reader.page(from: cursor, matching: pattern)
+        let keys = page.keys.filter { owner(of: $0) == shard }
+        let values = try await shards[shard].reader.read(keys)
+        try await verify(shard)
+        return (keys, values, page.next)
+    }
+
+    /// Returns those of the keys that the source does not have.
+    func missing(_ keys: Words) async throws(ProbeError) -> Set<[UInt8]> {
+        var missing = Set<[UInt8]>()
+        for (shard, keys) in Dictionary(grouping: keys, by: owner) {
+            missing.formUnion(try await shards[shard].reader.missing(keys))
+            try await verify(shard)
+        }
+        return missing
+    }
+
+    private func owner(of key: [UInt8]) -> Int { owners[Int(HashSlot.of(key))] }
+}

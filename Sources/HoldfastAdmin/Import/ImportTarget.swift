@@ -1,0 +1,163 @@
+// Sends the steps of an import to the cluster (`Imports` in `Keyspace`). Each can be repeated, if
+// need be at another node.
+
+import ClusterConfig
+import ClusterStatus
+import HoldfastWire
+import Keyspace
+
+final class ImportTarget {
+    private(set) var reader: KeyReader
+    /// False below cluster level 4. Then each key counts as a copy, until a step on it returns 0.
+    private(set) var hasReceipts = true
+    private let cluster: KnownCluster
+    private let database: Int
+
+    /// With a majority, one of these attempts comes after any election.
+    private static let attempts = 5
+
+    init(_ cluster: KnownCluster, database: Int) async throws(ProbeError) {
+        (self.cluster, self.database) = (cluster, database)
+        reader = try await Self.connect(cluster, database, first: 0)
+    }
+
+    private static func connect(_ cluster: KnownCluster, _ database: Int, first: Int)
+        async throws(ProbeError) -> KeyReader
+    {
+        var problems: [String] = []
+        for step in cluster.nodes.indices {
+            let node = cluster.nodes[(first + step) % cluster.nodes.count]
+            do {
+                return try await KeyReader { () async throws(ProbeError) in
+                    try await BatchConnection(to: node, of: cluster, database: database)
+                }
+            } catch {
+                problems.append(error.description)
+            }
+        }
+        throw ProbeError(description: problems.joined(separator: "; "))
+    }
+
+    func begin(again: Bool) async throws(ProbeError) {
+        try await require(words(again ? "IMPORT.BEGIN AGAIN" : "IMPORT.BEGIN"))
+        // No key is ever dropped in this state.
+        guard let error = try await send([words("IMPORT.DROP probe own")])[0].asError else {
+            return
+        }
+        guard error != .importEnded, ["ERR", "OLDLEVEL"].contains(error.code) else {
+            throw refusal(error)
+        }
+        hasReceipts = false
+    }
+
+    /// Returns whether an import was running.
+    func end() async throws(ProbeError) -> Bool {
+        try await require(words("IMPORT.END")) != .integer(0)
+    }
+
+    func histories(of keys: Words) async throws(ProbeError) -> [KeyHistory] {
+        guard hasReceipts else { return keys.map { _ in KeyHistory(state: .copy) } }
+        return try await send(keys.map { words("IMPORT.STATE", [$0]) }).map {
+            reply throws(ProbeError) in
+            guard case .array(let items) = reply, items.count == 3,
+                case .status(let name) = items[0],
+                let state = ImportState(rawValue: name), case .integer(let deadline) = items[1],
+                case .bulk(let note) = items[2]
+            else { throw refusal(reply.asError ?? .syntax) }
+            return KeyHistory(state: state, deadline: deadline, note: CopyNote(note))
+        }
+    }
+
+    /// Returns the commands of a step on a key that is in this state.
+    func commands(
+        _ step: ImportRules.Step,
+        _ key: [UInt8],
+        _ value: StoredKey,
+        _ state: ImportState,
+        from origin: Origin
+    ) -> [Words] {
+        if step == .drop {
+            return [
+                hasReceipts
+                    ? words("IMPORT.DROP", [key] + words(state.rawValue))
+                    : words("IMPORT.DEL", [key])
+            ]
+        }
+        guard step == .copy || step == .note,
+            case .present(let type, let items, let deadline) = value,
+            let digest = value.digest
+        else { return [] }
+        let receipt = words(
+            state.rawValue,
+            [CopyNote(origin: origin, digest: digest, isSet: type == "set").bytes]
+        )
+        guard step == .copy else {
+            return [words("IMPORT.NOTE", [key] + words("\(deadline)", receipt))]
+        }
+        var (parts, bytes): ([Words], Int) = ([[]], 0)
+        for (name, value) in items {
+            if bytes > 0,
+                parts[parts.count - 1].count >= 4_000
+                    || bytes + name.count + value.count > 256 * 1_024
+            {
+                parts.append([])
+                bytes = 0
+            }
+            parts[parts.count - 1] += type == "hash" ? [name, value] : [name]
+            bytes += name.count + value.count
+        }
+        let (name, extra) = hasReceipts ? ("IMPORT.COPY", receipt) : ("IMPORT.PUT", [])
+        return parts.enumerated().map {
+            words(name, [key] + words("\(type) \(deadline) \($0) \(parts.count)", extra + $1))
+        }
+    }
+
+    /// Runs the commands of each key, and returns the last reply for each: 1 if all were done.
+    func run(_ steps: [[Words]]) async throws(ProbeError) -> [RESPValue] {
+        var replies = [RESPValue](repeating: .integer(1), count: steps.count)
+        let small = steps.indices.filter { steps[$0].count == 1 }
+        for (index, reply) in zip(small, try await send(small.map { steps[$0][0] })) {
+            replies[index] = reply
+        }
+        // One at a time, so that the last part cannot follow one that has failed.
+        for index in steps.indices where steps[index].count > 1 {
+            for part in steps[index] where replies[index] == .integer(1) {
+                replies[index] = try await send([part])[0]
+            }
+        }
+        for error in replies.compactMap(\.asError)
+        where error == .importEnded || error.code != "ERR" {
+            throw refusal(error)
+        }
+        return replies
+    }
+
+    private func refusal(_ error: ErrorReply) -> ProbeError {
+        guard error == .importEnded else { return reader.refusal(error) }
+        return ProbeError(
+            description: "\(reader.refusal(error)). An import ends by --finish or FLUSHDB, after "
+                + "three days, or if the memory has no room for its marks, which a node logs"
+        )
+    }
+
+    @discardableResult
+    private func require(_ command: Words) async throws(ProbeError) -> RESPValue {
+        let reply = try await send([command])[0]
+        if let error = reply.asError { throw refusal(error) }
+        return reply
+    }
+
+    private func send(_ commands: [Words]) async throws(ProbeError) -> [RESPValue] {
+        for attempt in 1..<Self.attempts {
+            if let replies = try? await reader.send(commands),
+                !replies.contains(where: {
+                    ["UNAVAILABLE", "OVERLOADED"].contains($0.asError?.code)
+                })
+            {
+                return replies
+            }
+            reader = try await Self.connect(cluster, database, first: attempt)
+        }
+        return try await reader.send(commands)
+    }
+}

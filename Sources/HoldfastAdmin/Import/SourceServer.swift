@@ -1,0 +1,115 @@
+// Describes one server of the source from its replies, and decides whether it can be read.
+
+import ClusterStatus
+import HoldfastWire
+
+struct SourceServer {
+    /// Changes when the server may have other data; `nil` if it does not report its run id.
+    private(set) var identity: String?
+    private(set) var flushes: UInt64 = 0
+    private(set) var evictions: UInt64 = 0
+    /// The server's clock; 0 if it does not report one.
+    private(set) var milliseconds: Int64 = 0
+    private(set) var isCluster = false
+    /// Why the server's keys may be incomplete or outdated.
+    private(set) var problem: String?
+
+    /// HELLO needs no permission, unlike INFO. Before Redis 7, INFO takes only one section.
+    static let requests = [words("HELLO 2"), words("INFO"), words("INFO commandstats")]
+    /// By default a master sends something every ten seconds.
+    private static let silentSecondsMax = 15
+
+    init(_ replies: [RESPValue]) {
+        var hello: [String] = []
+        if case .array(let items)? = replies.first { hello = items.map { $0.bulkText ?? "" } }
+        let info = InfoReply(replies.compactMap(\.bulkText).joined(separator: "\n"))
+        func calls(_ name: String) -> UInt64 {
+            InfoReply.fields((info["cmdstat_\(name)"] ?? "")[...])["calls"].flatMap { UInt64($0) }
+                ?? 0
+        }
+        let isReplica = ["slave", "replica"].contains(info["role"]) || hello.contains("replica")
+        isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
+        flushes = calls("flushall") &+ calls("flushdb")
+        evictions = UInt64(clamping: info.number("evicted_keys"))
+        milliseconds = Int64(info.number("server_time_usec") / 1_000)
+        // A replica keeps its run id when its master restarts and empties it.
+        let history = isReplica ? info["master_replid"] ?? "" : ""
+        identity = info["run_id"].map { "\($0) \(history) \(calls("swapdb"))" }
+        if info["loading"] == "1" || info["async_loading"] == "1" {
+            problem = "is loading its data; wait until it has finished"
+        } else if isReplica, info["master_link_status"] == nil {
+            problem = "is a replica that does not report its link; name its master, or grant +info"
+        } else if isReplica,
+            info["master_link_status"] != "up"
+                || info.number("master_last_io_seconds_ago") > Self.silentSecondsMax
+        {
+            problem =
+                "is a replica without a link to its master, and may lack logouts; name the master"
+        }
+    }
+}
+
+/// A line of the reply to CLUSTER NODES.
+struct SourceNode: Equatable {
+    var host: String
+    var port: Int
+    var isReplying: Bool
+    /// Rises when the node takes a slot over.
+    var epoch: String
+    var slots: [ClosedRange<Int>] = []
+    /// Only the line of the replying node shows this.
+    var isMovingSlots = false
+
+    /// Returns the masters that have or receive slots.
+    static func masters(in text: String) -> [SourceNode] {
+        parts(of: text, "\n").compactMap { line in
+            let fields = parts(of: line, " ")
+            guard fields.count > 8, parts(of: fields[2], ",").contains("master") else { return nil }
+            // The address is `ip:port@bus[,name]`, and an IPv6 address has no brackets.
+            let names = parts(of: fields[1], ",")
+            var address = parts(of: parts(of: names[0], "@")[0], ":")
+            guard let port = UInt16(address.removeLast()) else { return nil }
+            var node = SourceNode(
+                host: names.count > 1 && !names[1].isEmpty
+                    ? names[1] : address.joined(separator: ":"),
+                port: Int(port),
+                isReplying: parts(of: fields[2], ",").contains("myself"),
+                epoch: fields[6]
+            )
+            for field in fields[8...] {
+                let ends = parts(of: field, "-").compactMap { Int($0) }
+                if field.hasPrefix("[") {
+                    node.isMovingSlots = true
+                } else if let first = ends.first, let last = ends.last, first <= last,
+                    last < HashSlot.count
+                {
+                    node.slots.append(first...last)
+                }
+            }
+            return node
+        }
+    }
+
+    /// Returns the index of each slot's node; `nil` unless each slot rests at exactly one.
+    static func owners(_ nodes: [SourceNode]) -> [Int]? {
+        var owners = [Int](repeating: -1, count: HashSlot.count)
+        for (index, node) in nodes.enumerated() {
+            for slot in node.slots.joined() {
+                guard owners[slot] == -1 else { return nil }
+                owners[slot] = index
+            }
+        }
+        return owners.contains(-1) || nodes.contains(where: \.isMovingSlots) ? nil : owners
+    }
+
+    private static func parts(of text: String, _ separator: Unicode.Scalar) -> [String] {
+        text.utf8.split(separator: UInt8(ascii: separator), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+    }
+}
+
+extension RESPValue {
+    var bulkText: String? {
+        if case .bulk(let text) = self { String(decoding: text, as: UTF8.self) } else { nil }
+    }
+}

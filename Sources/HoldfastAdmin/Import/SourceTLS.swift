@@ -1,0 +1,41 @@
+// The TLS settings for the source of an import.
+
+import HoldfastTLS
+import NIOSSL
+
+package struct SourceTLS: Sendable {
+    /// Paths of PEM files. The authority replaces the system's.
+    package var authority: String?
+    package var certificate: String?
+    package var key: String?
+    /// The name that the source's certificate must have, instead of the host's.
+    package var name: String?
+
+    package init() {}
+
+    func context() throws(TLSProblem) -> NIOSSLContext {
+        var tls = TLSConfiguration.makeClientConfiguration()
+        tls.allowOnlyModernCiphers()
+        if let authority {
+            tls.trustRoots = .certificates(try PEMText(file: authority).certificates())
+        }
+        if let certificate {
+            tls.certificateChain = try PEMText(file: certificate).certificates().map {
+                .certificate($0)
+            }
+            tls.privateKey = .privateKey(try PEMText(file: key ?? certificate).privateKey())
+        }
+        guard let context = try? NIOSSLContext(configuration: tls) else {
+            throw TLSProblem("cannot set up TLS; check that --source-key belongs to --source-cert")
+        }
+        return context
+    }
+
+    /// The advice if the first request fails. With TLS 1.3 a server refuses a client's certificate
+    /// after the handshake, and its alert may be lost when it resets the connection.
+    var advice: String {
+        certificate == nil
+            ? "Redis demands a client certificate by default: give --source-cert and --source-key"
+            : "Check that the source trusts the certificate of --source-cert"
+    }
+}

@@ -1,0 +1,187 @@
+// Runs `holdfast import` against real Redis servers that fail, and follows its advice.
+
+import Foundation
+import Testing
+
+/// A Redis server, which ends with this object. `REDIS_SERVER` names another program.
+private final class Redis {
+    let port: Int
+    let busPort: Int
+    private let process = Process()
+
+    var url: String { "redis://127.0.0.1:\(port)" }
+
+    init(_ cluster: TestCluster, _ options: String = "") async throws {
+        let ports = try TestCluster.freePorts(2)
+        (port, busPort) = (ports[0], ports[1])
+        process.executableURL = URL(
+            filePath: ProcessInfo.processInfo.environment["REDIS_SERVER"] ?? "/usr/bin/redis-server"
+        )
+        let line =
+            "--port \(port) --cluster-port \(busPort) --bind 127.0.0.1 --logfile \(port).log "
+            + "--cluster-config-file \(port).conf \(options)"
+        process.arguments = ["--dir", cluster.directory, "--save", ""] + words(line)
+        try process.run()
+        try await cluster.wait { (try? RawClient(port: ports[0])) != nil }
+    }
+
+    deinit { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
+}
+
+private func words(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
+
+/// Sends commands that are separated by `; `, and returns the first line of each reply's value.
+@discardableResult
+private func ask(_ port: Int, _ lines: String) throws -> String {
+    try lines.split(separator: "; ").map { line in
+        let client = try RawClient(port: port, seconds: 60)
+        client.send(command: words(String(line)))
+        let reply = client.line() ?? ""
+        return reply.hasPrefix("$") && reply != "$-1" ? client.line() ?? "" : reply
+    }.joined(separator: " ")
+}
+
+extension TestCluster {
+    fileprivate static func withNode(_ body: (TestCluster, Int) async throws -> Void) async throws {
+        try await with(nodeCount: 1) { cluster in
+            let port = try cluster.port(of: "n1")
+            try await cluster.wait { (try? ask(port, "IMPORT.END")) == ":0" }
+            try await body(cluster, port)
+        }
+    }
+
+    fileprivate func importing(
+        _ line: String,
+        _ code: Int32,
+        _ text: String,
+        at location: SourceLocation = #_sourceLocation
+    ) throws {
+        let result = try holdfast(
+            ["import", "--config", configurationPath] + line.components(separatedBy: " ")
+        )
+        #expect(
+            result.code == code && result.text.contains(text),
+            "\(result)",
+            sourceLocation: location
+        )
+        #expect(!result.text.contains("secret"), sourceLocation: location)
+    }
+}
+
+@Suite("The sources of an import")
+struct ImportSourceTests {
+    @Test("logouts arrive after writes here, and after the import has ended")
+    func logouts() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try ask(redis.port, "MSET a 1 b 1 c 1 secret 1 e 1")
+            try cluster.importing(redis.url, 0, "5 keys copied")
+            try ask(here, "EXPIRE a 900; SET b 2; GETEX c EX 900; SET secret 2")
+            try ask(redis.port, "DEL a b; MSET c out secret out")
+            let list = cluster.directory + "/list"
+            try cluster.importing("\(redis.url) --list \(list)", 1, "--prefer source")
+            #expect(try String(contentsOfFile: list, encoding: .utf8) == "undecided \"secret\"\n")
+            #expect(try ask(here, "EXISTS a b; GET c; GET secret") == ":0 out 2")
+            try cluster.importing("--finish", 0, "has ended")
+            try ask(redis.port, "DEL c")
+            try cluster.importing("\(redis.url) --again", 1, "2 keys are undecided")
+            try ask(redis.port, "DEL e")
+            try cluster.importing(redis.url, 1, "1 keys deleted")
+            try cluster.importing("\(redis.url) --prefer source", 0, "1 keys deleted")
+            try cluster.importing("\(redis.url) --compare", 0, "1 keys are equal")
+        }
+    }
+
+    @Test("a wrong, detached or flushed source deletes nothing")
+    func wrongSources() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let (redis, other) = (try await Redis(cluster), try await Redis(cluster))
+            try ask(redis.port, "MSET a 1 b 1")
+            try cluster.importing(redis.url, 0, "2 keys copied")
+            try cluster.importing("\(redis.url)/1 --database 0", 69, "--new-source")
+            try cluster.importing("\(redis.url) redis://:secret@127.0.0.1", 64, "one source")
+            try cluster.importing(other.url, 69, "--new-source")
+            try cluster.importing("\(other.url) --new-source", 1, "2 keys are undecided")
+            try ask(other.port, "CONFIG SET masterauth wrong; REPLICAOF 127.0.0.1 \(redis.port)")
+            try cluster.importing("\(other.url) --compare", 69, "without a link")
+            try ask(redis.port, "FLUSHALL; ACL SETUSER r on >secret ~* +@read")
+            try cluster.importing(redis.url, 1, "flushed")
+            let reader = "redis://r:secret@127.0.0.1:\(redis.port)"
+            try cluster.importing(reader, 69, "--prefer cluster")
+            try cluster.importing("\(reader) --prefer cluster", 0, "+info")
+            #expect(try ask(here, "DBSIZE") == ":2")
+            try cluster.importing("\(reader) --prefer source", 0, "2 keys deleted")
+        }
+    }
+
+    @Test("a huge field, or one with a deadline, skips only its key")
+    func skipping() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try ask(redis.port, "MSET a 1 b 1 c 1; HSET h f 1; HSET t f 1; SETRANGE s 68000000 x")
+            try ask(redis.port, "EVAL redis.call('HSET','secret','f',redis.call('GETDEL','s')) 0")
+            // Redis has the command from 7.4 on.
+            let skipped = try ask(redis.port, "HEXPIRE t 900 FIELDS 1 f") == "*1" ? 2 : 1
+            try cluster.importing(redis.url, 1, "\(skipped) keys cannot be copied")
+            #expect(try ask(here, "DBSIZE") == ":\(6 - skipped)")
+        }
+    }
+
+    @Test("one address gives all of a Redis Cluster, unless a slot is moving")
+    func redisCluster() async throws {
+        try await TestCluster.withNode { cluster, _ in
+            let first = try await Redis(cluster, "--cluster-enabled yes")
+            let second = try await Redis(cluster, "--cluster-enabled yes")
+            try ask(first.port, "CLUSTER SET-CONFIG-EPOCH 1; CLUSTER ADDSLOTSRANGE 0 8000")
+            try ask(second.port, "CLUSTER SET-CONFIG-EPOCH 2; CLUSTER ADDSLOTSRANGE 8001 16383")
+            try ask(first.port, "CLUSTER MEET 127.0.0.1 \(second.port) \(second.busPort)")
+            try await cluster.wait {
+                try ask(first.port, "SET b 1") + ask(second.port, "SET a 1") == "+OK+OK"
+            }
+            try ask(second.port, "ACL SETUSER r on >secret ~* +@read +info +select +cluster|nodes")
+            try ask(first.port, "ACL SETUSER r on >secret ~* +@read +info")
+            let reader = "redis://r:secret@127.0.0.1:\(first.port)"
+            try cluster.importing(reader, 69, "+cluster|nodes")
+            try ask(first.port, "ACL SETUSER r +cluster|nodes")
+            try cluster.importing(reader, 0, "2 keys copied")
+            try ask(first.port, "DEL b")
+            try cluster.importing("\(second.url) --compare", 1, "1 keys are only here")
+            try cluster.importing(second.url, 0, "1 keys deleted")
+            try ask(first.port, "CLUSTER SETSLOT 1 MIGRATING \(ask(second.port, "CLUSTER MYID"))")
+            try cluster.importing("\(second.url) --compare", 69, "slots are moving")
+            withExtendedLifetime((first, second)) {}
+        }
+    }
+
+    @Test("errors of TLS name the option that helps")
+    func tls() async throws {
+        try await TestCluster.withNode { cluster, _ in
+            let (pem, key) = (cluster.directory + "/source.pem", cluster.directory + "/source.key")
+            let request =
+                "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes "
+                + "-subj /CN=cache.example -keyout \(key) -out \(pem)"
+            let openssl = try Process.run(
+                URL(filePath: "/usr/bin/openssl"),
+                arguments: words(request)
+            )
+            try await cluster.wait { !openssl.isRunning }
+            let port = try TestCluster.freePorts(1)[0]
+            let redis = try await Redis(
+                cluster,
+                "--tls-port \(port) --tls-cert-file \(pem) --tls-key-file \(key) "
+                    + "--tls-ca-cert-file \(pem)"
+            )
+            try ask(redis.port, "SET a 1")
+            var line = "rediss://127.0.0.1:\(port)"
+            for option in [
+                "--source-ca \(pem)", "--source-name cache.example",
+                "--source-cert \(pem) --source-key \(key)",
+            ] {
+                try cluster.importing(line, 69, words(option)[0])
+                line += " " + option
+            }
+            try cluster.importing(line, 0, "1 keys copied")
+            withExtendedLifetime(redis) {}
+        }
+    }
+}

@@ -1,0 +1,110 @@
+import HoldfastWire
+import Keyspace
+import Testing
+
+@testable import HoldfastAdmin
+
+@Suite("The decisions of an import")
+struct ImportRulesTests {
+    private static let origin = Origin(servers: 1, losses: 2, database: 3)
+    private var rules = ImportRules(origin: origin, milliseconds: 10_000)
+
+    private func key(_ state: ImportState, deadline: Int64 = 60_000, isSet: Bool = false)
+        -> KeyHistory
+    {
+        let note = CopyNote(origin: Self.origin, digest: 7, isSet: isSet)
+        return KeyHistory(state: state, deadline: deadline, note: CopyNote(note.bytes[...]))
+    }
+
+    private func server(_ lines: String) -> SourceServer {
+        SourceServer([.null, .text(lines.replacing(" ", with: "\r\n"))])
+    }
+
+    @Test(
+        "a logout ends a copy that is in use, but an expiry does not",
+        arguments: [ImportState.renewed, .changed]
+    )
+    func logout(state: ImportState) {
+        #expect(rules.step(forMissing: key(state)) == .drop)
+        #expect(rules.step(forMissing: key(state, deadline: -1)) == .drop)
+        #expect(rules.step(forMissing: key(state, deadline: 9_000)) == .undecided(.expired))
+    }
+
+    @Test("changes on both sides need a preference, which spares the clients' own keys")
+    mutating func conflicts() {
+        #expect(rules.step(for: key(.renewed), digest: 8, here: nil) == .copy)
+        #expect(
+            [7, 8, 9].map { rules.step(for: key(.changed), digest: $0, here: 9) } == [
+                .note, .undecided(.conflict), .note,
+            ]
+        )
+        #expect(rules.step(forMissing: key(.changed, isSet: true)) == .undecided(.conflict))
+        rules.preference = .source
+        #expect(rules.step(for: key(.changed), digest: 8, here: 9) == .copy)
+        #expect(rules.step(for: key(.own), digest: 8, here: 9) == .keep)
+        #expect(rules.step(forMissing: key(.own)) == .keep)
+    }
+
+    @Test("a source that has lost data neither ends nor revives a session")
+    mutating func losses() {
+        rules.origin.losses += 1
+        #expect(rules.step(forMissing: key(.copy)) == .undecided(.lost))
+        #expect(rules.step(for: key(.dropped), digest: 7, here: nil) == .copy)
+        rules.origin.servers += 1
+        #expect(rules.step(forMissing: key(.copy)) == .undecided(.otherSource))
+        #expect(rules.step(for: key(.dropped), digest: 7, here: nil) == .undecided(.deleted))
+    }
+
+    @Test("a source that lacks most keys counts as emptied")
+    mutating func emptied() {
+        func isEmptied(_ missing: Int, of count: Int) -> Bool {
+            var survey = CopySurvey()
+            for index in 0..<count { survey.add(key(.copy), isMissing: index < missing, by: rules) }
+            return survey.isEmptied
+        }
+        #expect(isEmptied(100, of: 199) && !isEmptied(100, of: 200) && !isEmptied(99, of: 99))
+        rules.origin.servers = 0
+        #expect(isEmptied(2, of: 3) && !isEmptied(1, of: 3))
+    }
+
+    @Test("INFO shows whether a server is current, and still the same")
+    func servers() {
+        let replica = "run_id:a role:slave master_link_status:up"
+        #expect(server(replica).problem == nil)
+        for lines in [
+            "loading:1", "role:slave", "role:slave master_link_status:down",
+            replica + " master_last_io_seconds_ago:30",
+        ] {
+            #expect(server(lines).problem != nil, "\(lines)")
+        }
+        let origins = [
+            "run_id:a", "run_id:b", "run_id:a cmdstat_swapdb:calls=1", "run_id:a evicted_keys:1",
+            "run_id:a cmdstat_flushdb:calls=1", replica + " master_replid:1",
+            replica + " master_replid:2",
+        ].map { Origin([server($0)], database: 0) }
+        #expect(origins.allSatisfy { origin in origins.count { $0 == origin } == 1 })
+    }
+
+    @Test("each slot of a Redis Cluster must rest at one master")
+    func slots() {
+        func masters(_ slots: String) -> [SourceNode] {
+            SourceNode.masters(
+                in: """
+                    a ::1:7001@17001 myself,master - 0 0 1 connected \(slots)
+                    b 127.0.0.1:7002@17002,b.example master - 0 0 2 connected 10-16383
+                    c 127.0.0.1:7003@17003 slave b 0 0 2 connected
+                    """
+            )
+        }
+        #expect(masters("0-9").map(\.host) == ["::1", "b.example"])
+        #expect(SourceNode.owners(masters("0 1-9"))?[9...10] == [0, 1])
+        for slots in ["0-8", "0-10", "0-9 [9->-b]", "9-0", "0-99999", "-"] {
+            #expect(SourceNode.owners(masters(slots)) == nil, "\(slots)")
+        }
+    }
+
+    @Test("a source's error is not quoted", arguments: ["NOPERM ", "ERR unknown command ", ""])
+    func errors(start: String) {
+        #expect(!BatchConnection.explain(ErrorReply(start + "secret")).contains("secret"))
+    }
+}
