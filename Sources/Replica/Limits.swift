@@ -56,6 +56,8 @@ package enum Limits {
     static let markShareDivisor = 8
     /// They may also hold this part of the limit, so that a nearly empty group ends no import.
     static let fewMarksDivisor = 1_024
+    /// So much of the marks belongs to each key of their database, and does not count for that.
+    static let markBytesPerKey = 320
     /// Ticks for the end of an import to commit and free memory, before another is proposed.
     static let importEndTicks = 20
 

@@ -203,7 +203,11 @@ extension Replica {
         guard ticks >= nextImportEndTick, proposalRefusal == nil, !raft.isTransferring,
             let limit = memoryLimit, limit.bytes > 0
         else { return }
-        let marks = machine.keyspace.marks
+        // Each copy has a mark. An import that only lacks room must go on once the limit is raised.
+        let marks = machine.keyspace.marks.map { database, bytes in
+            let copies = machine.keyspace.keyCounts[Int(database)] * Limits.markBytesPerKey
+            return (database: database, bytes: max(0, bytes - copies))
+        }
         let bytes = marks.reduce(0) { $0 + $1.bytes }
         guard let largest = marks.max(by: { $0.bytes < $1.bytes }),
             bytes > machine.memoryBytes / Limits.markShareDivisor,

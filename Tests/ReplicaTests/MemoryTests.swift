@@ -152,6 +152,20 @@ struct MemoryTests {
         #expect(isRunning == (count == 1))
     }
 
+    @Test("an import whose copies fill the memory goes on")
+    mutating func copiesAtLimit() {
+        _ = burst([redis("IMPORT.BEGIN")])
+        _ = burst(
+            (0..<200).map {
+                redis("IMPORT.COPY", "\($0)", "string", "-1", "0", "1", "absent", "", "v")
+            }
+        )
+        #expect(group[leader].machine.keyspace.keyCounts[0] == 200)
+        limit(to: used)
+        group.settle()
+        #expect(group.write(redis("IMPORT.END"), at: leader) == .reply(.integer(1)))
+    }
+
     @Test(
         "a write that fits is not refused because it depends on a pending one",
         arguments: [1, 4]

@@ -3,7 +3,7 @@
 
 package import ClusterConfig
 package import ClusterStatus
-import Glibc
+import LogStore
 package import Sealing
 import Transport
 
@@ -54,10 +54,7 @@ package struct KeySurvey {
     }
 
     private static func isSame(_ file: String, _ source: KeySource?) -> Bool {
-        var (one, other) = (stat(), stat())
-        guard case .file(let path) = source, stat(file, &one) == 0, stat(path, &other) == 0 else {
-            return false
-        }
-        return (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
+        guard case .file(let path) = source, let status = FileStatus(file) else { return false }
+        return status == FileStatus(path)
     }
 }
