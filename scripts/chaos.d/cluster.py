@@ -72,12 +72,14 @@ class Cluster:
         self.states = States(self)
         # The process of the clients that use HoldfastClient, once the cluster runs.
         self.library = None
+        # Seconds that each client waits between two uses of an object.
+        self.client_pause = 0.0
 
     def write_config(self, nodes, name="cluster.yaml", cluster="7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0cc"):
         lines = [
             f"  - {{name: {one.name}, id: {one.number}, host: {one.host}, cluster-port: {CLUSTER_PORT}, "
             f"standalone-port: {STANDALONE_PORT}, peer-port: {PEER_PORT}"
-            + (f", zone: {one.zone}}}" if "replicas" in self.settings else "}")
+            + (f", zone: {one.zone}}}" if one.zone and "replicas" in self.settings else "}")
             for one in nodes
         ]
         # A node that is starting must never read a half-written file.

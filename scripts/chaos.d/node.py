@@ -1,6 +1,7 @@
 """One node: its address, its files, and the status that it reports."""
 import pathlib
 import re
+import socket
 
 from common import HAS_NETWORK, STANDALONE_PORT
 from resp import Connection
@@ -34,6 +35,12 @@ class Node:
             return connection.ask(*words)
         finally:
             connection.close()
+
+    def is_listening(self):
+        """Whether the node accepts connections. One that waits to join does, but knows no users yet."""
+        with socket.socket() as probe:
+            probe.settimeout(1)
+            return probe.connect_ex((self.host, STANDALONE_PORT)) == 0
 
     def info(self):
         """INFO as a dictionary; empty if the node does not answer."""

@@ -316,7 +316,7 @@ class Client(threading.Thread):
 
     def run(self):
         try:
-            while not self.stopping.is_set():
+            while not self.stopping.wait(self.cluster.client_pause):
                 place = self.chance.randrange(len(self.objects[self.kind]))
                 shared = self.objects[self.kind][place]
                 if shared.is_done:
