@@ -2,6 +2,11 @@
 import socket
 
 
+def fields(reply):
+    """Returns a map, which RESP2 sends as a list, as a dictionary."""
+    return dict(zip(reply[::2], reply[1::2], strict=True))
+
+
 class Refused(ConnectionError):
     """An error reply."""
 
@@ -12,8 +17,10 @@ class Connection:
     # Name and password, if the cluster has users.
     login = ()
 
-    def __init__(self, port, host="127.0.0.1", timeout=60):
+    def __init__(self, port, host="127.0.0.1", timeout=60, tls=None):
         self.socket = socket.create_connection((host, port), timeout)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.file = self.socket.makefile("rb")
         if self.login:
             self.ask("AUTH", *self.login)

@@ -11,14 +11,13 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterable
-from typing import Any
 
 import claims
 from claims import Change, Groups
 from cluster import Cluster
 from common import CLUSTER_PORT, START_SECONDS, Unfit
 from node import Node
-from resp import Connection
+from resp import Connection, fields
 
 # Each node that joins needs a new id.
 SPARE = 30
@@ -30,10 +29,6 @@ OVERTIME_SECONDS = 600
 COMMAND_SECONDS = 200
 # The longest time between a command's last reading of the cluster and its exit.
 READING_SECONDS = 2
-
-
-def fields(reply: list[Any]) -> dict[str, Any]:
-    return dict(zip(reply[::2], reply[1::2], strict=True))
 
 
 def read_groups(cluster: Cluster) -> Groups:
