@@ -101,10 +101,10 @@ class Operators:
             staying = [node for node in members if all(node is not each.leaving for each in changes)]
             first, *rest = self.chance.sample(staying, len(staying))
             can_join = len(members) < 7 and bool(self.joining or self.cluster.spares)
-            can_leave = len(staying) > 5 and any(node.zone == first.zone for node in rest)
-            allowed = {"add": can_join, "remove": can_leave, "replace": can_join and can_leave}
+            can_leave = len(staying) >= 5 and any(node.zone == first.zone for node in rest)
+            allowed = {"add": can_join, "remove": can_leave and len(staying) > 5, "replace": can_join and can_leave}
             kinds = [kind for kind in KINDS if allowed.get(kind, True)]
-            [kind] = self.chance.choices(kinds, [3 if self.counts[each] < REQUIRED[each] else 1 for each in kinds])
+            [kind] = self.chance.choices(kinds, [6 if self.counts[each] < REQUIRED[each] else 1 for each in kinds])
             changes.append(Change(
                 joining=self.start_spare() if kind in ("add", "replace") else None,
                 leaving=first if kind in ("remove", "replace") else None,
