@@ -42,7 +42,7 @@ class Client:
 
     def log_in(self, host: str) -> None:
         logins = [("SESSION", "CREATE", f"user-{n}", "REQ", uuid.uuid4(), "IDLE", 86400) for n in range(SUBJECTS)]
-        self.live += wait(lambda: self.ask_all(host, logins), f"logins succeed at {host}")
+        self.live += [fields(each)["id"] for each in wait(lambda: self.ask_all(host, logins), f"logins succeed at {host}")]
 
     def log_out(self, host: str) -> None:
         """Ends every third session."""

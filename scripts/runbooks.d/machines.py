@@ -4,6 +4,7 @@ import dataclasses
 import json
 import pathlib
 import signal
+import socket
 import subprocess
 import uuid
 
@@ -66,7 +67,7 @@ class Cluster:
 
     def configure(self, *settings: str) -> None:
         """Writes the configuration with the current nodes. Each of `settings` is a line that adds or replaces one."""
-        self.settings.update(line.split(": ", 1) for line in settings)
+        self.settings.update(dict(line.split(": ", 1) for line in settings))
         lines = [f"{name}: {value}" for name, value in self.settings.items()] + ["nodes:"]
         for node in self.nodes:
             entry = {
@@ -94,8 +95,13 @@ class Cluster:
         return process
 
     def start(self, node: Node, line: str = "holdfastd --config CONFIG --node n1", named: str = "n1") -> None:
-        """Starts a node with a line that calls it `named`."""
+        """Starts a node with a line that calls it `named`. Returns when it listens, or has ended."""
+        def is_listening() -> bool:
+            with socket.create_connection((node.host, CLUSTER_PORT), 1):
+                return True
+
         node.process = self.background(self.shell.use(line, **{named: node.name}), node.log)
+        wait(lambda: node.process.poll() is not None or is_listening(), f"{node.name} listens")
 
     def start_all(self) -> None:
         for node in self.nodes:

@@ -49,7 +49,9 @@ def manage(cluster: Cluster, add: str, log_in: str, show: str, change: str, role
     cluster.begin()
     first = password(cluster.run(add))
     expect(cluster.client.refusal(cluster.host, "GET", "key").startswith("NOAUTH"), "all clients must log in")
-    cluster.client.live.append(cluster.shell.attempt(log_in, typed=first + "\n").stdout.split()[-1])
+    reply = cluster.shell.attempt(log_in, typed=first + "\n").stdout
+    expect(created := re.findall(r"\bid\n(.+)", reply), f"redis-cli creates a session: {reply}")
+    cluster.client.live += created
     expect("shop" in cluster.run(show), "the list has the user")
     second = password(cluster.run(change))
     expect_login(cluster, "shop", [second], [first])
@@ -57,10 +59,10 @@ def manage(cluster: Cluster, add: str, log_in: str, show: str, change: str, role
     cluster.client.login = ("shop", second)
     cluster.client.check(cluster.host)
     expect(cluster.client.refusal(cluster.host, "SESSION", "CREATE", "bob").startswith("NOPERM"), "'check' only validates")
+    become_operator(cluster)
     for verb, valid, invalid in (("disable", [], [second]), ("enable", [second], []), ("remove", [], [second])):
         cluster.run(disable, disable=verb)
         expect_login(cluster, "shop", valid, invalid)
-    become_operator(cluster)
 
 
 @runbook("users#Change a password without an outage")

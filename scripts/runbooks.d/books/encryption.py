@@ -57,6 +57,7 @@ def encrypt_disks(cluster: Cluster) -> None:
     cluster.use()
     expect(not any(is_readable()), "no subject can be read on the disks")
     cluster.restart_each(with_keys)
+    wait(lambda: all(cluster.info(node)["sealing_keys_in_use"] == "clear" for node in cluster.nodes), "no data needs a key")
     cluster.restart_each("at-rest: {encryption: off}")
 
 

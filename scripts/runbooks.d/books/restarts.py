@@ -1,4 +1,6 @@
 """The runbooks that restart all nodes."""
+import subprocess
+
 from clients import CLUSTER_PORT
 from machines import Cluster
 from pages import runbook
@@ -37,14 +39,21 @@ def new_release(cluster: Cluster, finalize: str, status: str, _can_stop: str, _k
     cluster.start(first)
 
 
+def connect_from(host: str) -> None:
+    """Sets the source address of new connections. Peers find a moved machine by it, and on loopback all have the same."""
+    subprocess.run(["ip", "route", "replace", "local", "127.0.0.0/8", "dev", "lo", "src", host, "table", "local"], check=True)
+
+
 @runbook("upgrade#Change addresses")
 def new_addresses(cluster: Cluster) -> None:
     cluster.begin()
     for node in cluster.nodes:
         node.host = f"127.0.1.{node.id}"
     cluster.configure()
+    cluster.cleanup.callback(connect_from, "127.0.0.1")
     for node in cluster.nodes:
         cluster.stop(node)
+        connect_from(node.host)
         cluster.start(node)
         cluster.client.check(node.host)
     cluster.check()
