@@ -60,9 +60,10 @@ def manage(cluster: Cluster, add: str, log_in: str, show: str, change: str, role
     cluster.client.check(cluster.host)
     expect(cluster.client.refusal(cluster.host, "SESSION", "CREATE", "bob").startswith("NOPERM"), "'check' only validates")
     become_operator(cluster)
-    for verb, valid, invalid in (("disable", [], [second]), ("enable", [second], []), ("remove", [], [second])):
+    for verb in ("disable", "enable", "remove"):
         cluster.run(disable, disable=verb)
-        expect_login(cluster, "shop", valid, invalid)
+        is_refused = bool(Client().refusal(cluster.host, "AUTH", "shop", second))
+        expect(is_refused == (verb != "enable"), f"'{verb}' takes effect at once")
 
 
 @runbook("users#Change a password without an outage")

@@ -42,7 +42,7 @@ def free_space(cluster: Cluster, status: str) -> None:
     disk = cluster.folder / "disk"
     disk.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", disk], check=True)
-    cluster.cleanup.callback(subprocess.run, ["umount", disk], check=True)
+    cluster.cleanup.callback(subprocess.check_call, ["umount", disk])
     for node in cluster.nodes:
         node.data = disk / node.name
     cluster.begin("disk: {low: 48MiB, reserve: 4MiB, ballast: 1MiB}")

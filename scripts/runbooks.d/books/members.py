@@ -91,12 +91,12 @@ def grow_and_drain(cluster: Cluster, dry_run: str, rebalance: str, drain: str, s
     expect(cluster.groups() == before, "a dry run moves nothing")
     drained = cluster.nodes[3:6]
     # The second rebalance fills the drained nodes again. The second drain finds one of them lost.
-    for lost in ([], drained[:1]):
+    for lost in (0, 1):
         cluster.run(rebalance)
         votes = {list(cluster.roles(node.id).values()).count("voter") for node in cluster.nodes}
         expect(len(votes) == 1, f"all nodes have the same number of groups: {votes}")
         cluster.check()
-        cluster.stop(*lost, by=signal.SIGKILL)
+        cluster.stop(*drained[:lost], by=signal.SIGKILL)
         cluster.use()
         cluster.run(drain)
         expect(all(cluster.roles(node.id) == {0: "learner"} for node in drained), "drained nodes are members without votes")
