@@ -119,7 +119,8 @@ package struct ClusterStatus: Sendable {
         guard !isPlaced else { return unfinishedRemovals }
         let lists = (0..<groupCount).compactMap { leader(of: $0)?.groups[$0].members }
         return memberIDs.filter { id in Set(lists.map { $0.contains(id) }).count > 1 }.map {
-            "node \($0): is a member of only some groups; if its 'members' command has ended, run it again"
+            "node \($0): is a member of only some groups; if its 'members' command has ended, "
+                + "run it again"
         }
     }
 

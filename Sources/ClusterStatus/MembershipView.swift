@@ -21,7 +21,7 @@ package struct MembershipView: Sendable {
     package var resources: [NodeID: NodeReport] = [:]
 
     /// Asks the nodes of `cluster`, then those in `known`, and then, if `following`, any other
-    /// members that they have reported. The nodes in `skipping` are not asked, and keep that problem.
+    /// members that they have reported. Those in `skipping` are not asked, and keep that problem.
     package static func fetch(
         _ cluster: KnownCluster,
         known: [NodeConfiguration] = [],

@@ -84,7 +84,7 @@ package struct UpgradeStatus: Sendable {
         return status
     }
 
-    /// Raises all groups to `target`, and returns the nodes that lag. Throws if the cluster refuses.
+    /// Raises all groups to `target`, and returns the nodes that lag. Throws if refused.
     package func finalize(_ cluster: KnownCluster) async throws(ProbeError) -> [String] {
         guard let index = nodes.firstIndex(where: { $0.levels?.highestSupported == target }) else {
             throw ProbeError(description: "no node answers")

@@ -47,7 +47,7 @@ struct ClusterVerdictTests {
     }
 
     @Test(
-        "a voter that nobody has asked, and a change that has reached only some groups, are warnings"
+        "an unasked voter, and a change that has reached only some groups, are warnings"
     )
     func members() {
         #expect(line(status(["1 2", "1 2"])) == "warning: Serving; one more failure stops it")

@@ -1,4 +1,4 @@
-// The members of a placed cluster, as `Procedure` sees them. Changes take time, and are lost if their
+// A cluster's members, as `Procedure` sees them. Changes take time, and are lost if their
 // leader dies before the commit. It does not guard the removal from group 0, as 0.2.0 does not.
 
 import ClusterConfig

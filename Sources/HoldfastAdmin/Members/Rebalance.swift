@@ -84,7 +84,8 @@ package struct Rebalance {
             configuration.nodes.contains(where: { $0.zone != nil })
         {
             throw RebalanceError(
-                "the zone of \(view.name(of: unlisted)) is unknown: add that member to the configuration"
+                "the zone of \(view.name(of: unlisted)) is unknown: add that member to the "
+                    + "configuration"
             )
         }
         let groups = view.groups.compactMap(\.self)

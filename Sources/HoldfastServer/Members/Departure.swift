@@ -1,5 +1,5 @@
 // Keeps a node from leaving a placed cluster while a group needs it. Group 0 lists the nodes, but
-// its leader does not know the members of the groups that it does not hold, so it asks their leaders.
+// its leader does not know the members of groups that it does not hold, so it asks their leaders.
 
 import ClusterConfig
 import ClusterStatus

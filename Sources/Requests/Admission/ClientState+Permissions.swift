@@ -118,7 +118,7 @@ extension ClientState {
         let isForOperators = request.access.requiresClusterPort
         switch request.operation {
         case .keyed(let keyed) where origin.port == .cluster && !keyed.isPinned:
-            // A node that has left only group 0 would serve the request, whoever has sent it.
+            // A node that has left only group 0 would serve the request without a login.
             return node.isPlaced && host.hasUsers ? .removedNode : nil
         case .local where request.usesData: return .removedNode
         case .local where !(isForOperators && host.hasUsers): return nil
