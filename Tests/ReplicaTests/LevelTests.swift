@@ -51,6 +51,21 @@ struct LevelTests {
         }
     }
 
+    @Test("a command of level 4 is not logged at level 3, even if it was forwarded")
+    func fourth() throws {
+        var (group, leader) = Self.group()
+        Self.greet(&group, leader, [.third, .third])
+        #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
+        let commands = [redis("IMPORT.DROP", "a", "own")]
+        let id = ForwardID(sender: 1, number: 1, oldest: 1, lane: 0)
+        for command in commands + commands.map({ .forwarded($0, id) }) {
+            let token = group.submit(.write(command), at: leader)
+            group.settle()
+            if case .levelTooLow(needed: .fourth)? = group.answers[token]?.answer { continue }
+            Issue.record("\(command) was not refused")
+        }
+    }
+
     @Test("APPEND needs level 3")
     func append() throws {
         var (group, leader) = Self.group()

@@ -91,12 +91,13 @@ extension Command {
         switch self {
         case .raiseLevel(let level): level
         case .audited(let command, by: _): command.level
+        case .forwarded(let command, _): max(.third, command.level)
         case .call(let call): call.command.level
         case .create(let create): create.level
         case .rotate(let rotate): rotate.level
         case .revoke(let revoke): revoke.level
         case .setPolicy(let policy): policy.idLifetime == nil ? .first : .third
-        case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject, .forwarded,
+        case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject,
             .transaction, .script, .keepTogether:
             .third
         case .limited: .fourth
