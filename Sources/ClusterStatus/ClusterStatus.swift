@@ -110,7 +110,7 @@ package struct ClusterStatus: Sendable {
         Set((0..<groupCount).flatMap { view(of: $0)?.members ?? [] }).sorted()
     }
 
-    var unaskedMembers: [UInt64] {
+    package var unaskedMembers: [UInt64] {
         memberIDs.filter { id in !nodes.contains { $0.id == id } }
     }
 
@@ -124,9 +124,15 @@ package struct ClusterStatus: Sendable {
         }
     }
 
+    /// The members of other groups that group 0 does not list.
+    package var halfRemoved: [UInt64] {
+        guard let listed = leader(of: 0)?.groups[0].members else { return [] }
+        return memberIDs.filter { !listed.contains($0) }
+    }
+
     private var unfinishedRemovals: [String] {
-        guard isPlaced, let listed = leader(of: 0)?.groups[0].members else { return [] }
-        return memberIDs.filter { !listed.contains($0) }.map {
+        guard isPlaced else { return [] }
+        return halfRemoved.map {
             "node \($0): was removed only from group 0. Once no node runs 0.2.0, finish that with: "
                 + "holdfast members remove --node id:\($0)"
         }

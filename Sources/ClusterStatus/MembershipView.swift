@@ -127,10 +127,13 @@ package struct MembershipView: Sendable {
     /// Whether groups are on chosen nodes, instead of on all.
     package var isPlaced: Bool { reports.values.joined().contains { $0.placedLeader != nil } }
 
-    /// Why nodes gave no report, as text to append to a message.
-    package var causes: String {
-        nodes.compactMap { node in problems[node.id].map { "; \(node.name): \($0)" } }.joined()
+    /// Why nodes gave no report.
+    package var namedProblems: [String] {
+        nodes.compactMap { node in problems[node.id].map { "\(node.name): \($0)" } }
     }
+
+    /// The same as text to append to a message.
+    package var causes: String { namedProblems.map { "; " + $0 }.joined() }
 
     package func isAnswering(_ id: NodeID) -> Bool { reports[id] != nil }
 

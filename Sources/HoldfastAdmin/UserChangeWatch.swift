@@ -24,10 +24,7 @@ package struct UserChangeWatch {
     /// Creates the watch from the cluster's status before the change.
     package init(before: ClusterStatus) {
         hadAccepted = Set(before.nodes.filter { $0.problem == nil }.map(\.id))
-        let listed = before.leader(of: 0)?.groups[0].members
-        halfRemoved = Set(
-            before.nodes.filter { $0.isMember && listed?.contains($0.id) == false }.map(\.id)
-        )
+        halfRemoved = Set(before.halfRemoved)
         committedBefore = before.leader(of: 0)?.groups[0].commit ?? 0
     }
 

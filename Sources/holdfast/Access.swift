@@ -4,6 +4,7 @@
 
 import ClusterStatus
 import Glibc
+import HoldfastWire
 import NodeBasics
 
 extension KnownCluster {
@@ -41,12 +42,14 @@ extension ClusterStatus {
     }
 }
 
-/// Reports that the cluster refused the login, and ends the process with exit code 1.
+/// Reports that the cluster refused the login or the command, and ends with exit code 1.
 func failForDenial(_ error: ProbeError) -> Never {
+    let isForRole = ErrorReply(error.description).code == "NOPERM"
     let advice =
-        error.description.hasPrefix("NOPERM")
+        isForRole
         ? "The user's role does not allow this; give a --user with the role operator"
         : "Check --user and the password, or the keys and 'cluster-id' of the configuration"
-    reportError("the cluster refused the login; nothing was done (\(error)). \(advice)")
+    let refused = isForRole ? "command" : "login"
+    reportError("the cluster refused the \(refused); nothing was done (\(error)). \(advice)")
     exit(1)
 }

@@ -84,11 +84,13 @@ struct ImportSourceTests {
             #expect(try ask(here, "EXISTS a b; GET c; GET secret") == ":0 out 2")
             try cluster.importing("--finish", 0, "has ended")
             try ask(redis.port, "DEL c")
-            try cluster.importing("\(redis.url) --again", 1, "2 keys are undecided")
+            try cluster.importing("\(redis.url) --again", 0, "2 keys from before --again")
             try ask(redis.port, "DEL e")
-            try cluster.importing(redis.url, 1, "1 keys deleted")
-            try cluster.importing("\(redis.url) --prefer source", 0, "1 keys deleted")
-            try cluster.importing("\(redis.url) --compare", 0, "1 keys are equal")
+            try cluster.importing(redis.url, 0, "1 keys deleted")
+            try cluster.importing("\(redis.url) --prefer source", 0, "1 keys copied")
+            #expect(try ask(here, "GET secret") == "out")
+            try cluster.importing("\(redis.url) --compare --list \(list)2", 1, "1 keys are equal")
+            #expect(try String(contentsOfFile: list + "2", encoding: .utf8) == "extra \"c\"\n")
         }
     }
 

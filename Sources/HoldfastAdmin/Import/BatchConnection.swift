@@ -57,7 +57,7 @@ struct BatchConnection: Sendable {
             let advice =
                 !url.usesTLS
                 ? "If the port has TLS, use rediss://"
-                : error.description.contains("its certificate")
+                : error.isDistrust
                     ? "--source-ca sets the authority, and --source-name the expected name"
                     : tls.advice
             throw ProbeError(description: "\(error). \(advice)")
@@ -196,10 +196,7 @@ private final class BatchHandler: ChannelDuplexHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         end(
-            TLSProblem(error, in: context.pipeline.syncOperations)?.description.replacing(
-                "the node's",
-                with: "its"
-            )
+            TLSProblem(error, in: context.pipeline.syncOperations)?.description
                 ?? "the connection was lost",
             context
         )

@@ -36,6 +36,7 @@ package final class Import {
     package var onProblem: ((Report.Result, _ key: [UInt8]) -> Void)?
 
     private let target: ImportTarget
+    private var spared = 0
 
     private typealias Key = (name: [UInt8], value: StoredKey)
 
@@ -69,6 +70,11 @@ package final class Import {
         }
         // Fails if a group has ended the import since its last step.
         try await target.begin(again: false)
+        guard spared > 0 else { return }
+        report.warnings.append(
+            "\(spared) keys from before --again were left alone, although the source may have "
+                + "changed or deleted them; --compare --list FILE names those that differ"
+        )
     }
 
     package func compare(with url: RedisURL) async throws(ProbeError) {
@@ -195,13 +201,16 @@ package final class Import {
         var step = step
         if reply != .integer(1) {
             guard !target.hasReceipts else { return key }
-            step = isAgain && preference != .cluster ? .undecided(.unknown) : .keep
+            step = isAgain ? .spare : .keep
         }
         switch (step, key.value) {
         case (_, .unsupported(let reason)): count(.skipped, key.name, reason)
         case (.copy, _): count(.copied, key.name)
         case (.drop, _): count(.deleted, key.name)
         case (.undecided(let doubt), _): count(.undecided, key.name, doubt.rawValue)
+        case (.spare, _):
+            spared += 1
+            if key.value != .absent { count(.kept, key.name) }
         case (.keep, .absent) where preference != .cluster: break
         case (.keep, _), (.note, _): count(.kept, key.name)
         }

@@ -74,6 +74,8 @@ struct ImportRules {
         /// Keeps the value, and records the source's version as seen.
         case note
         case undecided(Doubt)
+        /// Keeps a key from before `--again` that is different or missing at the source.
+        case spare
     }
 
     enum Doubt: String {
@@ -82,8 +84,6 @@ struct ImportRules {
         case expired = "in use here; expired at the source, or deleted there before that"
         case conflict = "changed both here and at the source"
         case deleted = "deleted at the previous source, but present at this one"
-        case earlier = "older than this import, and different or missing at the source"
-        case unknown = "written here or by the ended import; only cluster level 4 can update them"
     }
 
     var origin: Origin
@@ -104,18 +104,19 @@ struct ImportRules {
         case .changed:
             return key.note?.digest == digest || here == digest
                 ? .note : choose(.conflict, .copy, .note)
-        case .earlier: return here == digest ? .note : choose(.earlier, .copy, .note)
+        case .earlier:
+            return here == digest ? .note : preference == .source ? .copy : .spare
         }
     }
 
     func step(forMissing key: KeyHistory) -> Step {
-        guard key.isCopy || key.state == .earlier else { return .keep }
+        // An earlier key may be a login that only the cluster has, so no preference deletes it.
+        guard key.isCopy else { return key.state == .earlier ? .spare : .keep }
         return doubt(aboutMissing: key).map { choose($0, .drop, .keep) } ?? .drop
     }
 
     /// Returns why the key's absence at the source may be no logout.
     func doubt(aboutMissing key: KeyHistory) -> Doubt? {
-        guard key.state != .earlier else { return .earlier }
         guard let note = key.note else { return nil }
         guard !note.origin.differs(from: origin) else { return .otherSource }
         if isVerified(key), note.origin.losses != origin.losses { return .lost }

@@ -107,8 +107,7 @@ extension KeyChange {
             let inUse = words == ["unknown"] ? nil : words.compactMap { KeyID(String($0)) }
             nodes.append(Node(name: node.name, keys: keys, inUse: inUse))
         }
-        let members = (0..<status.groupCount).flatMap { status.view(of: $0)?.members ?? [] }
-        for id in Set(members).subtracting(status.nodes.map(\.id)).sorted() {
+        for id in status.unaskedMembers {
             unknown.append(
                 Unknown(name: "node \(id)", problem: "is a member, but not in the configuration")
             )

@@ -260,11 +260,8 @@ package struct Procedure {
         }
         var causes: String {
             let refusal = replies.compactMap(\.1.asError?.text).prefix(1)
-            let silent = view.nodes.compactMap { node in
-                view.problems[node.id].map { "\(node.name): \($0)" }
-            }
             let obstacles = rebalance?.obstacles(view) ?? []
-            let parts = silent + obstacles + refusal + [progress.summary]
+            let parts = view.namedProblems + obstacles + refusal + [progress.summary]
             return parts.joined(separator: "; ")
         }
         let advice = "check 'holdfast status', then run this command again"
