@@ -46,7 +46,9 @@ package enum CommandTable {
                 .arguments,
                 local: .nonce
             ),
-        ] + [members, backup, policies, upgrade, users, allEvents, guestSteps, pinned].joined()
+        ]
+        + [members, backup, policies, sessionKeys, upgrade, users, allEvents, guestSteps, pinned]
+        .joined()
 
     private static let rows = groups.flatMap { group in
         group.rows.map { (group: group.name, row: $0) }

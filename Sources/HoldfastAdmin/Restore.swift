@@ -48,6 +48,8 @@ package struct Restore {
         package var ended = 0
         /// Handles that match no live session of the backup.
         package var unknown = 0
+        /// Keys that no rule of session keys covers.
+        package var uncoveredKeys = 0
         /// Identifies the restored state; it must be the same on all nodes of the cluster.
         package var state = ""
     }
@@ -64,6 +66,8 @@ package struct Restore {
     /// Whether the configuration may have a multiple of the backup's groups.
     private let splitsGroups: Bool
     private let ended: [GroupID: [EndedSessions.ID]]
+    /// The same for session keys, whose handles do not show their groups.
+    private let endedHandles: Set<SessionHandle>
     private let progress: Progress
 
     package init(
@@ -91,6 +95,7 @@ package struct Restore {
         } else {
             ended = [:]
         }
+        endedHandles = Set(ended.values.joined().map(\.handle))
         self.progress = progress
     }
 
@@ -362,7 +367,16 @@ package struct Restore {
         _ summary: inout Summary
     ) {
         let note = RevocationNote(reason: Array("restore".utf8)[...])
-        if case .all = ending { summary.ended += machine.revokeAllSessions(note) }
+        let endsAll = if case .all = ending { true } else { false }
+        let keys = machine.endSessionKeys { endsAll || endedHandles.contains($0) }
+        summary.ended += keys.ended
+        summary.uncoveredKeys += keys.uncovered
+        if endsAll {
+            summary.ended += machine.revokeAllSessions(note)
+        } else {
+            // The groups of their slots count these handles as unknown.
+            summary.unknown -= keys.ended
+        }
         for id in ended[group] ?? [] {
             let handle = id.handle
             // Revoke a rotated id only if it is still live in the backup. If the backup already has

@@ -46,6 +46,7 @@ extension Keyspace {
 
     mutating func flush(_ database: UInt8) {
         guard databases[Int(database)].index.count > 0 else { return }
+        noteFlush(of: database)
         databases[Int(database)].index = HashIndex()
         databases[Int(database)].flushedVersion = lastVersion
         if flushSweep == nil { flushSweep = FlushSweep() } else { flushSweep?.repeats = true }
@@ -64,7 +65,7 @@ extension Keyspace {
         let end = min(sweep.next + KeyspaceLimits.flushStepsPerEntry, records.slots)
         for record in RecordID(sweep.next)..<RecordID(end)
         where !records.isFree(record) && records.kind(record).isKey && isFlushed(record) {
-            discard(record)
+            discardFlushed(record)
         }
         flushSweep?.next = end
         if end == records.slots { flushSweep = sweep.repeats ? FlushSweep() : nil }

@@ -194,7 +194,7 @@ enum Imports {
     }
 }
 
-/// A string, or a part of a collection. Parts count from 0, and the key appears with the last one.
+/// A string, a list, or a part of a collection. Parts count from 0; the key appears with the last.
 private struct Part {
     let isLast: Bool
     private let isFirst: Bool
@@ -205,12 +205,13 @@ private struct Part {
     init(_ call: Call, itemsFrom start: Int) throws(ErrorReply) {
         let (part, parts) = (try call.integer(4), try call.integer(5))
         let (isString, isHash) = (call.equals(2, "STRING"), call.equals(2, "HASH"))
+        let isList = call.equals(2, "LIST") && parts == 1 && call.command.level >= .fourth
         guard part >= 0, part < parts,
             isString
                 ? call.count == start + 1
-                : isHash ? call.count.isMultiple(of: 2) : call.equals(2, "SET")
+                : isHash ? call.count.isMultiple(of: 2) : isList || call.equals(2, "SET")
         else { throw .syntax }
-        kind = isString ? .string : isHash ? .hash : .set
+        kind = isString ? .string : isHash ? .hash : isList ? .list : .set
         (isFirst, isLast) = (part == 0, isString || part == parts - 1)
         (self.call, self.start) = (call, start)
     }
@@ -218,8 +219,15 @@ private struct Part {
     func store(in target: Keyspace.Entry, of keyspace: inout Keyspace, until deadline: MachineTime?)
         throws(ErrorReply)
     {
-        guard kind != .string else {
-            return keyspace.store(call[start], in: target, deadline.map { .to(.at($0)) } ?? .clear)
+        guard kind.isCollection else {
+            let value =
+                kind == .list ? try ListValue.encode(Array(call[start...]), for: call) : call[start]
+            return keyspace.store(
+                value,
+                as: kind,
+                in: target,
+                deadline.map { .to(.at($0)) } ?? .clear
+            )
         }
         var staged = keyspace.entry(DatabaseKey(call[1], in: Database.stage(of: call.database)))
         let positions = stride(from: start, to: call.count, by: kind == .hash ? 2 : 1)

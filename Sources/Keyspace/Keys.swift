@@ -27,7 +27,7 @@ enum Keys {
         ),
         .init(
             "TYPE key",
-            "Returns 'string', 'hash', 'set' or 'none'.",
+            "Returns 'string', 'hash', 'set', 'list' or 'none'.",
             [.fast],
             price: .lookup,
             read: type
@@ -231,6 +231,8 @@ enum Keys {
             return replaces ? .ok : .integer(0)
         }
         keyspace.move(record, to: target, deadline: keyspace.records.deadline(record))
+        keyspace.noteRename(of: call.key(1), to: target.key)
+        if !replaces { keyspace.claim(target.key) }
         keyspace.notify("rename_from", call.key(1))
         keyspace.notify("rename_to", call.key(2))
         return replaces ? .ok : .integer(1)
@@ -316,7 +318,14 @@ enum Keys {
 }
 
 extension RecordKind {
-    fileprivate var typeName: String { self == .hash ? "hash" : self == .set ? "set" : "string" }
+    fileprivate var typeName: String {
+        switch self {
+        case .hash: "hash"
+        case .set: "set"
+        case .list: "list"
+        default: "string"
+        }
+    }
 }
 
 /// EXPIRE or one of its three variants, with its options.

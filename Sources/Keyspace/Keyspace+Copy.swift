@@ -19,7 +19,7 @@ extension Keyspace {
             else { continue }
             let key = source.key(of: record)
             guard key.database == database, isWanted(key.name) else { continue }
-            let value = kind.isString ? source.value(of: record) ?? [] : []
+            let value = kind.hasValue ? source.value(of: record) ?? [] : []
             let payload = payload(kind.isString ? .string : kind, key, value)
             let owner = insert(payload, entry(key), deadline: deadline)
             guard kind.isCollection else { continue }

@@ -143,7 +143,7 @@ extension Keyspace {
 
     /// Frees a key that is in no index.
     mutating func discard(_ record: RecordID) {
-        guard !records.kind(record).isString else { return records.remove(record) }
+        guard !records.kind(record).hasValue else { return records.remove(record) }
         guard memberCount(of: record) > 0 else {
             members.remove(record)
             return records.remove(record)

@@ -40,6 +40,9 @@ extension Keyspace {
         if kind == .remains { return payload.count == Self.remainsBytes && deadline != nil }
         guard ValueLayout.isWellFormed(payload) else { return false }
         if kind == .member { return deadline == nil }
+        if kind == .list, ListValue.elements(of: ValueLayout.value(of: payload)) == nil {
+            return false
+        }
         return ValueLayout.database(of: payload) < Database.count
             && ValueLayout.firstVersion...lastVersion ~= ValueLayout.version(of: payload)
     }
@@ -53,7 +56,8 @@ extension Keyspace {
         }
         let record = RecordID(records.slots)
         records.restore((payload, deadline))
-        guard kind == .member || kind.isKey && !isFlushed(record) else { return }
+        if kind.isKey, isFlushed(record) { return restoreFlushed(record) }
+        guard kind == .member || kind.isKey else { return }
         guard indexed(record) == nil else { throw .invalid("duplicate key") }
         let hash = hash(name(of: record))
         if kind == .member {
@@ -61,6 +65,7 @@ extension Keyspace {
         } else {
             databases[Int(ValueLayout.database(of: payload))].index.insert(record, hash: hash)
             countIfMark(key(of: record))
+            count(record, key(of: record), by: 1)
         }
     }
 
@@ -117,6 +122,12 @@ extension Keyspace {
         }
         if memberCount != 0 || memberBytes != 0 || !areMembersOwned {
             violations.append("the members do not add up")
+        }
+        for active in sessionKeys.rules {
+            let counted = 0..<min(Int(active.nextCounted), records.slots)
+            if active.keyCount != keyCount(of: active.rule, in: counted) {
+                violations.append("the session keys do not add up")
+            }
         }
         return violations
     }

@@ -35,6 +35,9 @@ package struct Keyspace: Sendable {
     /// By number.
     package var databases = [Database](repeating: Database(), count: Database.count)
     var members = MemberTable()
+    package var sessionKeys = SessionKeys()
+    /// Empty between two commands.
+    var journal = KeyJournal()
     /// The number of keys that were removed because they had expired.
     package var expiredCount: UInt64 = 0
     /// Whether new records have a version, which they do from cluster level 3 on.
@@ -76,7 +79,7 @@ package struct Keyspace: Sendable {
     package var memoryBytes: Int {
         records.payloadBytes + records.count * KeyspaceLimits.recordOverheadBytes
             + records.free.count * KeyspaceLimits.freeSlotBytes
-            + collectionCount * KeyspaceLimits.collectionOverheadBytes
+            + collectionCount * KeyspaceLimits.collectionOverheadBytes + sessionKeys.memoryBytes
     }
 
     /// Whether no write waits for the copy of its page (`DeferringArray`).
@@ -196,15 +199,20 @@ package struct Keyspace: Sendable {
         return Entry(key: key, hash: hash, record: record)
     }
 
-    /// Stores a string, whatever the key was. A deadline in the past deletes the key instead.
-    mutating func store(_ value: ArraySlice<UInt8>, in entry: Entry, _ expiry: ExpiryChange) {
+    /// Stores a string or a list, whatever the key was. A deadline in the past deletes the key.
+    mutating func store(
+        _ value: ArraySlice<UInt8>,
+        as kind: RecordKind = .string,
+        in entry: Entry,
+        _ expiry: ExpiryChange
+    ) {
         let deadline = deadline(after: expiry, of: entry.record)
         if let deadline, deadline <= time {
             if let record = entry.record { delete(record) }
             return
         }
-        let payload = payload(.string, entry.key, value)
-        if let record = entry.record, records.kind(record).isString {
+        let payload = payload(kind, entry.key, value)
+        if let record = entry.record, records.kind(record).hasValue {
             records.replace(record, with: payload, deadline: deadline)
         } else {
             if let record = entry.record { remove(record) }
@@ -230,7 +238,7 @@ package struct Keyspace: Sendable {
     @discardableResult
     mutating func insert(_ payload: [UInt8], _ entry: Entry, deadline: MachineTime?) -> RecordID {
         let record = records.insert(payload, deadline: deadline)
-        databases[Int(entry.key.database)].index.insert(record, hash: entry.hash)
+        list(record, as: entry)
         return record
     }
 
@@ -251,7 +259,7 @@ package struct Keyspace: Sendable {
         let kind = records.kind(record)
         let payload = payload(kind.isString ? .string : kind, target.key, value(of: record) ?? [])
         records.replace(record, with: payload, deadline: deadline)
-        databases[Int(target.key.database)].index.insert(record, hash: target.hash)
+        list(record, as: target)
     }
 
     /// Removes a key, and reports that to subscribers.
@@ -266,16 +274,22 @@ package struct Keyspace: Sendable {
     }
 
     package mutating func removeExpired(_ record: RecordID) {
-        guard !isFlushed(record) else { return discard(record) }
+        guard !isFlushed(record) else { return discardFlushed(record) }
         expiredCount &+= 1
         notify("expired", key(of: record))
         remove(record)
+    }
+
+    private mutating func list(_ record: RecordID, as entry: Entry) {
+        databases[Int(entry.key.database)].index.insert(record, hash: entry.hash)
+        noteCreation(of: record, entry)
     }
 
     private mutating func unlist(_ record: RecordID) {
         let key = key(of: record)
         changeCount &+= 1
         databases[Int(key.database)].index.remove(record, hash: hash(key.name))
+        noteRemoval(of: record, key)
     }
 
     func deadline(after change: ExpiryChange, of record: RecordID?) -> MachineTime? {

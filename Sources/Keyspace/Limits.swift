@@ -27,6 +27,8 @@ package enum KeyspaceLimits {
     package static let channelBytes = 1_024
     /// Maximum number of members of a hash or set: reading all takes some tens of milliseconds.
     package static let members = 250_000
+    /// Maximum number of elements of a list. Each command reads all, and each write copies them.
+    package static let listElements = 4_096
     /// Maximum size of the keys that one command reads whole, and of a transaction's replies.
     static let readBytes = 96 * 1024 * 1024
     /// What each member or element adds to that size, besides its bytes.

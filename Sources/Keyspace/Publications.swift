@@ -8,6 +8,8 @@ package struct Publication: Equatable, Sendable {
     package var channel: ArraySlice<UInt8>
     package var message: ArraySlice<UInt8>
 
+    var isKeyEvent: Bool { channel.starts(with: "__keyevent@".utf8) }
+
     package init(channel: ArraySlice<UInt8>, message: ArraySlice<UInt8>) {
         self.channel = channel
         self.message = message

@@ -60,7 +60,7 @@ package final class RedisCommand: Sendable {
     /// How the command differs from that of Redis 7.0; empty if it does not.
     package let differs: String
     package let flags: Flags
-    /// The cluster level from which every node can apply a write as a `Call`.
+    /// The cluster level from which every node can decode the command in its log.
     package let level: ClusterLevel
     let tariff: Tariff
     let read: Read?
@@ -92,7 +92,8 @@ package final class RedisCommand: Sendable {
     /// All commands, by their categories in Redis.
     package static let groups = [
         (name: "string", commands: Strings.commands), (name: "hash", commands: Hashes.commands),
-        (name: "set", commands: Sets.commands), (name: "generic", commands: Keys.commands),
+        (name: "set", commands: Sets.commands), (name: "list", commands: Lists.commands),
+        (name: "generic", commands: Keys.commands),
         (name: "import", commands: Imports.commands),
         (name: "pubsub", commands: Publications.commands),
     ]

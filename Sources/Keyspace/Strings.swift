@@ -216,6 +216,7 @@ enum Strings {
     static func msetnx(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {
         guard call.keys.allSatisfy({ keyspace.find($0) == nil }) else { return .integer(0) }
         _ = mset(&keyspace, call)
+        for key in call.keys { keyspace.claim(key) }
         return .integer(1)
     }
 
@@ -338,6 +339,7 @@ package struct SetValue: Equatable, Sendable {
             throw .recordLimit
         }
         keyspace.store(value, in: entry, expiry)
+        if condition == .ifAbsent { keyspace.claim(entry.key) }
         return returnsOld ? .bulkOrNull(old) : .ok
     }
 }

@@ -20,6 +20,7 @@ package struct MemoryLimit: Equatable, Sendable {
     package var usedByOthers: Int
     /// The sum of `Replica.snapshotBacklog` over all groups.
     package var snapshotBacklog = 0
+    package var groupCount = 1
     /// Whether the memory of another voter is full, so that nothing may be added.
     package var isReachedElsewhere: Bool
 
@@ -72,6 +73,7 @@ extension Replica {
         proposals.isPaused = false
         let room = freeBytes
         if let room, room <= 0 { endImportIfLarge(&effects) }
+        if let room { trimIfShort(room) }
         guard proposals.hasWaiting else { return }
         var reserved = room == nil ? 0 : reservedBytes
         var (bytes, weight) = (0, 0)

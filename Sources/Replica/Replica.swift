@@ -50,6 +50,8 @@ package struct Replica: Sendable {
     var throttledBytes = 0
     /// The tick from which a full memory may end another import.
     var nextImportEndTick = 0
+    /// The last entry of the log when a `Command.trim` was queued.
+    var lastBeforeTrim = LogIndex.zero
     /// The entry after `applied`, if a turn has applied a part of it.
     var currentEntry: EntryInProgress?
 

@@ -75,7 +75,7 @@ extension StateMachine {
             let payload = records.payload(id)
             let sequence: UInt64
             switch records.kind(id) {
-            case .value, .string, .hash, .set, .member, .remains: continue
+            case .value, .string, .hash, .set, .list, .member, .remains: continue
             case .session:
                 let view = SessionView(payload: payload)
                 sequence = view.sequence
@@ -99,7 +99,7 @@ extension StateMachine {
             let payload = records.payload(id)
             bytes += payload.count
             switch records.kind(id) {
-            case .value, .string, .hash, .set, .member, .remains: break
+            case .value, .string, .hash, .set, .list, .member, .remains: break
             case .session:
                 let deadline = SessionView(payload: payload).timer
                 if records.deadline(id) != deadline { violations.append("session \(id): deadline") }

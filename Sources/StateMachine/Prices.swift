@@ -26,10 +26,11 @@ extension StateMachine {
     /// but a command may read much and change nothing. If the worst price is above `limit`, this is
     /// the price in this state. Other commands need no lookup.
     package func charge(for command: Command, limit: Int) -> Int {
+        let extra = sessionKeySteps(of: command)
         if let transaction = command.transaction {
-            return keyspace.charge(for: transaction, limit: limit)
+            return extra + keyspace.charge(for: transaction, limit: limit)
         }
-        return Self.worstPrice(of: command).steps > limit ? price(of: command).steps : 0
+        return extra + (Self.worstPrice(of: command).steps > limit ? price(of: command).steps : 0)
     }
 
     /// Returns the work of finding a command's price in this state, in lookups of short names.
@@ -86,7 +87,7 @@ extension StateMachine {
             .challenge, .prove:
             return oneSession
         case .oldCall, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .keepTogether, .time,
-            .attest, .raiseLevel, .report:
+            .attest, .raiseLevel, .report, .sessionKeys, .trim:
             return request
         }
     }

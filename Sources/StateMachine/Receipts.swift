@@ -246,7 +246,7 @@ extension Command {
             .prove, .limited:
             true
         case .touch, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
-            .raiseLevel, .keepTogether, .audited, .report, .forwarded:
+            .raiseLevel, .keepTogether, .audited, .report, .forwarded, .sessionKeys, .trim:
             false
         }
     }

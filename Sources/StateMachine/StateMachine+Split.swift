@@ -3,7 +3,7 @@
 //
 //     sessions, and the keys of a spread database 0   go to the group of their slot
 //     a database that is together                     goes to its new home group
-//     policies, time, sequence numbers                are inherited by all children
+//     policies, rules, time, sequence numbers         are inherited by all children
 //     users, events, counters                         stay with the first child only
 
 import HoldfastWire
@@ -41,9 +41,11 @@ extension StateMachine {
         if number == 0 {
             child.keyspace.copy(database: Database.scripts, from: parent.keyspace) { _ in true }
         }
-        for database in 1..<Database.selectable where database % count == number {
-            let source = try old(database % oldCount).keyspace
-            child.keyspace.copy(database: UInt8(database), from: source) { _ in true }
+        for database in 0..<Database.selectable {
+            let isHome = database > 0 && database % count == number
+            let source = isHome ? try old(database % oldCount).keyspace : parent.keyspace
+            if isHome { child.keyspace.copy(database: UInt8(database), from: source) { _ in true } }
+            child.keyspace.sessionKeys.adopt(database: UInt8(database), from: source.sessionKeys)
         }
         return child
     }

@@ -88,6 +88,8 @@ package struct StateMachine: Sendable {
         removeDue(steps: Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand)
         continueSweep()
         keyspace.continueFlush()
+        keyspace.sweepSessionKeys()
+        settleSessionKeys()
     }
 
     /// Removes expired records, and the members of deleted keys.
@@ -112,6 +114,7 @@ package struct StateMachine: Sendable {
             return apply(command, addingAtMost: bytes)
         }
         counters.commands &+= 1
+        defer { settleSessionKeys() }
         switch command {
         case .call(let call): return .reply(keyspace.apply(call))
         case .oldCall(let call): return .reply(call.run(in: &keyspace))
@@ -123,6 +126,11 @@ package struct StateMachine: Sendable {
             // A copy: in a receipt, a slice would keep the whole entry alive.
             return keyspace.apply(effects: effects)
                 ? .value(Array(reply)[...]) : .refused(.keysChanged)
+        case .sessionKeys(let change): return .reply(keyspace.apply(change))
+        case .trim(let markBytes, let eventBytes):
+            keyspace.sessionKeys.evictMarks(beyond: markBytes, at: time)
+            events.trim(to: eventBytes)
+            return .ok
         case .keepTogether:
             isTogether = true
             return .ok
@@ -165,7 +173,9 @@ package struct StateMachine: Sendable {
     /// this time, the leader must append an entry, even an empty one, and then check for the next
     /// deadline. During a sweep it is `zero`, because only new entries advance the sweep.
     package var nextDeadline: MachineTime? {
-        sweep == nil && !keyspace.isFlushing ? records.wheel.earliestDeadline : .zero
+        guard sweep == nil, !keyspace.isFlushing else { return .zero }
+        let earliest = records.wheel.earliestDeadline
+        return keyspace.sessionKeys.nextDeadline.map { min($0, earliest ?? $0) } ?? earliest
     }
 
     /// Verifies the next block of records against its digest sum. Returns `false` if memory is
@@ -191,6 +201,7 @@ package struct StateMachine: Sendable {
         if level >= .third {
             word = (keyspace.words + [isTogether ? 1 : 0]).reduce(word, DigestFunction.mix)
         }
+        word = keyspace.sessionKeys.digest(after: word)
         return StateDigest(rawValue: receipts.digest(after: word))
     }
 
@@ -205,6 +216,7 @@ package struct StateMachine: Sendable {
         )
     }
 
+    package var eventBytes: Int { events.byteCount }
     package var memoryBytes: Int { keyspace.memoryBytes + events.byteCount + subjects.memoryBytes }
 
     /// Counts the work of all commands, in `Steps`. It wraps.
@@ -222,7 +234,9 @@ extension StateMachine {
         guard keyspace.isExpired(record) else { return }
         guard isExpired(record) else { return erase(in: record) }
         switch records.kind(record) {
-        case .value, .string, .hash, .set: keyspace.removeExpired(record)
+        case .value, .string, .hash, .set, .list:
+            keyspace.removeExpired(record)
+            settleSessionKeys()
         case .member, .remains: preconditionFailure("only keys and sessions expire")
         case .session:
             counters.sessionsExpired &+= 1

@@ -163,7 +163,7 @@ struct RestoreCommand: ParsableCommand {
     )
     var keys: [String] = []
 
-    @Flag(help: "End all sessions; values are kept.")
+    @Flag(help: "End all sessions, and delete all session keys; other keys are kept.")
     var endAll = false
 
     @Flag(help: "Print one JSON object instead of text.")
@@ -224,6 +224,13 @@ struct RestoreCommand: ParsableCommand {
                     + "Restore into an empty directory with a newer list, or with --end-all"
             )
         }
+        if summary.uncoveredKeys > 0, !json {
+            reportError(
+                "warning: no rule of 'holdfast session-keys' covers \(summary.uncoveredKeys) keys "
+                    + "of the backup. If they are sessions of a middleware, later logouts are "
+                    + "undone: delete them, or send FLUSHDB, before clients connect"
+            )
+        }
         if let transport = configuration.transport, transport.files == nil {
             reportError("clients with TLS need the new cluster's authority: 'holdfast certs ca'")
         }
@@ -281,7 +288,7 @@ extension Restore.Summary {
         "{\"cluster\":\(cluster.quoted),\"takenAt\":\(takenAt),\"groups\":\(groupCount)"
             + ",\"sessions\":\(sessions),\"values\":\(values),\"ended\":\(ended)"
             + ",\"unknown\":\(unknown),\"state\":\(state.quoted)"
-            + ",\"database0\":\(firstDatabase.quoted)"
+            + ",\"database0\":\(firstDatabase.quoted),\"uncoveredKeys\":\(uncoveredKeys)"
             + ",\"listCompleteUntil\":\(completeUntil?.unixSeconds.description ?? "null")}"
     }
 }

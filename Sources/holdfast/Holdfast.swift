@@ -30,7 +30,7 @@ struct Holdfast: AsyncParsableCommand {
             Members.self, RebalanceCommand.self,
             Keys.self, Verify.self,
             Certs.self, Backup.self, RestoreCommand.self, ImportCommand.self, Upgrade.self,
-            SessionCommand.self,
+            SessionCommand.self, SessionKeysCommand.self,
             PolicyCommand.self, UsersCommand.self, AuditCommand.self, Tour.self,
         ]
     )

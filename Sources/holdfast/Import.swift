@@ -13,7 +13,7 @@ extension ImportPreference: ExpressibleByArgument {}
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Copies the strings, hashes and sets of a Redis server, with their deadlines.",
+        abstract: "Copies the keys of a Redis server, with their deadlines.",
         discussion: """
             The source is only read. Run this before the applications switch over, and again \
             afterwards: a repeat copies what has changed, and deletes the copies of keys that the \

@@ -94,6 +94,18 @@ struct ImportSourceTests {
         }
     }
 
+    @Test("a short list keeps its order, and a long one is skipped")
+    func lists() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try ask(redis.port, "RPUSH ring a a b c d e f g h i j k; EXPIRE ring 900")
+            try ask(redis.port, "RPUSH queue" + String(repeating: " job", count: 4_097))
+            try cluster.importing(redis.url, 1, "1: a list of more than 4096 elements")
+            #expect(try ask(here, "LINDEX ring 2; LINDEX ring -1; LLEN ring") == "b k :12")
+            try cluster.importing("\(redis.url) --compare --match ring", 0, "1 keys are equal")
+        }
+    }
+
     @Test("a wrong, detached or flushed source deletes nothing")
     func wrongSources() async throws {
         try await TestCluster.withNode { cluster, here in

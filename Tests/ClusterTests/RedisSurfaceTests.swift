@@ -191,7 +191,9 @@ struct RedisSurfaceTests {
             #expect(
                 ask(target, "DEL", "ended") == ":1" && ask(target, "SET", "changed", "2") == "+OK"
             )
-            #expect(ask(source, "DEL", "gone") == ":1" && ask(source, "RPUSH", "list", "a") == ":1")
+            #expect(
+                ask(source, "DEL", "gone") == ":1" && ask(source, "ZADD", "ranks", "1", "a") == ":1"
+            )
             #expect(try run() == #"1 {"copied":2,"deleted":1,"kept":2,"skipped":1,"undecided":0}"#)
             #expect(ask(target, "MGET", "gone", "ended", "changed") == "$-1 $-1 2")
             #expect(

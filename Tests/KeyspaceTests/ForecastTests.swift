@@ -36,7 +36,8 @@ struct ForecastTests {
             "SET K V", "SET K V NX GET", "GETSET K V", "GETDEL K", "APPEND K V", "SETRANGE K N V",
             "INCR K", "INCRBY K N", "INCRBYFLOAT K N.5", "MSETNX K V K V", "DEL K K", "PEXPIRE K 0",
             "HSET K N V N V", "HSETNX K N V", "HINCRBY K N N", "HDEL K N", "SADD K V V V",
-            "SREM K V",
+            "SREM K V", "RPUSH K V V", "LPUSHX K V", "LPOP K 2", "LSET K 0 V", "LREM K 0 V",
+            "LINSERT K AFTER V V", "LTRIM K 1 N", "LRANGE K 0 -1",
             "SPOP K 2", "SMOVE K K V", "RENAME K K", "RENAMENX K K", "COPY K K", "COPY K K REPLACE",
             "SUNIONSTORE K K K", "SDIFFSTORE K K K", "HGETALL K", "SUNION K K", "MGET K K",
         ]

@@ -56,7 +56,12 @@ struct LevelTests {
         var (group, leader) = Self.group()
         Self.greet(&group, leader, [.third, .third])
         #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
-        let commands = [redis("IMPORT.DROP", "a", "own")]
+        var transaction = Transaction()
+        for call in store("a").calls + redis("LLEN", "b").calls { try transaction.add(call) }
+        let commands = [
+            redis("IMPORT.DROP", "a", "own"), redis("RPUSH", "a", "1"), .transaction(transaction),
+            .script(transaction, reply: []), .sessionKeys(.remove(SessionKeyRule(prefix: [1]))),
+        ]
         let id = ForwardID(sender: 1, number: 1, oldest: 1, lane: 0)
         for command in commands + commands.map({ .forwarded($0, id) }) {
             let token = group.submit(.write(command), at: leader)

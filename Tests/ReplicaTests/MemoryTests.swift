@@ -271,6 +271,24 @@ struct MemoryTests {
         expectEqualMachines(&group)
     }
 
+    @Test("marks and events give way to logins, the oldest first")
+    mutating func trimming() throws {
+        let rule = SessionKeyRule(prefix: Array("s:".utf8))
+        group.write(.sessionKeys(.add(rule, seed: HashSeed(low: 1, high: 2))), at: leader)
+        limit(to: 100_000)
+        for round in 0..<120 {
+            let names = (0..<20).map { "s:\(round):\($0)" }
+            let answers = burst(names.flatMap { [store($0), redis("DEL", $0)] })
+            try #require(answers.allSatisfy { $0 == .applied } && used <= 100_000, "\(round)")
+        }
+        _ = burst([store("s:0:0"), store("s:119:0")])
+        let machine = group[leader].machine
+        #expect(machine.get(key("s:0:0")) != nil && machine.get(key("s:119:0")) == nil)
+        let keys = machine.keyspace.sessionKeys
+        #expect(Int(keys.evictedCount) + keys.markCount == 2_400)
+        expectEqualMachines(&group)
+    }
+
     @Test("a limit survives the log, and cannot be nested")
     func codec() throws {
         func decoded(_ command: Command) -> Command? {

@@ -29,6 +29,10 @@ SADD <set> <field> <field>*; SADD <set> <field> <field> <field>*; SREM <set> <fi
 SISMEMBER <set> <field>; SMISMEMBER <set> <field> <field>*; SMOVE <set> <set> <field>
 SINTER <set> <set>*; SUNION <set> <set>*; SDIFF <set> <set>*
 SINTERSTORE <set> <set> <set>*; SUNIONSTORE <set> <set> <set>*; SDIFFSTORE <set> <set> <set>*
+LPUSH <list> <field> <field>*; RPUSH <list> <field> <field>*; RPUSH <list> <field> <field> <field>*; LPUSHX <list> <field>
+RPUSHX <list> <field>; LPOP <list> <count>?; RPOP <list> <count>?; LLEN <list>; LINDEX <list> <integer>; LRANGE <list> 0 -1
+LRANGE <list> <integer> <integer>; LSET <list> <count> <field>; LINSERT <list> BEFORE|after|<nothing> <field> <field>
+LREM <list> <count> <field>; LTRIM <list> <integer> <integer>
 PING <value>?; ECHO <value>
 """
 # Integers above 2^53 stay in a key of their own: Redis rounds them in scripts, and Holdfast does not.
@@ -109,7 +113,8 @@ def templates(text: str) -> list[str]:
 class Generator:
     def __init__(self, seed: str, tag: bytes) -> None:
         self.random, self.tag, self.now = random.Random(seed), tag, int(time.time())
-        self.keys = [tag + name for name in (b"s1", b"s2", b"s3", b"h1", b"h2", b"e1", b"e2", b"e3", b"", b"\x00\xff \r\n")]
+        names = (b"s1", b"s2", b"s3", b"h1", b"h2", b"e1", b"e2", b"e3", b"l1", b"l2", b"", b"\x00\xff \r\n")
+        self.keys = [tag + name for name in names]
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
@@ -133,9 +138,9 @@ class Generator:
             return pick(CHOICES[name])
         if name == "own":
             return self.tag + b"own"
-        if name in ("key", "string", "hash", "set"):
-            usual = {"string": self.keys[:3], "hash": self.keys[3:5], "set": self.keys[5:8]}.get(name, self.keys)
-            return pick(usual if self.chance(0.85) else self.keys)
+        if name in ("key", "string", "hash", "set", "list"):
+            usual = {"string": self.keys[:3], "hash": self.keys[3:5], "set": self.keys[5:8], "list": self.keys[8:10]}
+            return pick(usual.get(name, self.keys) if self.chance(0.85) else self.keys)
         if self.chance(0.08):
             return pick(BAD_NUMBERS)
         if name == "integer":

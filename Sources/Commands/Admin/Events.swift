@@ -194,6 +194,8 @@ extension SessionEvent.Kind {
         case .memberPromoted: "member-promoted"
         case .memberRemoved: "member-removed"
         case .keyChanged: "key-changed"
+        case .sessionKeysAdded: "session-keys-added"
+        case .sessionKeysRemoved: "session-keys-removed"
         case .loginRefused: "login-refused"
         case .commandRefused: "command-refused"
         case .idsGuessed: "ids-guessed"

@@ -12,11 +12,8 @@ enum MissingCommands {
             """
         ),
         (
-            "lists",
-            """
-            BLMOVE BLMPOP BLPOP BRPOP BRPOPLPUSH LINDEX LINSERT LLEN LMOVE LMPOP LPOP LPOS LPUSH \
-            LPUSHX LRANGE LREM LSET LTRIM RPOP RPOPLPUSH RPUSH RPUSHX
-            """
+            "queues, only short lists",
+            "BLMOVE BLMPOP BLPOP BRPOP BRPOPLPUSH LMOVE LMPOP LPOS RPOPLPUSH"
         ),
         (
             "streams",

@@ -29,6 +29,7 @@ package enum MultiGroupOperation: Sendable {
     /// Any other command on a whole database.
     case database(Call)
     case policy(PolicyCommand)
+    case sessionKeys(SessionKeysRequest)
     /// Returns at most `count` events of each group.
     case events(EventCursor, count: Int, includesAdminEvents: Bool)
     case raiseLevel(ClusterLevel)
@@ -37,6 +38,7 @@ package enum MultiGroupOperation: Sendable {
 
     package var isWrite: Bool {
         switch self {
+        case .sessionKeys(let request): request.action.isWrite
         case .keys(let call), .database(let call): call.command.isWrite
         case .policy(.set), .policy(.end), .raiseLevel, .users(.command), .login: true
         case .count, .scan, .list, .policy, .events, .users: false
@@ -138,6 +140,8 @@ package struct Join: Sendable {
             for group in 0..<groups.count {
                 add(group, command.action, arguments)
             }
+        case .sessionKeys(let request):
+            for group in 0..<groups.count { add(group, request.action, arguments) }
         case .raiseLevel(let level):
             let arguments = Self.bytes("HOLDFAST UPGRADE FINALIZE LEVEL \(level)")
             for group in 0..<groups.count {
@@ -334,6 +338,7 @@ package struct Join: Sendable {
 
     private func joined(_ values: [RESPValue]) -> RESPValue? {
         switch operation {
+        case .sessionKeys(let request): return request.joined(values)
         case .policy(.list): return PolicyCommand.joined(values)
         case .policy, .raiseLevel, .users: return values.first
         case .login: return nil

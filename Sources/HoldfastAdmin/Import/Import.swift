@@ -160,6 +160,10 @@ package final class Import {
         for key in all where key.name.count > RequestBounds.keyBytesMax {
             count(.skipped, key.name, "a name of more than \(RequestBounds.keyBytesMax) bytes")
         }
+        for index in keys.indices where !target.hasReceipts {
+            guard case .present("list", _, _) = keys[index].value else { continue }
+            keys[index].value = .unsupported("a list, which needs cluster level 4")
+        }
         for _ in 0..<Self.rounds where !keys.isEmpty {
             let histories = try await target.histories(of: keys.map(\.name))
             let steps = try await steps(keys, histories, rules)

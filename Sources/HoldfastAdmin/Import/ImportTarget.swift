@@ -89,10 +89,21 @@ final class ImportTarget {
         else { return [] }
         let receipt = words(
             state.rawValue,
-            [CopyNote(origin: origin, digest: digest, isSet: type == "set").bytes]
+            [CopyNote(origin: origin, digest: digest, isSet: ["set", "list"].contains(type)).bytes]
         )
         guard step == .copy else {
             return [words("IMPORT.NOTE", [key] + words("\(deadline)", receipt))]
+        }
+        let parts = Self.parts(of: items, type)
+        let (name, extra) = hasReceipts ? ("IMPORT.COPY", receipt) : ("IMPORT.PUT", [])
+        return parts.enumerated().map {
+            words(name, [key] + words("\(type) \(deadline) \($0) \(parts.count)", extra + $1))
+        }
+    }
+
+    private static func parts(of items: [[UInt8]: [UInt8]], _ type: String) -> [Words] {
+        guard type != "list" else {
+            return [(0..<items.count).compactMap { items[StoredKey.position($0)] }]
         }
         var (parts, bytes): ([Words], Int) = ([[]], 0)
         for (name, value) in items {
@@ -106,10 +117,7 @@ final class ImportTarget {
             parts[parts.count - 1] += type == "hash" ? [name, value] : [name]
             bytes += name.count + value.count
         }
-        let (name, extra) = hasReceipts ? ("IMPORT.COPY", receipt) : ("IMPORT.PUT", [])
-        return parts.enumerated().map {
-            words(name, [key] + words("\(type) \(deadline) \($0) \(parts.count)", extra + $1))
-        }
+        return parts
     }
 
     /// Runs the commands of each key, and returns the last reply for each: 1 if all were done.

@@ -11,7 +11,8 @@ enum StoredKey: Equatable {
     case absent
     /// A type that Holdfast lacks, or a value beyond its limits.
     case unsupported(String)
-    /// `items` has one value, or each member with a hash's value. The deadline is -1 for none.
+    /// `items` has one value, each member with a hash's value, or each position with a list's
+    /// element. The deadline is -1 for none.
     case present(type: String, items: [[UInt8]: [UInt8]], deadline: Int64)
 
     /// A hash of the type and the value.
@@ -35,6 +36,24 @@ enum StoredKey: Equatable {
     fileprivate static let oversized = unsupported(
         "a value of more than \(KeyspaceLimits.valueBytes) bytes"
     )
+}
+
+extension StoredKey {
+    /// The name of an element of a list in `items`.
+    static func position(_ index: Int) -> [UInt8] { Array("\(index)".utf8) }
+
+    fileprivate init(list: [RESPValue], deadline: Int64) {
+        var items: [[UInt8]: [UInt8]] = [:]
+        for case .bulk(let element) in list { items[Self.position(items.count)] = Array(element) }
+        if items.count > KeyspaceLimits.listElements {
+            self = .unsupported("a list of more than \(KeyspaceLimits.listElements) elements")
+        } else if items.values.reduce(0, { $0 + $1.count }) > KeyspaceLimits.valueBytes {
+            self = .oversized
+        } else {
+            self =
+                items.isEmpty ? .absent : .present(type: "list", items: items, deadline: deadline)
+        }
+    }
 }
 
 final class KeyReader {
@@ -138,7 +157,7 @@ final class KeyReader {
             guard type != "none", ttl != -2 else { continue }
             if case .integer(let bytes) = length, bytes > KeyspaceLimits.valueBytes {
                 found[index] = .oversized
-            } else if !["string", "hash", "set"].contains(type) {
+            } else if !["string", "hash", "set", "list"].contains(type) {
                 found[index] = .unsupported("the type \(type)")
             } else if case .integer(let deadline) = end, deadline != -2 {
                 wanted.append((index, type, deadline))
@@ -189,9 +208,11 @@ final class KeyReader {
     }
 
     private static func request(_ type: String, _ key: [UInt8], from cursor: String) -> Words {
-        type == "string"
-            ? words("GET", [key])
-            : words(type == "hash" ? "HSCAN" : "SSCAN", [key] + words("\(cursor) COUNT 1000"))
+        switch type {
+        case "string": words("GET", [key])
+        case "list": words("LRANGE", [key] + words("0 \(KeyspaceLimits.listElements)"))
+        default: words(type == "hash" ? "HSCAN" : "SSCAN", [key] + words("\(cursor) COUNT 1000"))
+        }
     }
 
     private func value(of key: [UInt8], _ type: String, _ deadline: Int64, _ first: RESPValue)
@@ -205,6 +226,9 @@ final class KeyReader {
             if let error = reply.asError { throw connection.refusal(error) }
             if case .bulk(let value) = reply {
                 return .present(type: type, items: [Array(value): []], deadline: deadline)
+            }
+            if type == "list", case .array(let elements) = reply {
+                return StoredKey(list: elements, deadline: deadline)
             }
             let (page, next) = try Self.page(in: reply)
             guard page.allSatisfy({ $0.count <= KeyspaceLimits.valueBytes }) else {

@@ -3,6 +3,7 @@
 
 import ClusterConfig
 import ClusterStatus
+import RaftCore
 
 struct Metrics {
     static let type = "text/plain; version=0.0.4; charset=utf-8"
@@ -204,6 +205,17 @@ struct Metrics {
 
     private mutating func writeSessions() {
         output.gauge("holdfast_sessions", "Sessions of the groups led here.", report.sessions)
+        let led = node.board.snapshot().filter { $0.role == .leader }
+        output.gauge(
+            "holdfast_session_keys",
+            "The part of holdfast_sessions that are keys of middlewares.",
+            led.reduce(0) { $0 + $1.sessionKeys }
+        )
+        output.gauge(
+            "holdfast_session_key_marks",
+            "Deleted session keys that the groups led here remember.",
+            led.reduce(0) { $0 + $1.marks }
+        )
         output.gauge("holdfast_values", "Values of the groups led here.", report.values)
         output.family(
             "holdfast_session_events_total",

@@ -3,6 +3,7 @@
 // INFO and CLUSTER, get a copy that may be slightly out of date.
 
 import Bytes
+import Keyspace
 import NIOConcurrencyHelpers
 import PeerWire
 import RaftCore
@@ -32,7 +33,10 @@ struct GroupStatus: Sendable {
     var values = 0
     /// The same by database.
     var keyCounts: [Int] = []
+    /// With the session keys.
     var sessions = 0
+    var sessionKeys = 0
+    var marks = 0
     var memoryBytes = 0
     /// The part of `memoryBytes` that is the content of records.
     var datasetBytes = 0
@@ -40,7 +44,9 @@ struct GroupStatus: Sendable {
     /// The counts of `eventKinds` since the group was created; the same on every node.
     var events = [UInt64](repeating: 0, count: eventKinds.count)
 
-    static let eventKinds = ["created", "revoked", "evicted", "expired", "rotated"]
+    static let eventKinds = [
+        "created", "revoked", "evicted", "expired", "rotated", "revival-prevented", "mark-evicted",
+    ]
 
     var roleText: String { isAbsent ? "absent" : "\(role)" }
 
@@ -52,9 +58,15 @@ struct GroupStatus: Sendable {
     }
 }
 
-extension Counters {
+extension StateMachine {
     /// In the order of `GroupStatus.eventKinds`.
-    var events: [UInt64] { [created, revoked, evicted, sessionsExpired, rotated] }
+    var eventCounts: [UInt64] {
+        let (all, keys) = (counters, keyspace.sessionKeys)
+        return [
+            all.created, all.revoked, all.evicted, all.sessionsExpired, all.rotated,
+            keys.preventedCount, keys.evictedCount,
+        ]
+    }
 }
 
 /// The progress of a member, as its leader sees it.

@@ -79,10 +79,12 @@ extension Reactor {
         (status.values, status.keyCounts) = (
             gauges.values, group.replica.machine.keyspace.keyCounts
         )
-        status.sessions = gauges.sessions
+        status.sessionKeys = group.replica.machine.keyspace.sessionKeys.keyCount
+        status.marks = group.replica.machine.keyspace.sessionKeys.markCount
+        status.sessions = gauges.sessions + status.sessionKeys
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.logUse = group.replica.logUse
-        status.events = group.replica.machine.counters.events
+        status.events = group.replica.machine.eventCounts
         status.settledAt = raft.settledAt
         if group.id.rawValue > 0, group.replica.isOutside, node.board.isPlaced {
             (status.isAbsent, status.isRepairing) = (true, false)

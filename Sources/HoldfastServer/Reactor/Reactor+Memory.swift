@@ -15,6 +15,7 @@ extension Reactor {
             isReachedElsewhere: group.hasFullVoter
         )
         limit.snapshotBacklog = node.snapshotBacklog.load(ordering: .relaxed)
+        limit.groupCount = groups.count
         return limit
     }
 

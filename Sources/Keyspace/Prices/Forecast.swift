@@ -7,7 +7,7 @@
 /// Upper bounds of the keys that some commands use, after those commands.
 package struct Forecast: Sendable {
     struct Key {
-        /// The length of its string.
+        /// The length of its string or list.
         var value = 0
         var members = 0
         /// The total length of its members' records.
@@ -78,7 +78,7 @@ package struct Forecast: Sendable {
             }
             guard let record = keyspace.find(key) else { return Key() }
             var found = Key(paid: Self.memory(of: key), record: record)
-            if keyspace.records.kind(record).isString {
+            if keyspace.records.kind(record).hasValue {
                 found.value = keyspace.value(of: record)?.count ?? 0
                 found.paid += found.value
             } else {

@@ -67,6 +67,8 @@ package enum Steps {
     package static let record = 1_024
     /// Retaining such a record, for the copy of a page or to check its deadline.
     package static let reference = 256
+    /// Hashing the name of a session key that appears or disappears, with its mark and its event.
+    package static let sessionKey = 6 * record
 
     /// The most that a command may take in an event loop. A longer one runs on another thread.
     package static let inTurn = 48 * 1024 * 1024

@@ -24,8 +24,11 @@ package enum RecordKind: UInt8, Sendable {
     case member = 7
     /// A deleted hash or set whose members are not all freed yet.
     case remains = 8
+    /// All elements are in the value (`ListValue`).
+    case list = 9
 
-    package var isKey: Bool { isString || isCollection }
+    package var isKey: Bool { hasValue || isCollection }
+    var hasValue: Bool { isString || self == .list }
     var isString: Bool { self == .value || self == .string }
     var isCollection: Bool { self == .hash || self == .set }
 }

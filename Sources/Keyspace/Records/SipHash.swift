@@ -15,6 +15,16 @@ package struct HashSeed: Equatable, Sendable {
         self.low = low
         self.high = high
     }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(low)
+        writer.write(high)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        low = try reader.readUInt64()
+        high = try reader.readUInt64()
+    }
 }
 
 package struct SipHash {

@@ -6,10 +6,10 @@
 // Between the length and the name there is:
 //
 //     value               nothing: a string of database 0, as levels 1 and 2 store it
-//     string, hash, set   database u8 | version u56
+//     any other key       database u8 | version u56
 //     member              the record number of its key, u32
 //
-// Only strings and the fields of hashes have a value.
+// Only strings, lists and the fields of hashes have a value.
 
 package enum ValueLayout {
     package static let headerBytesMax = 11

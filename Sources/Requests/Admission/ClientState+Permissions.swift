@@ -100,6 +100,7 @@ extension ClientState {
             // is at their level, it records no administrative events.
             if isAnonymous, !host.level(of: GroupID(0)).hasAuditEvents { return nil }
             object = "a policy"
+        case .sessionKeys: object = "a rule"
         case .raiseLevel: object = "the cluster level"
         default: return nil
         }

@@ -120,6 +120,9 @@ extension ClientState {
         -> JoinPlan
     {
         if case .users(.command(let command)) = operation { try check(command) }
+        if case .sessionKeys = operation, host.hasMember(below: .fourth) {
+            throw .oldLevel(needing: .fourth)
+        }
         let directory = host.leaders
         var servesAll = origin.port == .standalone || database > 0
         var counters: Set<NodeID> = []

@@ -1,6 +1,7 @@
 // What a client has set up on its connection, and what becomes of each request that it sends.
 // `+Permissions` checks who may run a request, and `+Plans` chooses its steps.
 
+import Bytes
 package import Commands
 package import HoldfastWire
 import Keyspace
@@ -167,6 +168,10 @@ package final class ClientState {
                     request.rule.key = Self.hash(ofKey: frame.bytes(1)[...])
                 }
                 return .run(request)
+            }
+            // A leader of an earlier release would reply with a syntax error.
+            if command.row.redis?.level == .fourth, host.hasMember(below: .fourth) {
+                throw .oldLevel(needing: .fourth)
             }
             var operation = try reader.read(frame, of: command, in: scope)
             if isSubscriber, version == .two {

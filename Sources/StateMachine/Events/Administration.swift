@@ -6,6 +6,8 @@
 //     report   events from outside the state machine: member and key changes, refused requests
 
 import Bytes
+import HoldfastWire
+import Keyspace
 
 /// The user and client address that requested an administrative change, taken from the connection.
 package struct Requester: Equatable, Sendable {
@@ -30,7 +32,7 @@ extension Command {
     /// Whether the command becomes an administrative event when it carries a `Requester`.
     package var isAdministrative: Bool {
         switch self {
-        case .user, .setPolicy, .endPolicy, .raiseLevel: true
+        case .user, .setPolicy, .endPolicy, .raiseLevel, .sessionKeys: true
         default: false
         }
     }
@@ -46,6 +48,7 @@ extension StateMachine {
     /// `UserCommand.close` has no event.
     mutating func apply(_ change: Command, by requester: Requester) -> Outcome {
         let before = (users: users, policies: policies, level: level)
+        let rules = keyspace.sessionKeys.rules.map(\.rule)
         let outcome = apply(change)
         func emit(_ kind: SessionEvent.Kind, _ name: ArraySlice<UInt8>, _ reason: String = "") {
             report([SessionEvent(kind, of: name, reason: Array(reason.utf8)[...], by: requester)])
@@ -71,6 +74,16 @@ extension StateMachine {
             case .discardNew: emit(.passwordChanged, name, "new password discarded")
             }
         case .setPolicy, .endPolicy: reportPolicy(change, since: before.policies, requester)
+        case .sessionKeys(.add(let rule, _)) where outcome == .reply(.ok) && !rules.contains(rule):
+            let suffix = String(decoding: rule.exemptSuffix, as: UTF8.self)
+            let settings = "DB \(rule.database) REMEMBER \(rule.remember.count / 1_000)"
+            emit(
+                .sessionKeysAdded,
+                rule.prefix[...],
+                settings + (suffix.isEmpty ? "" : " EXCEPT \(suffix)")
+            )
+        case .sessionKeys(.remove(let rule)) where outcome == .reply(.integer(1)):
+            emit(.sessionKeysRemoved, rule.prefix[...], "DB \(rule.database)")
         case .raiseLevel:
             if level != before.level { emit(.levelRaised, Array("\(level)".utf8)[...]) }
         default: break

@@ -59,7 +59,11 @@ struct EventLog: Sendable {
         byteCount += writer.count
         lastID = nextID
         nextID = lastID.next
-        while byteCount > Limits.eventLogBytes { dropOldestChunk() }
+        trim(to: Limits.eventLogBytes)
+    }
+
+    mutating func trim(to bytes: Int) {
+        while byteCount > bytes { dropOldestChunk() }
     }
 
     private mutating func dropOldestChunk() {

@@ -70,6 +70,9 @@ package struct SessionEvent: Equatable, Sendable {
         case memberRemoved = 43
         /// A node encrypts with a new key.
         case keyChanged = 44
+        /// The subject is the rule's prefix, and `reason` has its settings.
+        case sessionKeysAdded = 45
+        case sessionKeysRemoved = 46
 
         // Requests that a node refused, `count` times in about a minute. The subject is the node.
         /// Wrong names or passwords.

@@ -64,6 +64,10 @@ package enum Command: Equatable, Sendable {
     indirect case forwarded(Command, ForwardID)
     /// Applies the command, unless it could add more than so many bytes. Requires level 4.
     indirect case limited(Command, Int)
+    /// This and the next case require level 4.
+    indirect case sessionKeys(SessionKeyChange)
+    /// Frees the oldest marks of session keys, and the oldest events, beyond these sizes.
+    indirect case trim(markBytes: Int, eventBytes: Int)
 }
 
 extension Command {
@@ -81,7 +85,7 @@ extension Command {
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
             .challenge, .prove, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
             .raiseLevel, .keepTogether,
-            .audited, .report:
+            .audited, .report, .sessionKeys, .trim:
             false
         }
     }
@@ -93,14 +97,15 @@ extension Command {
         case .audited(let command, by: _): command.level
         case .forwarded(let command, _): max(.third, command.level)
         case .call(let call): call.command.level
+        case .transaction(let transaction), .script(let transaction, _): transaction.level
         case .create(let create): create.level
         case .rotate(let rotate): rotate.level
         case .revoke(let revoke): revoke.level
         case .setPolicy(let policy): policy.idLifetime == nil ? .first : .third
         case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject,
-            .transaction, .script, .keepTogether:
+            .keepTogether:
             .third
-        case .limited: .fourth
+        case .limited, .sessionKeys, .trim: .fourth
         case .user, .report: .second
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
@@ -142,6 +147,7 @@ enum CommandTag: UInt8 {
     case transaction = 39
     case script = 40
     case limited = 41
+    case sessionKeys = 42
     case time = 64
     case attest = 65
     case raiseLevel = 66
@@ -149,6 +155,7 @@ enum CommandTag: UInt8 {
     case report = 68
     case forwarded = 69
     case keepTogether = 70
+    case trim = 71
 }
 
 extension Command {
@@ -184,6 +191,10 @@ extension Command {
             writer.write(.script, effects.encode)
             writer.writeLengthPrefixed(reply)
         case .keepTogether: writer.write(.keepTogether) { _ in }
+        case .sessionKeys(let change): writer.write(.sessionKeys, change.encode)
+        case .trim(let marks, let events):
+            writer.write(.trim) { $0.writeCount(marks) }
+            writer.writeCount(events)
         case .oldCall(let call): call.encode(into: &writer)
         case .touch(let handles): writer.write(.touch, handles) { $0.write($1) }
         case .misuse(let misuses): writer.write(.misuse, misuses) { $1.encode(into: &$0) }
@@ -238,6 +249,12 @@ extension Command {
                 reply: try reader.readLengthPrefixed(limit: KeyspaceLimits.transactionBytes)
             )
         case .keepTogether: self = .keepTogether
+        case .sessionKeys: self = .sessionKeys(try .init(from: &reader))
+        case .trim:
+            self = .trim(
+                markBytes: try reader.readCount(limit: .max),
+                eventBytes: try reader.readCount(limit: .max)
+            )
         case .touch:
             self = .touch(
                 try reader.readList(limit: Limits.handlesPerTouch, bytesMin: 16) {

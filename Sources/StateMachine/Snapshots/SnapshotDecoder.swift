@@ -7,6 +7,7 @@
 //     timers    for each slot of the timer wheel, the numbers of the records that expire in it
 //     events    the event log
 //     senders   the receipts of forwarded writes
+//     marks     the marks of deleted session keys
 //     end       the state digest, a hash of the contents (`StateDigest`)
 //
 // The bytes come from a disk or a peer, and an inconsistent state machine would trap later. So
@@ -142,6 +143,8 @@ package struct SnapshotDecoder: Sendable {
                 try machine?.events.restore(chunk)
             }
         case .senders: while !body.isAtEnd { try machine?.receipts.restore(from: &body) }
+        case .marks:
+            while !body.isAtEnd { try machine?.keyspace.sessionKeys.restoreMark(from: &body) }
         case .end:
             digest = StateDigest(rawValue: try body.readUInt64())
             try body.expectEnd()
@@ -151,8 +154,7 @@ package struct SnapshotDecoder: Sendable {
     /// Reads the header, and creates a state machine that has no records yet.
     private mutating func readHeader(_ body: inout ByteReader) throws(DecodeError) {
         let clusterLevel = try readClusterLevel(&body)
-        let low = try body.readUInt64()
-        let seed = HashSeed(low: low, high: try body.readUInt64())
+        let seed = try HashSeed(from: &body)
         var machine = StateMachine(seed: seed, level: clusterLevel)
         machine.time = try body.readTime()
         machine.nextSequence = try body.readVarint()
@@ -182,6 +184,7 @@ package struct SnapshotDecoder: Sendable {
             machine.isTogether = try body.readFlag()
             try machine.keyspace.restoreWords(from: &body, slots: announcedRecordCount)
         }
+        if clusterLevel >= .fourth { try machine.keyspace.sessionKeys.restoreHeader(from: &body) }
         try body.expectEnd()
         self.machine = machine
     }
@@ -285,7 +288,7 @@ extension StateMachine {
     ) throws(DecodeError) -> UInt64? {
         guard let kind = RecordKind(rawValue: payload[0]) else { throw .unknownTag(payload[0]) }
         switch kind {
-        case .value, .string, .hash, .set, .member, .remains:
+        case .value, .string, .hash, .set, .list, .member, .remains:
             try keyspace.restore(payload, kind, deadline: deadline)
             return nil
         case .session:

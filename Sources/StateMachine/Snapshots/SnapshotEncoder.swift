@@ -9,8 +9,8 @@ import Keyspace
 package struct SnapshotEncoder: Sendable {
     private let machine: StateMachine
     private var stage = SnapshotSection.header
-    /// The next record, entry of the free stack, event chunk or sender to encode, depending on
-    /// `stage`.
+    /// The next record, entry of the free stack, event chunk, sender or mark to encode,
+    /// depending on `stage`.
     private var position = 0
     /// The wheel slot and the timer to encode next. A `nil` timer means the start of the slot.
     private var slot = 0
@@ -39,6 +39,7 @@ package struct SnapshotEncoder: Sendable {
         case .timers: writeTimers(&body)
         case .events: writeEvents(&body)
         case .senders: writeSenders(&body)
+        case .marks: writeMarks(&body)
         case .end:
             body.write(machine.digest.rawValue)
             isDone = true
@@ -53,8 +54,7 @@ package struct SnapshotEncoder: Sendable {
             body.write(SnapshotFormat.version)
             body.write(machine.level.rawValue)
         }
-        body.write(machine.keyspace.seed.low)
-        body.write(machine.keyspace.seed.high)
+        machine.keyspace.seed.encode(into: &body)
         body.writeVarint(machine.time.millisecondsSince1970)
         body.writeVarint(machine.nextSequence)
         for counter in machine.counters.words { body.writeVarint(counter) }
@@ -71,6 +71,7 @@ package struct SnapshotEncoder: Sendable {
             body.write(machine.isTogether)
             for word in machine.keyspace.words { body.writeVarint(word) }
         }
+        machine.keyspace.sessionKeys.encodeHeader(into: &body)
         stage = .records
     }
 
@@ -122,7 +123,7 @@ package struct SnapshotEncoder: Sendable {
             position += 1
         }
         guard position == chunks.count else { return }
-        stage = machine.receipts.senders.isEmpty ? .end : .senders
+        stage = machine.receipts.senders.isEmpty ? stageAfterSenders : .senders
         position = 0
     }
 
@@ -132,7 +133,22 @@ package struct SnapshotEncoder: Sendable {
             senders[position].encode(into: &body)
             position += 1
         }
-        if position == senders.count { stage = .end }
+        guard position == senders.count else { return }
+        stage = stageAfterSenders
+        position = 0
+    }
+
+    private var stageAfterSenders: SnapshotSection {
+        machine.keyspace.sessionKeys.memoryBytes == 0 ? .end : .marks
+    }
+
+    private mutating func writeMarks(_ body: inout ByteWriter) {
+        let next = machine.keyspace.sessionKeys.encodeMarks(
+            from: position,
+            into: &body,
+            bytes: Limits.snapshotSectionBytes
+        )
+        if let next { position = next } else { stage = .end }
     }
 
     /// Returns up to 4,096 timers of the current slot's list; moves to the next slot at the end of

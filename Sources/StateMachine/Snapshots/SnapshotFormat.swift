@@ -14,6 +14,7 @@
 //     5    events   length-prefixed chunks of the event log, oldest first
 //     7    senders  of forwarded writes, if there are any: id u64 | last use | floor | n | n x
 //                   (gap to the previous number | lane)
+//     8    marks    of deleted session keys, if there are any: `SessionKeys+Snapshot.swift`
 //     6    end      state digest u64
 //
 // The header holds, in this order:
@@ -33,6 +34,7 @@
 //     users                            not in version 4
 //     database 0 is together, u8       from level 3 on
 //     state of the databases           from level 3 on: `Keyspace.words`
+//     rules of session keys            from level 4 on, if the group has ever had any
 //
 // The hash tables and the subject index are not stored: they are rebuilt from the records.
 //
@@ -47,6 +49,7 @@ enum SnapshotSection: UInt8, Comparable {
     case timers = 4
     case events = 5
     case senders = 7
+    case marks = 8
     case end = 6
 
     static func < (left: SnapshotSection, right: SnapshotSection) -> Bool {

@@ -52,7 +52,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case leaseReads, quorumReads, followerReads, lapsedLeases
     /// Events of `Cluster`, the simulation of requests.
     case requestFaults, replies, errorReplies, givenUp, halfCloses, forwards, lostForwards
-    case transactions, publications, confirmations
+    case transactions, publications, confirmations, lateSaves
     case histories
     /// Histories on which the linearizability search gave up.
     case undecided

@@ -60,7 +60,7 @@ print(
 
     Replies and error texts are those of Redis 7.0, except for these and the notes below:
 
-    - There are no sorted sets, lists, streams or bitmaps, and no `DUMP`, `LCS`, `OBJECT`,
+    - There are no sorted sets, queues, streams or bitmaps, and no `DUMP`, `LCS`, `OBJECT`,
       `SINTERCARD` or `SORT`. No command reaches into another database, since each has its own log.
     - Databases, hashes, sets, transactions, scripts and pub/sub need cluster level 3.
       [The guide](../guides/redis.md) has their limits.

@@ -47,6 +47,8 @@ final class Cluster {
     var random: Stream
     var counts = Counts()
     var history = ListHistory()
+    /// The session keys whose deletion was acknowledged.
+    var loggedOut: [String] = []
     private(set) var now: UInt64 = 0
     private var queue = EventQueue<() -> Void>()
     private var failure: String?

@@ -73,6 +73,8 @@ final class ClusterNode {
     private func recover(_ number: Int) -> Replica {
         var machine = Work.initialStateMachine()
         _ = machine.apply(.raiseLevel(.latest))
+        let rule = SessionKeyRule(prefix: Array(Visitor.sessionPrefix.utf8))
+        _ = machine.apply(.sessionKeys(.add(rule, seed: HashSeed(low: 1, high: 2))))
         if cluster.isTogether, number == 0 { _ = machine.apply(.keepTogether) }
         let raft = RaftNode(
             configuration: RaftConfiguration(

@@ -7,14 +7,15 @@ extension Visitor {
     func visit() {
         guard !isPhone else { return logIn() }
         let list = cluster.random.below(ListHistory.keys.count)
-        switch cluster.random.below(8) {
+        switch cluster.random.below(9) {
         case 0: expireAndDelete()
         case 1, 2: transact(on: list)
+        case 3: logOutOrSaveLate()
         default: mix(on: list)
         }
     }
 
-    private func later(_ next: @escaping () -> Void) {
+    func later(_ next: @escaping () -> Void) {
         let isHealing = !cluster.hasFaults && !cluster.isHealed
         cluster.after(
             isHealing

@@ -1,0 +1,159 @@
+// `HOLDFAST SESSION-KEYS`, which says which Redis keys are the sessions of a middleware. Each group
+// stores every rule; as for a policy, the receiving node sends each a copy that ends in `SLOT n`.
+
+import HoldfastWire
+package import Keyspace
+import StateMachine
+
+package enum SessionKeysRequest: Sendable {
+    case change(SessionKeyChange)
+    case list
+
+    /// The request for one group.
+    var action: Action {
+        switch self {
+        case .change(let change): .write(.sessionKeys(change)) { $0.reply }
+        case .list: .read { .array($0.keyspace.sessionKeys.rules.map(\.listed)) }
+        }
+    }
+
+    /// Joins the replies of all groups; `nil` if one is malformed.
+    func joined(_ replies: [RESPValue]) -> RESPValue? {
+        guard case .list = self else { return replies.first { $0 != .integer(0) } ?? .integer(0) }
+        var rules: [(settings: [RESPPair], counts: [RESPPair])] = []
+        for reply in replies {
+            guard case .array(let list) = reply else { return nil }
+            for case .map(let pairs) in list {
+                let settings = Array(pairs.prefix { !$0.hasKey("keys") })
+                let counts = Array(pairs.dropFirst(settings.count))
+                if let known = rules.firstIndex(where: { $0.settings == settings }) {
+                    rules[known].counts = zip(rules[known].counts, counts).map(Self.sum)
+                } else {
+                    rules.append((settings, counts))
+                }
+            }
+        }
+        let all = [RESPPair("of", .number(replies.count))]
+        return .array(rules.map { .map($0.settings + $0.counts + all) })
+    }
+
+    private static func sum(_ left: RESPPair, _ right: RESPPair) -> RESPPair {
+        guard case (.integer(let one), .integer(let other)) = (left.value, right.value) else {
+            return left
+        }
+        return RESPPair(key: left.key, value: .integer(one &+ other))
+    }
+}
+
+extension SessionKeys.ActiveRule {
+    /// The settings, and from `keys` on the counts.
+    fileprivate var listed: RESPValue {
+        .map([
+            .init("prefix", .bulk(rule.prefix[...])),
+            .init("database", .number(Int(rule.database))),
+            .init("remember", .number(rule.remember.count / 1_000)),
+            .init("except-suffix", .bulk(rule.exemptSuffix[...])), .init("keys", .number(keyCount)),
+            .init("marks", .number(markCount)), .init("prevented", .number(preventedCount)),
+            .init("groups", .integer(1)),
+        ])
+    }
+}
+
+extension CommandTable {
+    static let sessionKeys: [CommandRow] = [
+        .init(
+            "HOLDFAST SESSION-KEYS subcommand [argument...]",
+            "Manages the rules that say which keys are sessions.",
+            .admin,
+            .report
+        ),
+        .init(
+            "HOLDFAST SESSION-KEYS ADD prefix [DB number] [REMEMBER seconds] [EXCEPT suffix] "
+                + "[SLOT slot]",
+            "Makes the deletion of keys with a prefix final, or updates that rule.",
+            .admin,
+            .report,
+            RequestReader.addSessionKeys
+        ),
+        .init(
+            "HOLDFAST SESSION-KEYS REMOVE prefix [DB number] [SLOT slot]",
+            "Removes a rule with its marks, and returns whether it existed.",
+            .admin,
+            .report,
+            RequestReader.removeSessionKeys
+        ),
+        .init(
+            "HOLDFAST SESSION-KEYS LIST [SLOT slot]",
+            "Lists the rules, with the numbers of their keys, marks and prevented writes.",
+            .monitor,
+            .report,
+            RequestReader.listSessionKeys
+        ),
+    ]
+}
+
+extension RequestReader {
+    func addSessionKeys(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, end) = try trailingSlot(frame)
+        let (rule, seed) = (try rule(frame, end: end, hasSettings: true), secrets.mintSeed())
+        return operation(.change(.add(rule, seed: HashSeed(low: seed.low, high: seed.high))), slot)
+    }
+
+    func removeSessionKeys(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, end) = try trailingSlot(frame)
+        return operation(.change(.remove(try rule(frame, end: end, hasSettings: false))), slot)
+    }
+
+    func listSessionKeys(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, end) = try trailingSlot(frame)
+        guard end == 3 else { throw .syntax }
+        return operation(.list, slot)
+    }
+
+    private func operation(_ request: SessionKeysRequest, _ slot: UInt16?) -> Operation {
+        slot.map { .keyed(slot: $0, action: request.action) } ?? .multiGroup(.sessionKeys(request))
+    }
+
+    private func rule(_ frame: RequestFrame, end: Int, hasSettings: Bool) throws(ErrorReply)
+        -> SessionKeyRule
+    {
+        guard end.isMultiple(of: 2) else { throw .syntax }
+        var rule = SessionKeyRule(prefix: try text(frame, 3))
+        guard !rule.prefix.isEmpty else {
+            throw ErrorReply(
+                "ERR the prefix is empty, so every key would count as a session; give the "
+                    + "middleware a prefix"
+            )
+        }
+        for index in stride(from: 4, to: end, by: 2) {
+            if frame.equals(index, "DB") {
+                guard let number = UInt8(exactly: try integer(frame, index + 1)),
+                    number < Database.selectable
+                else { throw ErrorReply("ERR DB index is out of range") }
+                rule.database = number
+            } else if hasSettings, frame.equals(index, "REMEMBER") {
+                let maximum = Int64(SessionKeyRule.rememberSecondsMax)
+                rule.remember = try seconds(frame, index + 1, minimum: 1, maximum: maximum)
+            } else if hasSettings, frame.equals(index, "EXCEPT") {
+                rule.exemptSuffix = try text(frame, index + 1)
+            } else {
+                throw .syntax
+            }
+        }
+        return rule
+    }
+
+    private func text(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> [UInt8] {
+        guard frame.byteCount(index) <= SessionKeyRule.textBytesMax else {
+            throw ErrorReply(
+                "ERR a prefix or suffix has at most \(SessionKeyRule.textBytesMax) bytes"
+            )
+        }
+        let text = frame.bytes(index)
+        // Such a rule would cover no key, and nobody would notice.
+        guard !text.contains(UInt8(ascii: "*")) else {
+            throw ErrorReply("ERR a prefix or suffix is no pattern; leave out the '*'")
+        }
+        return text
+    }
+}

@@ -1,0 +1,212 @@
+// Keeps deleted session keys deleted. A command runs as in Redis, and so gets its usual reply. Then
+// `endCommand` removes the keys that it has brought back, and marks those that it has deleted.
+//
+// The hooks here run only when a key appears or disappears, so a save costs nothing more.
+
+package import Bytes
+package import HoldfastWire
+
+extension Keyspace {
+    package mutating func apply(_ change: SessionKeyChange) -> RESPValue {
+        switch change {
+        case .remove(let rule): return .integer(sessionKeys.remove(rule) ? 1 : 0)
+        case .add(let rule, let seed):
+            let flushed = databases[Int(rule.database)].flushedVersion
+            do {
+                try sessionKeys.add(
+                    rule,
+                    in: .init(database: rule.database, seed: seed, flushedVersion: flushed)
+                )
+            } catch {
+                return RESPValue(error)
+            }
+            continueCounting()
+            return .ok
+        }
+    }
+
+    // MARK: Hooks
+
+    /// Counts a key that enters or leaves its index. Returns the number of its rule.
+    @discardableResult
+    mutating func count(_ record: RecordID, _ key: DatabaseKey, by amount: Int) -> Int? {
+        guard let rule = sessionKeys.rule(of: key) else { return nil }
+        if record < sessionKeys.rules[rule].nextCounted {
+            sessionKeys.rules[rule].keyCount += amount
+        }
+        return rule
+    }
+
+    mutating func noteCreation(of record: RecordID, _ entry: Entry) {
+        guard let scope = sessionKeys.scope(of: entry.key.database) else { return }
+        let flushed = sessionKeys.scopes[scope].flushed.candidates(for: entry.hash)
+        if let namesake = self.record(named: entry.key.name, hash: entry.hash, among: flushed) {
+            discardFlushed(namesake)
+        }
+        guard let rule = count(record, entry.key, by: 1) else { return }
+        note(entry.key, of: rule, is: record)
+    }
+
+    mutating func noteRemoval(of record: RecordID, _ key: DatabaseKey) {
+        guard let rule = count(record, key, by: -1) else { return }
+        let handle = sessionKeys.rules[rule].handle(of: key.name)
+        guard isExpired(record), journal.position(of: handle) == nil else {
+            return note(key, of: rule, is: nil)
+        }
+        journal.events.append(SessionKeyEvent(kind: .expired, handle: handle))
+    }
+
+    private mutating func note(_ key: DatabaseKey, of rule: Int, is record: RecordID?) {
+        records.steps &+= Steps.sessionKey
+        if journal.changes.isEmpty { journal.publicationCount = publications?.count ?? 0 }
+        journal.note(sessionKeys.rules[rule].handle(of: key.name), of: rule, is: record)
+    }
+
+    /// Lets a key stay that was just created by a write with NX. Locks are taken that way.
+    mutating func claim(_ key: DatabaseKey) {
+        if let position = changePosition(of: key) { journal.changes[position].isClaimed = true }
+    }
+
+    mutating func noteRename(of old: DatabaseKey, to new: DatabaseKey) {
+        guard let position = changePosition(of: old) else { return }
+        journal.changes[position].successor = changePosition(of: new)
+    }
+
+    private func changePosition(of key: DatabaseKey) -> Int? {
+        sessionKeys.rule(of: key).flatMap {
+            journal.position(of: sessionKeys.rules[$0].handle(of: key.name))
+        }
+    }
+
+    // MARK: The end of a command
+
+    package var hasSessionKeyChanges: Bool { !journal.isEmpty }
+
+    /// Must follow each command, transaction or script that `hasSessionKeyChanges`.
+    package mutating func endCommand() -> [SessionKeyEvent] {
+        defer { journal = KeyJournal() }
+        undoRevivals()
+        var isSuccessor = [Bool](repeatElement(false, count: journal.changes.count))
+        for change in journal.changes where change.didExist && change.record == nil {
+            guard let next = change.successor, journal.changes[next].isCreation, !isSuccessor[next]
+            else {
+                leaveMark(change.handle, of: change.rule, .deleted)
+                continue
+            }
+            isSuccessor[next] = true
+            leaveMark(change.handle, of: change.rule, .renamed(to: journal.changes[next].handle))
+        }
+        for (change, isRenamed) in zip(journal.changes, isSuccessor)
+        where change.isCreation && !isRenamed {
+            journal.events.append(SessionKeyEvent(kind: .created, handle: change.handle))
+        }
+        return journal.events
+    }
+
+    private mutating func undoRevivals() {
+        var names: Set<DatabaseKey> = []
+        for change in journal.changes where !change.didExist {
+            guard let record = change.record,
+                let mark = sessionKeys.rules[change.rule].marks.position(of: change.handle.high)
+            else { continue }
+            guard !change.isClaimed, sessionKeys.rules[change.rule].end(ofMarkAt: mark) > time
+            else {
+                sessionKeys.rules[change.rule].marks.cancel(at: mark)
+                continue
+            }
+            if publications != nil { names.insert(DatabaseKey(name(of: record))) }
+            remove(record)
+            sessionKeys.preventedCount &+= 1
+            sessionKeys.rules[change.rule].preventedCount &+= 1
+            journal.events.append(SessionKeyEvent(kind: .prevented, handle: change.handle))
+        }
+        guard !names.isEmpty, let own = publications?[journal.publicationCount...] else { return }
+        let kept = own.filter { !$0.isKeyEvent || !names.contains(DatabaseKey($0.message)) }
+        publications?.replaceSubrange(journal.publicationCount..., with: kept)
+    }
+
+    private mutating func leaveMark(
+        _ handle: SessionHandle,
+        of rule: Int,
+        _ kind: SessionKeyEvent.Kind
+    ) {
+        sessionKeys.rules[rule].marks.append(.init(hash: handle.high, time: time))
+        journal.events.append(SessionKeyEvent(kind: kind, handle: handle))
+    }
+
+    // MARK: Flushes
+
+    /// Takes over the index that a flush is about to drop.
+    mutating func noteFlush(of database: UInt8) {
+        guard let scope = sessionKeys.scope(of: database) else { return }
+        sessionKeys.scopes[scope].flushed.add(databases[Int(database)].index)
+        for rule in sessionKeys.rules.indices
+        where sessionKeys.rules[rule].rule.database == database {
+            sessionKeys.rules[rule].keyCount = 0
+        }
+    }
+
+    mutating func restoreFlushed(_ record: RecordID) {
+        let key = key(of: record)
+        guard let scope = sessionKeys.scope(of: key.database),
+            ValueLayout.version(of: records.payload(record))
+                > sessionKeys.scopes[scope].flushedVersion
+        else { return }
+        sessionKeys.scopes[scope].flushed.insert(record, hash: hash(key.name))
+    }
+
+    /// Frees a flushed key. Only now does a session key get its mark and its event.
+    mutating func discardFlushed(_ record: RecordID) {
+        let key = key(of: record)
+        if let scope = sessionKeys.scope(of: key.database),
+            sessionKeys.scopes[scope].flushed.remove(record, hash: hash(key.name)),
+            let rule = sessionKeys.rule(of: key)
+        {
+            records.steps &+= Steps.sessionKey
+            leaveMark(sessionKeys.rules[rule].handle(of: key.name), of: rule, .deleted)
+        }
+        discard(record)
+    }
+
+    // MARK: Sweeps
+
+    /// Does one entry's share of removing old marks, and of counting the keys of a new rule.
+    package mutating func sweepSessionKeys() {
+        sessionKeys.removeMarks(endedAt: time)
+        continueCounting()
+    }
+
+    private mutating func continueCounting() {
+        guard let rule = sessionKeys.rules.firstIndex(where: { $0.nextCounted != .max }) else {
+            return
+        }
+        let start = min(Int(sessionKeys.rules[rule].nextCounted), records.slots)
+        let end = min(start + KeyspaceLimits.flushStepsPerEntry, records.slots)
+        let count = keyCount(of: sessionKeys.rules[rule].rule, in: start..<end)
+        sessionKeys.rules[rule].keyCount += count
+        sessionKeys.rules[rule].nextCounted = end == records.slots ? .max : RecordID(end)
+    }
+
+    func keyCount(of rule: SessionKeyRule, in slots: Range<Int>) -> Int {
+        slots.count { listedKey(RecordID($0)).map(rule.covers) == true }
+    }
+
+    /// Returns the key of a record that is in a database of clients.
+    private func listedKey(_ record: RecordID) -> DatabaseKey? {
+        guard !records.isFree(record), records.kind(record).isKey, !isFlushed(record) else {
+            return nil
+        }
+        let key = key(of: record)
+        return key.database < Database.selectable ? key : nil
+    }
+
+    /// Returns the live key of a record, with its handle if a rule covers it.
+    package func liveKey(_ record: RecordID) -> (key: DatabaseKey, handle: SessionHandle?)? {
+        guard let key = listedKey(record), !isExpired(record) else { return nil }
+        return (key, sessionKeys.rule(of: key).map { sessionKeys.rules[$0].handle(of: key.name) })
+    }
+}
+
+extension KeyJournal.Change {
+    fileprivate var isCreation: Bool { !didExist && record != nil }
+}

@@ -1,0 +1,71 @@
+// Says which Redis keys are the sessions of a middleware. In the log and in snapshots:
+//
+//     database | prefix | exempt suffix | remember, in milliseconds
+
+package import Bytes
+
+package struct SessionKeyRule: Equatable, Sendable {
+    package var database: UInt8 = 0
+    /// Never empty.
+    package var prefix: [UInt8]
+    /// Keys that end in this are no sessions, such as their locks. Empty for none.
+    package var exemptSuffix: [UInt8] = []
+    /// How long a deleted key stays deleted: longer than any request takes.
+    package var remember = Milliseconds.seconds(300)
+
+    package static let textBytesMax = 200
+    package static let rememberSecondsMax = 30 * 86_400
+    /// Each new or deleted key is compared with all rules.
+    static let countMax = 64
+
+    package init(prefix: [UInt8]) { self.prefix = prefix }
+
+    func covers(_ key: DatabaseKey) -> Bool {
+        key.database == database && key.name.starts(with: prefix)
+            && (exemptSuffix.isEmpty
+                || !key.name.suffix(exemptSuffix.count).elementsEqual(exemptSuffix))
+    }
+
+    func overlaps(_ other: SessionKeyRule) -> Bool {
+        database == other.database
+            && (prefix.starts(with: other.prefix) || other.prefix.starts(with: prefix))
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.write(database)
+        writer.writeLengthPrefixed(prefix[...])
+        writer.writeLengthPrefixed(exemptSuffix[...])
+        writer.writeVarint(remember.count)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        database = UInt8(try reader.readCount(limit: Database.selectable - 1))
+        prefix = Array(try reader.readLengthPrefixed(limit: Self.textBytesMax))
+        exemptSuffix = Array(try reader.readLengthPrefixed(limit: Self.textBytesMax))
+        remember = Milliseconds(try reader.readVarint())
+        guard !prefix.isEmpty else { throw .invalid("an empty prefix") }
+    }
+}
+
+package enum SessionKeyChange: Equatable, Sendable {
+    /// Adds a rule, or updates the one with its prefix. Only a database's first seed is used.
+    case add(SessionKeyRule, seed: HashSeed)
+    case remove(SessionKeyRule)
+
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .add(let rule, let seed):
+            rule.encode(into: &writer)
+            writer.write(true)
+            seed.encode(into: &writer)
+        case .remove(let rule):
+            rule.encode(into: &writer)
+            writer.write(false)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        let rule = try SessionKeyRule(from: &reader)
+        self = try reader.readFlag() ? .add(rule, seed: try HashSeed(from: &reader)) : .remove(rule)
+    }
+}

@@ -1,0 +1,132 @@
+// The rules of a group with their marks (docs/decisions/0034-session-keys.md).
+//
+// It must never keep or report a key's name: that is the secret id of a session.
+
+import Bytes
+import HoldfastWire
+
+package struct SessionKeys: Sendable {
+    /// A database that has, or has had, a rule.
+    struct Scope: Sendable {
+        let database: UInt8
+        /// The secret by which names are hashed. It outlives the rules, so that a backup still
+        /// knows the handles in later events.
+        let seed: HashSeed
+        /// Keys of this version or below were flushed before the first rule.
+        let flushedVersion: UInt64
+        var flushed = FlushedKeys()
+    }
+
+    package struct ActiveRule: Sendable {
+        package internal(set) var rule: SessionKeyRule
+        let seed: HashSeed
+        var marks = MarkQueue()
+        /// The number of its keys among the records below `nextCounted`.
+        package internal(set) var keyCount = 0
+        /// A sweep counts the keys that are older than the rule; `max` once it has ended.
+        var nextCounted: RecordID = 0
+        package internal(set) var preventedCount: UInt64 = 0
+
+        package var markCount: Int { marks.liveCount }
+
+        func handle(of name: ArraySlice<UInt8>) -> SessionHandle {
+            SessionHandle(
+                high: SipHash.hash(name, seed: seed),
+                low: SipHash.hash(name, seed: HashSeed(low: seed.low, high: ~seed.high))
+            )
+        }
+
+        func end(ofMarkAt position: Int) -> MachineTime {
+            marks[position].leftAt?.advanced(by: rule.remember) ?? .zero
+        }
+    }
+
+    var scopes: [Scope] = []
+    package internal(set) var rules: [ActiveRule] = []
+    /// The writes that would have brought a key back.
+    package internal(set) var preventedCount: UInt64 = 0
+    /// The marks that were removed early, because the memory was full.
+    package internal(set) var evictedCount: UInt64 = 0
+
+    /// Each entry removes so many old marks: about 1 ms.
+    private static let marksPerStep = 16_384
+
+    package var keyCount: Int { rules.reduce(0) { $0 + $1.keyCount } }
+    package var markCount: Int { rules.reduce(0) { $0 + $1.markCount } }
+    package var memoryBytes: Int { rules.reduce(0) { $0 + $1.marks.count } * MarkQueue.markBytes }
+
+    /// When an idle group needs an entry. Old marks only take memory, so several can share one.
+    package var nextDeadline: MachineTime? {
+        rules.lazy.compactMap { active in
+            guard active.nextCounted == .max else { return .zero }
+            return active.marks.count == 0
+                ? nil : active.end(ofMarkAt: 0).advanced(by: .seconds(1))
+        }.min()
+    }
+
+    func scope(of database: UInt8) -> Int? { scopes.firstIndex { $0.database == database } }
+
+    func rule(of key: DatabaseKey) -> Int? { rules.indices.first { rules[$0].rule.covers(key) } }
+
+    mutating func add(_ rule: SessionKeyRule, in new: Scope) throws(ErrorReply) {
+        if let other = rules.firstIndex(where: { $0.rule.overlaps(rule) }) {
+            guard rules[other].rule.prefix == rule.prefix else {
+                let prefix = TerminalText.line(rules[other].rule.prefix)
+                throw ErrorReply(
+                    "ERR the prefix overlaps that of the rule '\(prefix)'; keep that rule, or "
+                        + "remove it first"
+                )
+            }
+            if rules[other].rule.exemptSuffix != rule.exemptSuffix {
+                rules[other].keyCount = 0
+                rules[other].nextCounted = 0
+            }
+            return rules[other].rule = rule
+        }
+        guard rules.count < SessionKeyRule.countMax else {
+            throw ErrorReply("ERR there are \(rules.count) rules already; remove one first")
+        }
+        let known = scope(of: rule.database).map { scopes[$0].seed }
+        if known == nil { scopes.append(new) }
+        rules.append(ActiveRule(rule: rule, seed: known ?? new.seed))
+    }
+
+    /// Returns whether a rule had this prefix.
+    mutating func remove(_ rule: SessionKeyRule) -> Bool {
+        let count = rules.count
+        rules.removeAll { $0.rule.database == rule.database && $0.rule.prefix == rule.prefix }
+        return rules.count < count
+    }
+
+    /// Takes the rules and marks of a database from another group, after its keys were copied.
+    package mutating func adopt(database: UInt8, from source: SessionKeys) {
+        guard let seed = source.scope(of: database).map({ source.scopes[$0].seed }) else { return }
+        scopes.append(Scope(database: database, seed: seed, flushedVersion: 0))
+        for active in source.rules where active.rule.database == database {
+            rules.append(ActiveRule(rule: active.rule, seed: seed, marks: active.marks))
+        }
+    }
+
+    mutating func removeMarks(endedAt time: MachineTime) {
+        var budget = Self.marksPerStep
+        for number in rules.indices {
+            while budget > 0, rules[number].marks.count > 0, rules[number].end(ofMarkAt: 0) <= time
+            {
+                rules[number].marks.removeFirst()
+                budget -= 1
+            }
+        }
+    }
+
+    /// Removes some of the oldest marks of the rule that has most, while all take more than so many
+    /// bytes. So one application cannot displace the few marks of another.
+    package mutating func evictMarks(beyond bytes: Int, at time: MachineTime) {
+        let largest = rules.indices.max { rules[$0].marks.count < rules[$1].marks.count }
+        guard let largest, memoryBytes > bytes else { return }
+        let excess = (memoryBytes - bytes - 1) / MarkQueue.markBytes + 1
+        for _ in 0..<min(excess, Self.marksPerStep, (rules[largest].marks.count + 1) / 2) {
+            if rules[largest].end(ofMarkAt: 0) > time { evictedCount &+= 1 }
+            rules[largest].marks.removeFirst()
+        }
+    }
+}

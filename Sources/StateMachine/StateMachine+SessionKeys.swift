@@ -1,0 +1,66 @@
+// Lets the keys that a `SessionKeyRule` covers count as sessions: in counters, events and restores.
+
+package import Bytes
+import Keyspace
+
+extension StateMachine {
+    /// A smaller command has too few keys to fill a turn.
+    private static let chargedBytesMin = 4_096
+
+    /// Ends a command for the session keys that it has changed.
+    @inline(__always)
+    mutating func settleSessionKeys() {
+        guard keyspace.hasSessionKeyChanges else { return }
+        for event in keyspace.endCommand() { record(event) }
+    }
+
+    private mutating func record(_ change: SessionKeyEvent) {
+        var event = SessionEvent(.created, change.handle, at: time)
+        event.reason = Self.keyReason
+        switch change.kind {
+        case .created: counters.created &+= 1
+        case .deleted:
+            event.kind = .revoked
+            counters.revoked &+= 1
+        case .expired:
+            event.kind = .expired
+            counters.sessionsExpired &+= 1
+        case .renamed(let successor):
+            event.kind = .rotated
+            event.successor = successor
+            counters.rotated &+= 1
+        case .prevented: event.kind = .usedAfterEnd
+        }
+        events.append(event)
+    }
+
+    private static let keyReason = ArraySlice("session-key".utf8)
+
+    /// The work that rules may add to a command. It is no part of the price, so that a rule never
+    /// makes a logout too expensive.
+    func sessionKeySteps(of command: Command) -> Int {
+        guard !keyspace.sessionKeys.rules.isEmpty, command.byteCount >= Self.chargedBytesMin
+        else { return 0 }
+        return command.calls.reduce(0) { $0 + $1.keyPositions.underestimatedCount }
+            * Steps.sessionKey
+    }
+
+    /// Deletes session keys of a group that was restored from a backup. Returns the numbers of
+    /// those, and of the keys that no rule covers.
+    package mutating func endSessionKeys(where hasEnded: (SessionHandle) -> Bool) -> (
+        ended: Int, uncovered: Int
+    ) {
+        var counts = (ended: 0, uncovered: 0)
+        for record in 0..<RecordID(records.slots) {
+            guard let (key, handle) = keyspace.liveKey(record) else { continue }
+            if handle == nil { counts.uncovered += 1 }
+            guard let handle, hasEnded(handle),
+                var delete = Call([ArraySlice("DEL".utf8), key.name])
+            else { continue }
+            delete.database = key.database
+            _ = apply(.call(delete))
+            counts.ended += 1
+        }
+        return counts
+    }
+}

@@ -1,0 +1,29 @@
+// The default prefixes of middlewares, for `holdfast session-keys --preset`.
+
+import ArgumentParser
+
+struct SessionKeyPreset: ExpressibleByArgument {
+    let prefix: String
+    var lockSuffix: String?
+
+    private static let all: KeyValuePairs<String, SessionKeyPreset> = [
+        "connect-redis": .init(prefix: "sess:"),
+        "django": .init(prefix: ":1:django.contrib.sessions.cache"),
+        "flask-session": .init(prefix: "session:"),
+        "oauth2-proxy": .init(prefix: "_oauth2_proxy-", lockSuffix: ".lock"),
+        "phpredis": .init(prefix: "PHPREDIS_SESSION:", lockSuffix: "_LOCK"),
+        "spring-session": .init(prefix: "spring:session:sessions:"),
+        "symfony": .init(prefix: "sf_s"),
+    ]
+
+    static var allValueStrings: [String] { all.map(\.key) }
+}
+
+extension SessionKeyPreset {
+    init?(argument: String) {
+        guard let found = Self.all.first(where: { $0.key == argument.lowercased() }) else {
+            return nil
+        }
+        self = found.value
+    }
+}

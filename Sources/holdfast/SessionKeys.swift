@@ -1,0 +1,194 @@
+// Implements `holdfast session-keys`: says which Redis keys are the sessions of a middleware.
+
+import ArgumentParser
+import Bytes
+import ClusterStatus
+import HoldfastClient
+import HoldfastWire
+
+struct SessionKeysCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "session-keys",
+        abstract: "Makes the logouts of a session middleware final.",
+        discussion: """
+            A rule names the prefix of a middleware's keys. When such a key is deleted, a slow \
+            request cannot bring it back by saving its session. The keys also count as sessions in \
+            metrics, events and restores. Exit codes: 0 done, 1 refused or no such rule, 64 wrong \
+            arguments, 69 the cluster could not be reached.
+            """,
+        subcommands: [SessionKeysAdd.self, SessionKeysList.self, SessionKeysRemove.self]
+    )
+}
+
+/// Names one rule.
+struct RuleOptions: ParsableArguments {
+    @Argument(help: "The start of the keys' names, such as 'sess:' (default: that of the preset).")
+    var prefix: String?
+
+    @Option(help: "The defaults of a middleware.")
+    var preset: SessionKeyPreset?
+
+    @Option(help: "The database of the keys, 0 to 15.")
+    var database = 0
+
+    var chosenPrefix: String { prefix ?? preset?.prefix ?? "" }
+    var arguments: [String] { [chosenPrefix, "DB", "\(database)"] }
+
+    func validate() throws {
+        guard !chosenPrefix.isEmpty else {
+            throw ValidationError("name a prefix that is not empty, or a --preset")
+        }
+        guard 0...15 ~= database else { throw ValidationError("--database must be 0 to 15") }
+    }
+
+    fileprivate func matches(_ rule: ReplyFields) -> Bool {
+        rule["prefix"] == .bulk(ArraySlice(chosenPrefix.utf8))
+            && rule["database"] == .number(database)
+    }
+}
+
+struct SessionKeysAdd: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "add",
+        abstract: "Adds a rule, or replaces the settings of the rule with this prefix.",
+        discussion: """
+            Only sessions may have the prefix: a deleted entry of a cache could not be stored again.
+            """
+    )
+
+    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var rule: RuleOptions
+
+    @Option(help: "How long a deleted key stays deleted: seconds, or such as 2h (default: 5m).")
+    var remember: Seconds?
+
+    @Option(help: "Keys that end in this are no sessions, such as the locks of PHP: _LOCK.")
+    var exceptSuffix: String?
+
+    func run() async throws {
+        var arguments = ["ADD"] + rule.arguments
+        if let remember { arguments += ["REMEMBER", "\(remember.count)"] }
+        if let suffix = exceptSuffix ?? rule.preset?.lockSuffix { arguments += ["EXCEPT", suffix] }
+        try await options.run { client in
+            try await client.sessionKeys(arguments, .idempotent)
+            guard let stored = try await client.rules().first(where: rule.matches),
+                stored.isComplete
+            else {
+                reportError("another command has changed the rule meanwhile; run this one again")
+                throw ExitCode(1)
+            }
+            printOutput(options.json ? [stored.report.json] : table([stored]))
+        }
+    }
+}
+
+struct SessionKeysList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "Lists the rules, with their keys, marks, and the revivals that they prevented."
+    )
+
+    @OptionGroup var options: SessionOptionsGroup
+
+    func run() async throws {
+        try await options.run { client in
+            let rules = try await client.rules()
+            if options.json {
+                printOutput("{\"rules\":[\(rules.map(\.report.json).joined(separator: ","))]}")
+            } else {
+                printOutput(
+                    rules.isEmpty ? ["no rules: all keys behave as in Redis"] : table(rules)
+                )
+            }
+            for rule in rules where !rule.isComplete {
+                reportError(
+                    "warning: only some groups have the rule '\(rule.shown("prefix"))'; repeat its "
+                        + "'add' or 'remove'"
+                )
+            }
+        }
+    }
+}
+
+struct SessionKeysRemove: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remove",
+        abstract: "Removes a rule and its marks. The keys stay."
+    )
+
+    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var rule: RuleOptions
+
+    func run() async throws {
+        try await options.run { client in
+            // The reply would not show this after a retry.
+            guard try await client.rules().contains(where: rule.matches) else {
+                reportError(
+                    "database \(rule.database) has no such rule; see 'holdfast session-keys list'"
+                )
+                throw ExitCode(1)
+            }
+            try await client.sessionKeys(["REMOVE"] + rule.arguments, .idempotent)
+            printOutput(options.json ? "{\"removed\":true}" : "the rule is removed")
+        }
+    }
+}
+
+/// A number of seconds, or a number with `s`, `m`, `h` or `d`.
+struct Seconds: ExpressibleByArgument {
+    let count: Int
+
+    init?(argument: String) {
+        let units: [Character: Int] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
+        let unit = argument.lowercased().last.flatMap { units[$0] }
+        guard let number = UInt32(argument.dropLast(unit == nil ? 0 : 1)) else { return nil }
+        count = Int(number) * (unit ?? 1)
+    }
+}
+
+private func table(_ rules: [ReplyFields]) -> [String] {
+    let names = ["prefix", "database", "except-suffix", "remember", "keys", "marks", "prevented"]
+    let rows = [names] + rules.map { names.map($0.shown) }
+    let widths = names.indices.map { column in rows.reduce(0) { max($0, $1[column].count + 2) } }
+    return rows.map { zip($0.dropLast(), widths).map { $0.padded($1) }.joined() + ($0.last ?? "") }
+}
+
+extension HoldfastClient {
+    @discardableResult
+    fileprivate func sessionKeys(_ arguments: [String], _ effect: CallEffect) async throws
+        -> RESPValue
+    {
+        let words = ["HOLDFAST", "SESSION-KEYS"] + arguments
+        return try await command(words.map { Array($0.utf8) }, slot: nil, effect: effect)
+    }
+
+    fileprivate func rules() async throws -> [ReplyFields] {
+        guard case .array(let rules) = try await sessionKeys(["LIST"], .read) else {
+            throw ProbeError(description: "the reply is no list of rules: is it holdfastd?")
+        }
+        return rules.map(ReplyFields.init)
+    }
+}
+
+extension ReplyFields {
+    fileprivate var isComplete: Bool { number("groups") == number("of") }
+
+    fileprivate func shown(_ name: String) -> String {
+        if let number = number(name) { return name == "remember" ? "\(number)s" : "\(number)" }
+        return bytes(name).isEmpty ? "-" : TerminalText.line(bytes(name))
+    }
+
+    private func bytes(_ name: String) -> [UInt8] {
+        if case .bulk(let bytes) = self[name] { Array(bytes) } else { [] }
+    }
+
+    fileprivate var report: Report {
+        var rows: [(name: String, value: Report.Value)] = [
+            ("prefix", .bytes(bytes("prefix"))), ("exceptSuffix", .bytes(bytes("except-suffix"))),
+        ]
+        for name in ["database", "remember", "keys", "marks", "prevented", "groups", "of"] {
+            rows.append((name, .number(Int64(clamping: number(name) ?? 0))))
+        }
+        return Report(rows)
+    }
+}

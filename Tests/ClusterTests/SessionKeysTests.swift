@@ -1,0 +1,80 @@
+// Follows a middleware's logout through a move, a restart of all nodes, and a restore.
+
+import Foundation
+import Testing
+
+@Suite("Session keys in a cluster")
+struct SessionKeysTests {
+    private static let settings = ["replicas: 3", "snapshot: {entries: 20, trailing: 0}"]
+
+    /// Sends a command for each key, and returns the different replies.
+    private func each(_ numbers: Range<Int>, _ words: String..., in cluster: TestCluster) throws
+        -> Set<String?>
+    {
+        let client = try RawClient(port: cluster.port(of: "n2"), seconds: 30)
+        return Set(
+            numbers.map { number in
+                client.send(command: [words[0], "session:secret\(number)"] + words[1...])
+                return client.line()
+            }
+        )
+    }
+
+    @discardableResult
+    private func tool(_ line: String, code: Int32 = 0, _ cluster: TestCluster) throws -> String {
+        let result = try cluster.holdfast(
+            line.components(separatedBy: " ") + ["--config", cluster.configurationPath]
+        )
+        try #require(result.code == code && !result.text.contains("secret"), "\(line): \(result)")
+        return result.text
+    }
+
+    @Test("a logout stays final")
+    func logout() async throws {
+        try await TestCluster.with(nodeCount: 4, groupCount: 4, settings: Self.settings) {
+            cluster in
+            try cluster.write(0..<3)
+            #expect(try each(0..<60, "SET", "v", in: cluster) == ["+OK"])
+            #expect(
+                try tool("session-keys add --preset flask-session --json", cluster).contains(
+                    #""keys":60"#
+                )
+            )
+            #expect(try tool("session-keys add sess", code: 1, cluster).contains("overlaps"))
+            #expect(try tool("session-keys add s:*", code: 1, cluster).contains("no pattern"))
+            let (backup, list) = (cluster.data("backup"), cluster.data("list"))
+            try tool("backup \(backup)", cluster)
+            #expect(try each(0..<40, "DEL", in: cluster) == [":1"])
+
+            try tool("rebalance --drain n2", cluster)
+            for name in cluster.names { try cluster.crash(name) }
+            for name in cluster.names { try cluster.start(name) }
+            try await cluster.waitUntilReady()
+            #expect(try each(0..<40, "SET", "v", in: cluster) == ["+OK"])
+            #expect(try each(0..<40, "EXISTS", in: cluster) == [":0"])
+            #expect(
+                try tool("session-keys list --json", cluster).contains(
+                    #""keys":20,"marks":40,"prevented":40"#
+                )
+            )
+            #expect(try tool("session events --all --once", cluster).contains("used-after-end"))
+            try tool("session events --all --once --handles", cluster).write(
+                toFile: list,
+                atomically: true,
+                encoding: .utf8
+            )
+            try tool("session-keys remove session:", cluster)
+            try tool("session-keys remove session:", code: 1, cluster)
+            #expect(try each(0..<40, "INCR", in: cluster) != each(0..<40, "INCR", in: cluster))
+
+            try cluster.reconfigure("11111111222", "99999999222")
+            try cluster.reconfigure("groups: 4", "groups: 8")
+            let restore = "restore \(backup) --groups 8 --node n1 --data \(cluster.data("new"))"
+            let some = try tool("\(restore)1 --revoked \(list)", cluster)
+            for part in ["23 values", "ended 40 sessions; 0 handles", "covers 3 keys"] {
+                #expect(some.contains(part), "\(some)")
+            }
+            #expect(try tool("\(restore)2 --end-all", cluster).contains(" 3 values"))
+        }
+    }
+}
