@@ -10,7 +10,8 @@ package struct Database: Sendable {
     /// Records of this version or below are in no index, and wait for the sweep.
     var flushedVersion: UInt64 = 0
     /// The latest version when an import began, and its end; zero without one (`Imports`). The
-    /// database of the marks has that version too, if the import follows an ended one.
+    /// database of the marks has that version too, if the import follows an ended one, or the
+    /// latest version when the import reached cluster level 4.
     var importVersion: UInt64 = 0
     var importEndsAt = MachineTime.zero
     /// The memory of its keys, if they are the marks of a running import. Not replicated.

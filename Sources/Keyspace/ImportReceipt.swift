@@ -13,7 +13,7 @@ package enum ImportState: String, CaseIterable, Sendable {
     case changed
     /// A copy that the import has deleted.
     case dropped
-    /// A key from before an import that follows an ended one. It may be a copy.
+    /// A key that may be a copy: from an ended import, or written before cluster level 4.
     case earlier
     /// A key that clients have created or deleted. The import never changes it.
     case own
@@ -26,17 +26,21 @@ package struct ImportReceipt: Equatable {
     var deadline: UInt64
     /// Only the tool reads it.
     var note: ArraySlice<UInt8>
+    /// Whether the key's deadline here is before that at the source, as after a logout.
+    var isShortened = false
 
     /// Deadlines of servers before Redis 7 are calculated, and vary by the time of a request.
     package static let toleranceMilliseconds: UInt64 = 2_000
     static let noteBytesMax = 48
     static let bytesMax = headerBytes + noteBytesMax
     private static let headerBytes = 9
-    /// The first byte is an index of this list.
+    private static let shortenedBit: UInt8 = 128
+    /// The first byte is an index of this list, plus `shortenedBit`.
     private static let states: [ImportState] = [.copy, .renewed, .changed, .dropped, .earlier]
 
     var bytes: ArraySlice<UInt8> {
-        let tag = UInt8(Self.states.firstIndex(of: state) ?? 0)
+        let tag =
+            UInt8(Self.states.firstIndex(of: state) ?? 0) | (isShortened ? Self.shortenedBit : 0)
         return [tag] + withUnsafeBytes(of: deadline.bigEndian) { ArraySlice($0) } + note
     }
 
@@ -52,17 +56,25 @@ package struct ImportReceipt: Equatable {
     /// Returns the later deadline, unless either side has shortened it: that may end a session.
     func merged(here: UInt64, source: UInt64) -> UInt64 {
         let earlier = min(here, source)
-        let isShortened = earlier < deadline && deadline - earlier > Self.toleranceMilliseconds
-        return isShortened ? earlier : max(here, source)
+        return shortens(earlier) ? earlier : max(here, source)
+    }
+
+    mutating func record(deadlineHere end: MachineTime?) {
+        isShortened = shortens(end?.millisecondsSince1970 ?? .max)
+    }
+
+    private func shortens(_ end: UInt64) -> Bool {
+        end < deadline && deadline - end > Self.toleranceMilliseconds
     }
 }
 
 extension ImportReceipt {
     init?(_ bytes: ArraySlice<UInt8>?) {
         guard let bytes, bytes.count >= Self.headerBytes, let tag = bytes.first,
-            tag < Self.states.count
+            tag & ~Self.shortenedBit < Self.states.count
         else { return nil }
-        state = Self.states[Int(tag)]
+        state = Self.states[Int(tag & ~Self.shortenedBit)]
+        isShortened = tag >= Self.shortenedBit
         deadline = bytes.prefix(Self.headerBytes).dropFirst().reduce(0) { $0 << 8 | UInt64($1) }
         note = bytes.dropFirst(Self.headerBytes)
     }

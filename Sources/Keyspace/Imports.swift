@@ -63,10 +63,11 @@ enum Imports {
         ),
         .init(
             "IMPORT.DROP key state",
-            "Deletes a copy if it is in this state, and returns whether it did.",
+            "Deletes a copy if it is in this state, and returns whether it did. Frees the parts of "
+                + "an unfinished copy.",
             [.imports],
             level: .fourth,
-            price: .expiry + .expiry,
+            price: .expiry + .expiry + .expiry,
             write: drop
         ),
         .init(
@@ -160,6 +161,9 @@ enum Imports {
 
     static func drop(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let (state, receipt) = try keyspace.importState(of: call.key(1))
+        if let parts = keyspace.find(DatabaseKey(call[1], in: Database.stage(of: call.database))) {
+            keyspace.remove(parts)
+        }
         guard call.expects(state, at: 2), let record = keyspace.find(call.key(1)) else {
             return .integer(0)
         }
@@ -244,93 +248,11 @@ private struct Part {
             keyspace.put(call[index], kind == .hash ? call[index + 1] : [], in: owner)
         }
         guard !isLast else { return keyspace.move(owner, to: target, deadline: deadline) }
-        keyspace.change(.to(.at(keyspace.databases[Int(call.database)].importEndsAt)), of: owner)
-    }
-}
-
-extension Keyspace {
-    func isImporting(_ database: UInt8) -> Bool {
-        databases[Int(database)].importEndsAt > time && database < Database.selectable
-    }
-
-    /// The memory of the marks that these writes may leave.
-    package func markBytes(of calls: [Call]) -> Int {
-        calls.reduce(0) { bytes, call in
-            guard isImporting(call.database), call.command.isWrite,
-                !call.command.flags.contains(.imports)
-            else { return bytes }
-            return call.keys.reduce(bytes) { $0 + Forecast.memory(of: $1) }
-        }
-    }
-
-    /// Marks the `earlier` keys of a write before it gives them a new version.
-    mutating func markEarlier(of call: Call) {
-        guard databases[Int(Database.marks(of: call.database))].importVersion != 0,
-            !call.command.flags.contains(.imports)
-        else { return }
-        for key in call.keys where !records.isFull {
-            guard case (.earlier, nil)? = try? importState(of: key) else { continue }
-            mark(key, with: ImportReceipt(state: .earlier, deadline: 0, note: []))
-        }
-    }
-
-    mutating func markWritten(by call: Call) {
-        guard !call.command.flags.contains(.imports) else { return }
-        for key in call.keys where !records.isFull {
-            let mark = entry(DatabaseKey(key.name, in: Database.marks(of: key.database)))
-            let old = ImportReceipt(value(of: mark.record))
-            let new = old?.written(isRenewal: call.command.flags.contains(.renews))
-            if mark.record == nil || new != old { self.mark(key, with: new) }
-        }
-    }
-
-    fileprivate mutating func mark(_ key: DatabaseKey, with receipt: ImportReceipt?) {
-        let mark = entry(DatabaseKey(key.name, in: Database.marks(of: key.database)))
-        store(receipt?.bytes ?? [], in: mark, .to(.at(databases[Int(key.database)].importEndsAt)))
-        guard mark.record == nil else { return }
-        countIfMark(mark.key)
-    }
-
-    fileprivate func importState(of key: DatabaseKey) throws(ErrorReply) -> (
-        state: ImportState, receipt: ImportReceipt?
-    ) {
-        guard isImporting(key.database) else { throw .importEnded }
-        let marks = Database.marks(of: key.database)
-        let (mark, record) = (find(DatabaseKey(key.name, in: marks)), find(key))
-        if let receipt = ImportReceipt(value(of: mark)) {
-            switch (receipt.state, record) {
-            case (.copy, nil): return (.absent, receipt)
-            case (.dropped, nil): return (.dropped, receipt)
-            case (_, nil): return (.own, nil)
-            // IMPORT.PUT has stored the key again.
-            case (.dropped, _): return (.copy, nil)
-            default: return (receipt.state, receipt)
-            }
-        }
-        guard let record else { return (mark == nil ? .absent : .own, nil) }
-        let version = ValueLayout.version(of: records.payload(record))
-        guard version > databases[Int(marks)].importVersion else { return (.earlier, nil) }
-        let isCopy = mark == nil && version > databases[Int(key.database)].importVersion
-        return (isCopy ? .copy : .own, nil)
-    }
-
-    mutating func countIfMark(_ key: DatabaseKey) {
-        guard Database.marks(of: 0)..<Database.stage(of: 0) ~= key.database else { return }
-        databases[Int(key.database)].markBytes += Forecast.memory(of: key)
-    }
-
-    /// The memory of the marks of each running import.
-    package var marks: [(database: UInt8, bytes: Int)] {
-        (0..<UInt8(Database.selectable)).filter(isImporting).map {
-            ($0, databases[Int(Database.marks(of: $0))].markBytes)
-        }
-    }
-
-    mutating func endImport(_ database: UInt8) {
-        guard isImporting(database) else { return }
-        databases[Int(database)].importEndsAt = .zero
-        flush(Database.marks(of: database))
-        flush(Database.stage(of: database))
+        let end: ExpiryTime =
+            keyspace.hasImportReceipts
+            ? .after(KeyspaceLimits.importPartWindow)
+            : .at(keyspace.databases[Int(call.database)].importEndsAt)
+        keyspace.change(.to(end), of: owner)
     }
 }
 

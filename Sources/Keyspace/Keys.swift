@@ -199,7 +199,9 @@ enum Keys {
     }
 
     static func expire(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        try SetExpiry(call).run(in: &keyspace, call.database)
+        let expire = try SetExpiry(call)
+        defer { keyspace.markIfLogout(call.key(1), .to(expire.time)) }
+        return expire.run(in: &keyspace, call.database)
     }
 
     static func persist(_ keyspace: inout Keyspace, _ call: Call) -> RESPValue {

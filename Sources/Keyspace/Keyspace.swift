@@ -64,6 +64,7 @@ package struct Keyspace: Sendable {
     package mutating func follow(_ level: ClusterLevel) {
         isVersioned = level >= .third
         isPriced = level >= .fourth
+        if !hasImportReceipts, level >= .fourth { beginReceipts() }
         hasImportReceipts = level >= .fourth
     }
 

@@ -221,7 +221,9 @@ enum Strings {
     }
 
     static func getex(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        try getex(&keyspace, call.key(1), try getexOptions(call))
+        let expiry = try getexOptions(call)
+        defer { keyspace.markIfLogout(call.key(1), expiry) }
+        return try getex(&keyspace, call.key(1), expiry)
     }
 
     static func getexOptions(_ call: Call) throws(ErrorReply) -> ExpiryChange {

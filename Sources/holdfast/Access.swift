@@ -29,14 +29,18 @@ extension KnownCluster {
 }
 
 extension ClusterStatus {
-    /// What to check if TLS fails with all nodes.
+    /// What to check if nodes run, but the login or TLS fails.
     var accessAdvice: String? {
         let errors = nodes.map { ProbeError(description: $0.problem ?? "") }
         if errors.allSatisfy(\.isDenial) {
             return "every node refuses the login: check --user and the password, or that the "
                 + "nodes have the active key of this keys file"
         }
-        guard errors.allSatisfy(\.isDistrust) else { return nil }
+        guard errors.contains(where: { $0.isDenial || $0.isDistrust }) else { return nil }
+        guard errors.allSatisfy(\.isDistrust) else {
+            return "some nodes run, but the login or TLS fails, so this view is incomplete: after "
+                + "a change of keys, see 'holdfast keys status'"
+        }
         return "TLS fails with every node: check --ca, or the keys and 'cluster-id' of the "
             + "configuration"
     }

@@ -19,7 +19,7 @@ struct ImportCommand: AsyncParsableCommand {
             afterwards: a repeat copies what has changed, and deletes the copies of keys that the \
             source has deleted. It never replaces or revives a key that a client has created or \
             deleted in the cluster. Repeats are possible for three days, or until --finish. Any \
-            node of a Redis Cluster stands for all of it. With --user it needs the role operator.
+            node of a Redis Cluster stands for all of it. With --node it needs the role operator.
 
             Exit codes: 0 done, 1 keys were skipped, are undecided or differ, 64 wrong arguments, \
             69 the source or the cluster has failed or refused, or the source has changed, 130 \
@@ -81,7 +81,7 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "Changes nothing, and reports the keys that differ.")
     var compare = false
 
-    @Flag(help: "Ends the import, and frees the memory that its repeats need. Needs no source.")
+    @Flag(help: "Ends the import from all sources, and frees the memory that its repeats need.")
     var finish = false
 
     @Flag(
@@ -162,6 +162,7 @@ struct ImportCommand: AsyncParsableCommand {
                     )
                     Glibc.exit(1)
                 }
+                if match != "*" { reportError("warning: --finish applies to all keys and sources") }
                 return printOutput(
                     json ? "{\"finished\":true}" : "the import into database \(number) has ended"
                 )
@@ -224,7 +225,8 @@ struct ImportCommand: AsyncParsableCommand {
         if report.counts[.undecided] != nil {
             printOutput(
                 "Repeat with --prefer source to make the undecided keys match the source, which "
-                    + "may log users out, or with --prefer cluster, which may miss logouts."
+                    + "may log users out, or with --prefer cluster, which may miss logouts, and "
+                    + "which later runs may need too."
             )
         }
         if list == nil, report.counts.keys.contains(where: \.isProblem) {

@@ -59,7 +59,7 @@ extension ClusterStatus {
         }
         lines += unfinishedChanges
         if let advice = accessAdvice { lines.append(advice) }
-        let absent = nodes.allSatisfy { $0.problem != nil } ? "?" : "none"
+        let absent = nodes.allSatisfy { $0.problem != nil } || accessAdvice != nil ? "?" : "none"
         lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]
         for group in 0..<groupCount {
             var line = "\(group)".padded(8) + absent

@@ -52,6 +52,7 @@ struct ImportRulesTests {
         #expect(rules.step(for: key(.dropped), digest: 7, here: nil) == .copy)
         rules.origin.servers += 1
         #expect(rules.step(forMissing: key(.copy)) == .undecided(.otherSource))
+        #expect(rules.step(for: key(.copy), digest: 8, here: nil) == .undecided(.otherValue))
         #expect(rules.step(for: key(.dropped), digest: 7, here: nil) == .undecided(.deleted))
     }
 

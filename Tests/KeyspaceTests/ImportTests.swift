@@ -67,6 +67,41 @@ struct ImportTests {
         #expect(run("IMPORT.STATE k").hasPrefix(isCurrent ? "[earlier" : "[own") && put("k") == "0")
     }
 
+    @Test(
+        "a new deadline keeps a key from being copied only if it is a logout",
+        arguments: [
+            ("EXPIRE k 1800", true), ("GETEX k EX 1800", true), ("PERSIST k", true),
+            ("EXPIRE k 1", false), ("GETEX k PXAT 1", false),
+            ("COPY; EXPIREAT k 3000", true), ("COPY; EXPIREAT k 3000; EXPIREAT k 1500", false),
+            ("COPY; EXPIRE k 0", false),
+        ]
+    )
+    mutating func renewals(lines: String, isCopied: Bool) {
+        _ = run(
+            "IMPORT.BEGIN; "
+                + lines.replacing("COPY", with: "IMPORT.COPY k string 2000000 0 1 absent n v")
+        )
+        run.pass(2_000_000)
+        #expect(run("IMPORT.STATE k").hasPrefix(isCopied ? "[absent" : "[own"))
+    }
+
+    @Test("a copy that was renewed before level 4 may still be a copy")
+    mutating func upgrade() {
+        run.keyspace.follow(.third)
+        _ = run("SET a v; IMPORT.BEGIN") + put("b") + put("c") + run("EXPIRE c 99")
+        run.keyspace.follow(.fourth)
+        _ = run("SET d v")
+        let states = "abcd".map { run("IMPORT.STATE \($0)").dropFirst().prefix { $0 != " " } }
+        #expect(states == ["own", "copy", "earlier", "own"])
+    }
+
+    @Test("the parts of an unfinished copy do not stay", arguments: [true, false])
+    mutating func unfinished(isDropped: Bool) {
+        _ = run("IMPORT.BEGIN; IMPORT.PUT s set -1 0 2 a")
+        if isDropped { _ = run("IMPORT.DROP s own") } else { run.pass(60_000) }
+        #expect(run("IMPORT.PUT s set -1 1 2 b") == "ERR the first part is missing")
+    }
+
     @Test("a collection appears with its last part")
     mutating func parts() {
         _ = run("IMPORT.BEGIN; IMPORT.PUT h hash -1 0 2 lost 0; IMPORT.PUT h hash -1 0 2 a 1")

@@ -72,8 +72,9 @@ package final class Import {
         try await target.begin(again: false)
         guard spared > 0 else { return }
         report.warnings.append(
-            "\(spared) keys from before --again were left alone, although the source may have "
-                + "changed or deleted them; --compare --list FILE names those that differ"
+            "\(spared) keys from before --again or cluster level 4 were left alone, although the "
+                + "source may have changed or deleted them; --compare --list FILE names those "
+                + "that differ"
         )
     }
 

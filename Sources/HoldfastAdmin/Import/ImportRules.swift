@@ -74,12 +74,13 @@ struct ImportRules {
         /// Keeps the value, and records the source's version as seen.
         case note
         case undecided(Doubt)
-        /// Keeps a key from before `--again` that is different or missing at the source.
+        /// Keeps an `earlier` key that is different or missing at the source.
         case spare
     }
 
     enum Doubt: String {
         case otherSource = "copied from another source, or before a restart or failover"
+        case otherValue = "copied from the previous source, and different at this one"
         case lost = "missing at a source that has flushed or evicted keys"
         case expired = "in use here; expired at the source, or deleted there before that"
         case conflict = "changed both here and at the source"
@@ -93,6 +94,12 @@ struct ImportRules {
     /// Decides for a key that the source has. `here` is the digest of the cluster's value, which
     /// only the states `changed` and `earlier` need.
     func step(for key: KeyHistory, digest: UInt64, here: UInt64?) -> Step {
+        // A lagging replica or an old dump has the values from before a logout.
+        if [.copy, .renewed].contains(key.state), let note = key.note, note.digest != digest,
+            note.origin.differs(from: origin)
+        {
+            return choose(.otherValue, .copy, .keep)
+        }
         switch key.state {
         case .own: return .keep
         case .absent, .copy: return .copy

@@ -132,6 +132,9 @@ final class ImportTarget {
             for part in steps[index] where replies[index] == .integer(1) {
                 replies[index] = try await send([part])[0]
             }
+            guard hasReceipts, replies[index] != .integer(1) else { continue }
+            // Frees the earlier parts, which may have filled the memory.
+            _ = try await send([words("IMPORT.DROP", [steps[index][0][1]] + words("own"))])
         }
         for error in replies.compactMap(\.asError)
         where error == .importEnded || error.code != "ERR" {
@@ -141,10 +144,16 @@ final class ImportTarget {
     }
 
     private func refusal(_ error: ErrorReply) -> ProbeError {
+        guard error.code != "OOM" else {
+            return ProbeError(
+                description: "\(reader.refusal(error)). The keys that were copied before stay"
+            )
+        }
         guard error == .importEnded else { return reader.refusal(error) }
         return ProbeError(
-            description: "\(reader.refusal(error)). An import ends by --finish or FLUSHDB, after "
-                + "three days, or if the memory has no room for its marks, which a node logs"
+            description: "\(reader.refusal(error)). An import ends by --finish, FLUSHDB or "
+                + "'restore --groups', after three days, or if the memory has no room for its "
+                + "marks, which a node logs"
         )
     }
 

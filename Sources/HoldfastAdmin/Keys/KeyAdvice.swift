@@ -86,7 +86,7 @@ package struct KeyAdvice {
 
     private static var toCopy: [Action] {
         [
-            Action(text: "Copy the file to all nodes, and to the tools that have the keys."),
+            Action(text: "Copy the file to all nodes, or their vault, and to the tools with keys."),
             Action(
                 text: "Send SIGHUP to each holdfastd; its log says if it refuses the file. With "
                     + "the package:",
@@ -103,7 +103,9 @@ package struct KeyAdvice {
         guard let key = change.removed.last(where: { !change.file.all.contains($0) }) else {
             return [Action(text: "Run this on a node's machine, with its configuration and keys.")]
         }
-        let text = "The nodes may still use a key that was removed. Add it again:"
+        let text =
+            "Check any --user, its password and --ca. If they are right, the nodes may still use "
+            + "a key that was removed. Add it again:"
         return [Action(text: text, commands: ["holdfast keys add \(file) \(key)"])]
     }
 }
