@@ -57,8 +57,9 @@ enum Limits {
     /// Ticks after which such a turn passes to the next client, and if its request runs.
     static let largeRequestTicks = 10
     static let busyLargeRequestTicks = 100
-    /// Ticks without a byte after which its client is closed: several retransmissions.
+    /// Its client is closed if so many ticks, several retransmissions, bring fewer bytes than this.
     static let stalledRequestTicks = 40
+    static let uploadStepBytes = 32 * 1024
     /// The unread input of closed connections that a reactor takes between two turns: 10 ms.
     static let unaskedBytesMax = 8 * 1024 * 1024
     /// Ticks after which the stored values in a client's unsent replies count as its own: if it

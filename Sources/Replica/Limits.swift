@@ -45,12 +45,17 @@ package enum Limits {
     /// The last write may exceed the limit by a large value. Otherwise the memory would never be
     /// full, and no alert would say why logins fail.
     static let overdraftBytes = 1024 * 1024 + 64 * 1024
+    /// A script of this size may use that too.
+    static let shortScriptBytes = 4 * 1024
     /// Writes slow down if unfinished snapshots hold this part of the limit, and at least so many
     /// bytes. Both are twice the size of the log at which a snapshot begins.
     static let backlogShareDivisor = 8
     static let backlogBytesMin = 32 * 1024 * 1024
     /// Then a group takes this much in a tick: 5 MB a second, or ten thousand logins.
     static let throttledBytesPerTick = 256 * 1024
+    /// Meanwhile larger writes are refused if a smaller one waits behind so many bytes: a second.
+    static let largeWriteBytes = 72 * 1024
+    static let bytesBeforeSmallWriteMax = 20 * throttledBytesPerTick
     /// The marks of imports may exceed the limit by this part of it. At the limit, they may hold
     /// this part of their group's memory.
     static let markShareDivisor = 8

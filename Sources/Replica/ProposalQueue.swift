@@ -66,6 +66,8 @@ struct ProposalQueue: Sendable {
     private var waiting: [(command: Command, token: RequestToken)] = []
     private var takenCount = 0
     private var waitingBytes = 0
+    /// The part of that before the last write that is not large.
+    private(set) var bytesBeforeSmallWrite = 0
     /// The price of the first waiting write, if that is a transaction that takes several passes.
     var quote: Quote?
     /// Whether the waiting writes need an entry to be applied first.
@@ -108,11 +110,13 @@ struct ProposalQueue: Sendable {
             || pending.contains { $0.position.term == term && !$0.waiters.writes.isEmpty }
     }
 
-    /// Adds a write. Returns `false` if too many are waiting.
+    /// Adds a write. Returns `false` if too many are waiting. Large ones leave room for others.
     mutating func enqueue(_ command: Command, _ token: RequestToken) -> Bool {
+        let isLarge = command.isLarge
         guard pendingWrites + waiting.count < Limits.pendingWritesMax,
-            waitingBytes < Limits.waitingBytesMax
+            waitingBytes < Limits.waitingBytesMax * (isLarge ? 4 : 5) / 4
         else { return false }
+        if !isLarge { bytesBeforeSmallWrite = waitingBytes }
         waiting.append((command, token))
         waitingBytes += command.byteCount
         return true
@@ -121,7 +125,9 @@ struct ProposalQueue: Sendable {
     /// Returns the next waiting write. Call `removeTaken` after the last.
     mutating func takeWaiting() -> (command: Command, token: RequestToken) {
         defer { takenCount += 1 }
-        waitingBytes -= waiting[takenCount].command.byteCount
+        let bytes = waiting[takenCount].command.byteCount
+        waitingBytes -= bytes
+        bytesBeforeSmallWrite = max(0, bytesBeforeSmallWrite - bytes)
         return waiting[takenCount]
     }
 
@@ -179,6 +185,7 @@ struct ProposalQueue: Sendable {
         requests += followUps.map { (.validate($0.proof), $0.token) }
         waiting.removeAll()
         waitingBytes = 0
+        bytesBeforeSmallWrite = 0
         quote = nil
         followUps.removeAll()
         attestation = nil

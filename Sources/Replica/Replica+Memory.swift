@@ -83,6 +83,7 @@ extension Replica {
         while bytes < Limits.pricedBytesPerPass, weight < Limits.pricedWeightPerPass,
             let first = proposals.firstWaiting
         {
+            if isThrottled, refuseIfInTheWay(first, &effects) { continue }
             // The reservations are upper bounds: only the applied state shows what is really left.
             if let room, room > 0, reserved >= min(room, Limits.reservedBytesMax) {
                 return proposals.isPaused = true
@@ -138,6 +139,17 @@ extension Replica {
         }
     }
 
+    /// Refuses the first waiting write if it is large, and a login or logout waits far behind it.
+    private mutating func refuseIfInTheWay(_ first: Command, _ effects: inout ReplicaEffects)
+        -> Bool
+    {
+        guard first.isLarge, proposals.bytesBeforeSmallWrite > Limits.bytesBeforeSmallWriteMax
+        else { return false }
+        proposals.quote = nil
+        effects.answer(proposals.takeWaiting().token, .overloaded)
+        return true
+    }
+
     private var hasUnappliedWrites: Bool {
         proposals.hasWrites(in: raft.term) || currentEntry?.waiters.writes.isEmpty == false
     }
@@ -176,7 +188,12 @@ extension Replica {
         guard worst > share else { return worst }
         weight += machine.pricingWeight(of: command)
         let expected = max(0, (quoted ?? machine.price(of: command)).added)
-        guard expected == 0 || room > 0 && expected <= room + Limits.overdraftBytes else {
+        // Clients load a script at its first use, which may be a logout or the release of a lock.
+        let mayOverdraw =
+            room > 0
+            || expected <= Limits.shortScriptBytes
+                && command.calls.first?.database == Database.scripts
+        guard expected == 0 || mayOverdraw && expected <= room + Limits.overdraftBytes else {
             return nil
         }
         // The share covers what the writes before this one may change.

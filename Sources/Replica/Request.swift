@@ -64,3 +64,8 @@ package enum Answer: Sendable {
     /// take effect.
     case unknown
 }
+
+extension Command {
+    /// Whether the write is larger than any session, so that logins and logouts go first.
+    package var isLarge: Bool { byteCount > Limits.largeWriteBytes }
+}

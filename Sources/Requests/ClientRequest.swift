@@ -148,6 +148,8 @@ final class RequestStep {
     var confirmation = Confirmation.notNeeded
     /// The identity under which this node forwards the write.
     var ticket: ForwardTicket?
+    /// That of its latest attempt at another node.
+    var lane: Forward.Lane?
 
     init(_ operation: KeyedOperation, _ target: ReplyTarget, tick: Int) {
         isWrite = operation.isWrite

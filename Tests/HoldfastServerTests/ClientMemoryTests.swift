@@ -104,15 +104,16 @@ struct ClientMemoryTests {
         #expect(bench.node.clientMemory.withLockedValue(\.evictedCount) == 1)
     }
 
-    @Test("a stalled upload is closed only if memory is short", arguments: [false, true])
+    @Test("a trickling upload is closed only if memory is short", arguments: [false, true])
     func stalled(isShort: Bool) throws {
         let bench = try TestNode()
         bench.receive("*2\r\n$4\r\nECHO\r\n$900000\r\n" + String(repeating: "x", count: 200_000))
-        bench.reactor.areClientsShortOfMemory = isShort
-        bench.reactor.view.ticks += HoldfastServer.Limits.stalledRequestTicks
-        bench.connection.tick()
+        for _ in 0..<HoldfastServer.Limits.stalledRequestTicks {
+            bench.receive("x")
+            bench.reactor.areClientsShortOfMemory = isShort
+            bench.connection.tick()
+        }
         #expect(bench.connection.isOpen)
-        bench.reactor.view.ticks += 1
         bench.connection.tick()
         #expect(bench.connection.isOpen != isShort)
         #expect(try bench.written().hasPrefix("-OVERLOADED") == isShort)

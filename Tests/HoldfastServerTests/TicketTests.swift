@@ -6,6 +6,7 @@ import HoldfastWire
 import NIOCore
 import RaftCore
 import Replica
+import Routing
 import StateMachine
 import Testing
 
@@ -115,11 +116,29 @@ struct TicketTests {
 
     @Test(
         "only a transaction that may return much leaves the connection of the logins",
-        arguments: [("EXPIRE a 5", Forward.Lane.Kind.writes), ("MGET a a", .largeTransactions)]
+        arguments: [("EXPIRE a 5", Forward.Lane.Kind.writes), ("MGET a a", .largeWrites)]
     )
     func lanes(command: String, kind: Forward.Lane.Kind) {
         bench.receive("MULTI\r\nHSET a f 1\r\n\(command)\r\nEXEC\r\n")
         #expect(bench.submitted.map { Forward.Lane(to: NodeID(2), for: $0.action).kind } == [kind])
+    }
+
+    @Test("a large write has its own connection, which the next write of its client takes too")
+    func largeWrite() throws {
+        let client = ClientConnection(bench.channel, .standalone, bench.reactor)
+        let value = String(repeating: "v", count: 100_000)
+        var bytes = ByteBuffer(
+            string: "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n\(value)\r\nDEL a\r\n"
+        )
+        client.received(&bytes)
+        bench.reactor.serveConnections(until: .distantFuture)
+        for sequence: UInt64 in 0...1 {
+            let step = try #require(client.pipeline.running(sequence)?.step)
+            // The node has no address, so the step returns at once.
+            client.dispatcher.follow(.forward(NodeID(9)), for: step.target)
+            step.place = .forwarded(NodeID(9))
+            #expect(step.lane?.kind == .largeWrites)
+        }
     }
 
     @Test("only a node may send an envelope")

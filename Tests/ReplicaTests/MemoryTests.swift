@@ -100,6 +100,32 @@ struct MemoryTests {
         )
     }
 
+    @Test("large writes that are slowed down give way to a logout")
+    mutating func logoutBehindLargeWrites() {
+        var limit = MemoryLimit(bytes: 1 << 28)
+        limit.snapshotBacklog = 32 << 20
+        group.turn(leader) { replica, _ in replica.memoryLimit = limit }
+        let large = Array(repeating: store("a", Self.value), count: 700)
+        let tokens = group.submit((large + [redis("DEL", "b")]).map { .write($0) }, at: leader)
+        for _ in 0...21 {
+            group.settle()
+            group.tick(leader)
+        }
+        let words = group.answers.words(tokens)
+        #expect(words.first == .overloaded && words.last == .applied)
+    }
+
+    @Test("at the limit, a short script can still be loaded")
+    mutating func scriptAtLimit() throws {
+        limit(to: 1)
+        let loads = try ["return 1", Self.value].map { text in
+            var call = try #require(Call(["SCRIPT", "\(text.count)", text].map(bytes)))
+            call.database = Database.scripts
+            return Command.call(call)
+        }
+        #expect(burst(loads) == [.applied, .noMemory])
+    }
+
     @Test("a full memory leaves less for the backlog, in MiB", arguments: [63, 65])
     mutating func largeWriteWhenFull(backlog: Int) {
         var limit = MemoryLimit(bytes: 1 << 28, usedByOthers: 255 << 20)

@@ -54,8 +54,9 @@ final class ClientConnection: DispatchClient, TurnTaker {
     private(set) var hasInputEnded = false
     /// Whether a read of the socket is requested.
     private(set) var isReading = false
-    /// The tick of the latest such request.
-    private var readTick = 0
+    /// The bytes since a large request last counted as making progress, and the ticks in which the
+    /// node has waited for more.
+    private var upload = (bytes: 0, ticks: 0)
     /// Whether the connection is in the reactor's `turnOrder`, and in its `unflushed`.
     private var isQueued = false
     private var isFlushPending = false
@@ -104,6 +105,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
                 || reactor.unaskedInput.admit(bytes.readableBytes, of: id)
         else { return dropUnread() }
         dispatcher.received(byteCount: bytes.readableBytes)
+        upload.bytes += bytes.readableBytes
         parser.feed(&bytes)
         if parser.bufferedBytes >= Limits.readAheadMax { countMemory() }
         serveLater()
@@ -150,7 +152,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
                     && parser.bufferedBytes < Limits.listenedBytesMax
         else { return }
         isReading = true
-        readTick = reactor.ticks
+        if upload.bytes >= Limits.uploadStepBytes { upload = (0, 0) }
         socket.read()
     }
 
@@ -269,9 +271,10 @@ final class ClientConnection: DispatchClient, TurnTaker {
         if pipeline.running(pipeline.front) != nil {
             reactor.largeRequests.extendTurn(of: id, at: reactor.ticks)
         } else if isReading, pipeline.isEmpty, unstartedInput == .partial,
-            parser.bufferedBytes >= Limits.largeRequestBytes,
-            reactor.ticks - readTick > Limits.stalledRequestTicks
+            parser.bufferedBytes >= Limits.largeRequestBytes
         {
+            upload.ticks += 1
+            guard upload.ticks > Limits.stalledRequestTicks else { return }
             reactor.node.logger.warning(
                 "closed a client that stalls within a large request, because memory is short",
                 metadata: ["client": "\(remoteEndpoint)", "bytes": "\(heldBytes)"]
@@ -370,6 +373,8 @@ final class ClientConnection: DispatchClient, TurnTaker {
     /// Whether the connection may read more of an incomplete request.
     private var mayReadOn: Bool {
         parser.bufferedBytes < Limits.largeRequestBytes || !isShortOfMemory
+            // A slow client needs no turn to be noticed, and a node limits what it sends.
+            || upload.bytes < Limits.uploadStepBytes || state.isFromNode
             || reactor.largeRequests.enter(id, at: reactor.ticks)
     }
 

@@ -82,6 +82,8 @@ final class Forwarder {
         let isAlive = reactor.peers[peer.id]?.isAlive(at: reactor.ticks) == true
         // A live peer that has accepted the connection is busy, even if the handshake is not done.
         complete(expired, isOpen || (isAlive && channel != nil) ? .busy : .notDone)
+        // The kernel of a frozen peer accepts connections. Its groups may have new leaders by now.
+        if !isOpen, !isAlive { withdrawAll() }
         guard let channel, !queue.isEmpty else { return }
         recallIfNeeded()
         if let sign = queue.signOfLife(at: reactor.ticks) {
@@ -137,7 +139,8 @@ final class Forwarder {
             to: peer,
             .clients,
             on: reactor.loop,
-            ackTimeout: .milliseconds(Int64(2 * timing.electionTicks * timing.tick))
+            // The kernel of a frozen node must not resend a write for longer than this node would.
+            ackTimeout: .milliseconds(Int64(timing.electionTicks * timing.tick))
         ) {
             ForwardHandler(forwarder.value)
         }.whenComplete { result in

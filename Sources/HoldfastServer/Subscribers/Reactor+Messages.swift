@@ -96,14 +96,17 @@ extension Reactor {
     /// Closes the connections of all subscribers, who would otherwise miss messages unawares.
     func closeSubscribers(_ reason: String) {
         guard node.subscribers.withLockedValue({ !$0.isEmpty }) else { return }
-        node.logger.warning(
-            "closed all subscribers, which would miss messages",
-            metadata: ["reason": "\(reason)"]
-        )
         for other in reactors {
             other.loop.execute {
-                for connection in other.connections.values where connection.subscriptions.count > 0
-                { connection.close() }
+                let open = other.connections.values.filter {
+                    $0.subscriptions.count > 0 && $0.isOpen
+                }
+                guard !open.isEmpty else { return }
+                other.node.logger.warning(
+                    "closed all subscribers, which would miss messages",
+                    metadata: ["reason": "\(reason)"]
+                )
+                for connection in open { connection.close() }
             }
         }
     }

@@ -112,7 +112,10 @@ extension Dispatcher {
         step.place = .forwarded(leader)
         let frame = step.operation.forwarded(for: request.frame)
         if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
-        let lane = Forward.Lane(to: leader, for: step.operation.action)
+        // On another connection it could overtake the write before it.
+        let earlier = before == .here ? nil : pipeline.runningWrite(before: request)?.step?.lane
+        let lane = earlier ?? Forward.Lane(to: leader, for: step.operation.action)
+        step.lane = lane
         host.forward(
             Forward(lane: lane, bytes: frame.bytes, target: step.target, ticket: step.ticket)
         )

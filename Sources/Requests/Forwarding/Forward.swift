@@ -5,16 +5,15 @@ package import HoldfastWire
 import Keyspace
 package import NIOCore
 package import RaftCore
+import Replica
 import StateMachine
 
 /// A step on its way to another node.
 package struct Forward {
     /// The connection that carries it. A peer replies in order, and no read should wait for a disk,
-    /// and no login for a queue of scripts or for megabytes of replies.
+    /// and no login for a queue of scripts or for megabytes of values.
     package struct Lane: Hashable, Sendable {
-        /// The last two run alone on their client's connection, so they overtake none of its
-        /// writes.
-        enum Kind { case reads, writes, scripts, largeTransactions }
+        enum Kind { case reads, writes, scripts, largeWrites }
 
         package let peer: NodeID
         let kind: Kind
@@ -25,7 +24,8 @@ package struct Forward {
                 switch action {
                 case .script: .scripts
                 case .write(.transaction(let transaction), _)
-                where transaction.mayReturnSeveralValues: .largeTransactions
+                where transaction.mayReturnSeveralValues: .largeWrites
+                case .write(let command, _) where command.isLarge: .largeWrites
                 default: action.isWrite ? .writes : .reads
                 }
         }
