@@ -140,7 +140,8 @@ final class Forwarder {
             .clients,
             on: reactor.loop,
             // The kernel of a frozen node must not resend a write for longer than this node would.
-            ackTimeout: .milliseconds(Int64(timing.electionTicks * timing.tick))
+            // It counts from its first timeout on, and doubles each pause.
+            ackTimeout: .milliseconds(Int64(timing.electionTicks * timing.tick / 2))
         ) {
             ForwardHandler(forwarder.value)
         }.whenComplete { result in
