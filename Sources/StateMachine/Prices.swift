@@ -81,7 +81,7 @@ extension StateMachine {
         case .revokeAll(let revoke):
             let count = state?.list(revoke.subject).count ?? Limits.sessionsPerSubject
             return request + Price(steps: count * stepsPerSession)
-        case .touch(let handles): return Price(steps: handles.count * 2 * Steps.record)
+        case .touch(let handles): return price(ofTouching: handles, in: state)
         case .renew, .revoke, .unsetFields, .takeField, .refresh, .handOver, .adopt, .lock, .unlock,
             .challenge, .prove:
             return oneSession
@@ -89,6 +89,14 @@ extension StateMachine {
             .attest, .raiseLevel, .report:
             return request
         }
+    }
+
+    /// A touch changes one word, but the state's digest needs the hash of the whole record.
+    private static func price(ofTouching handles: [SessionHandle], in state: StateMachine?) -> Price
+    {
+        let largest = Limits.sessionBytes + sessionOverheadBytes
+        let bytes = handles.reduce(0) { $0 + (state?.session($1)?.payload.count ?? largest) }
+        return Price(steps: handles.count * 2 * Steps.record + bytes)
     }
 
     private static func price(of change: ChangeSubject, in state: StateMachine?) -> Price {
