@@ -26,7 +26,7 @@ package enum CommandTable {
         ]
         + [
             create, validate, renew, rotate, refresh, revoke, list, fields, subjectFields, lock,
-            deviceKey, sessionEvents,
+            deviceKey, alive, sessionEvents,
         ]
         .joined()
 
@@ -46,7 +46,9 @@ package enum CommandTable {
                 .arguments,
                 local: .nonce
             ),
-        ] + [members, backup, policies, upgrade, users, allEvents, guestSteps, pinned].joined()
+        ]
+        + [members, backup, policies, upgrade, users, allEvents, guestSteps, aliveSteps, pinned]
+        .joined()
 
     private static let rows = groups.flatMap { group in
         group.rows.map { (group: group.name, row: $0) }

@@ -71,6 +71,8 @@ package indirect enum Action: Sendable {
     case script(Program, Envelope?)
     /// Any other read; with the subject, if it lists its sessions.
     case read(@Sendable (StateMachine) -> RESPValue, subject: [UInt8]? = nil)
+    /// A short read of sessions, which also gets the leader's clock.
+    case readSessions(@Sendable (StateMachine, MachineTime) -> RESPValue)
     /// `reply` also gets the leader's clock.
     case validate(ValidateSession, reply: @Sendable (Validation, MachineTime) -> RESPValue)
     /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
@@ -82,7 +84,7 @@ package indirect enum Action: Sendable {
         case .readKeys(let call): call.suitsFollower
         case .readTransaction(let transaction): transaction.calls.allSatisfy(\.suitsFollower)
         case .read(_, let subject): subject != nil
-        case .validate: true
+        case .readSessions, .validate: true
         case .write, .script, .backup: false
         }
     }
@@ -92,7 +94,7 @@ package indirect enum Action: Sendable {
     package var isWrite: Bool {
         switch self {
         case .write, .script: true
-        case .readKeys, .readTransaction, .read, .validate, .backup: false
+        case .readKeys, .readTransaction, .read, .readSessions, .validate, .backup: false
         }
     }
 }

@@ -29,6 +29,10 @@ package struct RequestTariff: Sendable {
     static let subject = RequestTariff(
         fixed: Price(added: Limits.subjectChangeBytes, reply: 32 * 1024 * 1024)
     )
+    /// Returns a short entry or an error for each handle. The groups look them up in short steps.
+    static let handles = RequestTariff(
+        perArgument: Price(reply: 5 * KeyspaceLimits.elementBytes, steps: Steps.record)
+    )
     /// Collects or runs commands on keys. Those have prices of their own, and share one budget.
     static let commands = RequestTariff(
         fixed: Price(added: Price.budget.added, reply: Price.budget.reply)

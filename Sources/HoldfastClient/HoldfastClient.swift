@@ -61,6 +61,7 @@ public final class HoldfastClient: Service, Sendable {
     }
 
     let observer = CallObserver()
+    let watcher = SessionWatcher()
     private let loop: any EventLoop
     /// Answers calls instead of a cluster; see `HoldfastTesting`.
     let inMemoryHandler: InMemoryHandler?

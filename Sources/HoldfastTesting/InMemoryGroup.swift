@@ -42,6 +42,8 @@ struct InMemoryGroup {
                 return execute(again.action).reply
             case .local(.reply(let reply)): return reply
             case .local: return .error("ERR an in-memory store has no nodes to ask about")
+            case .multiGroup(.alive(let request)):
+                return AlivePlan(request, groupCount: 1).run { execute($0.action).reply }
             case .multiGroup(let operation):
                 let groups = Join.Groups(count: 1, served: [0], allowsManySlots: true, cluster: 0)
                 // The clock may stand still, so the entry's index orders the changes of a policy.
@@ -65,6 +67,7 @@ struct InMemoryGroup {
         case .readKeys, .readTransaction: return .value(action.read(machine.keyspace, now: now))
         case .script: return .value(.error("ERR an in-memory store runs no scripts"))
         case .read(let read, _): return .value(read(machine))
+        case .readSessions(let read): return .value(read(machine, now))
         case .validate(let request, let reply):
             // As on a leader: apply the entry that the validation requires, such as a restart of
             // the idle timeout, then validate again for the reply.

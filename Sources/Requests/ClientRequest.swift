@@ -75,12 +75,14 @@ package final class ClientRequest {
         tick: Int,
         at arrival: Instant
     ) {
+        var access = command.access
         switch operation {
         case .keyed(let keyed):
             rule = .init(isWrite: keyed.isWrite, isExclusive: false, slot: keyed.slot)
             rule.isMessage = command.handling == .message
             kind = rule.isWrite ? .write : .read
         case .multiGroup(let operation):
+            access = operation.stricterAccess ?? access
             rule = .init(isWrite: operation.isWrite, isExclusive: true)
             kind = rule.isWrite ? .write : .read
         case .local:
@@ -88,7 +90,7 @@ package final class ClientRequest {
             kind = .local
         }
         slot = rule.slot
-        access = command.access
+        self.access = access
         lookup = nil
         self.operation = operation
         self.frame = frame

@@ -17,6 +17,8 @@ package final class Endpoint: Sendable {
         case valueOrNull(Member)
         /// Like `value`, but 0 is this problem.
         case positive(Member, else: Problem)
+        /// Like `value`, for a list whose entries the function turns into objects.
+        case entries(Member, @Sendable (RESPValue) -> RESPValue)
     }
 
     package let path: String
@@ -28,6 +30,8 @@ package final class Endpoint: Sendable {
     let reply: Reply
     /// Who may send the command.
     package let access: Access
+    /// A first option of the command that fewer users may send.
+    private let restricted: (keyword: String, access: Access)?
     let keyUse: Member.KeyUse?
 
     init(
@@ -36,8 +40,10 @@ package final class Endpoint: Sendable {
         _ command: String,
         _ summary: String,
         _ members: [Member],
-        _ reply: Reply
+        _ reply: Reply,
+        restricted: (keyword: String, access: Access)? = nil
     ) {
+        self.restricted = restricted
         (self.path, self.name, self.summary, self.members, self.reply) = (
             "/v1/" + path, name, summary, members, reply
         )
@@ -49,6 +55,14 @@ package final class Endpoint: Sendable {
     }
 
     package static let byPath = Dictionary(uniqueKeysWithValues: all.map { ($0.path, $0) })
+
+    /// Returns who may send these arguments, if they need more than `access`.
+    package func stricterAccess(for arguments: [[UInt8]]) -> Access? {
+        guard let restricted, arguments[command.count].elementsEqual(restricted.keyword.utf8) else {
+            return nil
+        }
+        return restricted.access
+    }
 
     /// Whether a second execution of a request is harmless.
     package func isRepeatable(hasKey: Bool) -> Bool { hasKey || keyUse == nil }
@@ -112,11 +126,13 @@ package final class Endpoint: Sendable {
             }
             return value.json
         case (.valueOrNull(let member), _): return Self.object(member, value)
+        case (.entries(let member, let object), .array(let entries)):
+            return Self.object(member, .array(entries.map(object)))
         case (_, .null): throw Problem(session: [.init("status", .text("not-valid"))])
         case (.positive(_, else: let problem), .integer(0)): throw problem
         case (.value(let member), _), (.positive(let member, _), _):
             return Self.object(member, value)
-        case (.map, _):
+        case (.map, _), (.entries, _):
             throw Problem(.unknown("a node sent an unexpected reply"), isRepeatable: false)
         }
     }

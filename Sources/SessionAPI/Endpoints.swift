@@ -5,7 +5,7 @@ import Commands
 import HoldfastWire
 
 extension Endpoint {
-    static let all = life + subjects + fields + others
+    static let all = life + [alive] + subjects + fields + others
 
     private static let life = [
         Endpoint(
@@ -320,7 +320,7 @@ extension Endpoint {
 
 extension Member.Kind {
     fileprivate static let label = bytes(0...RequestBounds.labelBytesMax)
-    fileprivate static let handle = text(SessionHandle.byteCount...SessionHandle.byteCount)
+    static let handle = text(SessionHandle.byteCount...SessionHandle.byteCount)
 }
 
 extension Member {

@@ -5,6 +5,8 @@ package enum APILimits {
     package static let bodyBytes = 512 * 1024
     /// Maximum nesting of JSON. Valid requests have three levels.
     static let depth = 16
-    /// Maximum number of JSON values in a body: four times those of the largest valid request.
-    static let values = 2_048
+    /// Maximum number of JSON values in a body: twice those of the largest valid request.
+    static let values = 8_192
+    /// Maximum number of parameters in a form. Valid requests have a few.
+    static let parameters = 2_048
 }

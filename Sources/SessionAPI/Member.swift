@@ -21,6 +21,7 @@ struct Member: Sendable {
         /// An object of names and values, and the fewest that it may have.
         case fields(minimum: Int)
         case names
+        case handles
         /// An object. In a request its members are all required, and follow the keyword.
         case object([Member])
         /// In replies only: a list of objects, whose schema has this name.
@@ -125,6 +126,13 @@ struct Member: Sendable {
             arguments.append(Array(text))
         case (.names, .list(let names)) where 1...RequestBounds.fieldsMax ~= names.count:
             for name in names { arguments.append(try bytes(name, nil)) }
+        case (.handles, .list(let handles)) where 1...AliveRequest.handlesMax ~= handles.count:
+            for handle in handles {
+                guard case .text = handle else { throw mistake }
+                arguments.append(
+                    try bytes(handle, SessionHandle.byteCount...SessionHandle.byteCount)
+                )
+            }
         case (.fields(let minimum), .object(let fields))
         where minimum...RequestBounds.fieldsMax ~= fields.count:
             if fields.isEmpty, keyword != nil { arguments.removeLast() }
@@ -191,6 +199,9 @@ struct Member: Sendable {
             case .flag: "true or false"
             case .id, .refreshToken, .idOrRefreshToken: "a string"
             case .names: "a list\(span(1...RequestBounds.fieldsMax)) names, each a string \(bytes)"
+            case .handles:
+                "a list\(span(1...AliveRequest.handlesMax)) handles, each a string of "
+                    + "\(SessionHandle.byteCount) characters"
             case .fields(let minimum):
                 "an object\(span(minimum...RequestBounds.fieldsMax)) fields, each a string \(bytes)"
             case .object, .list, .key: "an object"

@@ -75,9 +75,12 @@ package struct Form: Sendable {
     private let parameters: [(name: [UInt8], value: ArraySlice<UInt8>)]
 
     package init(_ body: [UInt8]) throws(Problem) {
-        let parts = body.split(separator: UInt8(ascii: "&"), maxSplits: APILimits.values)
-        guard parts.count <= APILimits.values else {
-            throw Problem(.malformedBody, "the form has more than \(APILimits.values) parameters")
+        let parts = body.split(separator: UInt8(ascii: "&"), maxSplits: APILimits.parameters)
+        guard parts.count <= APILimits.parameters else {
+            throw Problem(
+                .malformedBody,
+                "the form has more than \(APILimits.parameters) parameters"
+            )
         }
         parameters = parts.map { part in
             let name = part.prefix { $0 != UInt8(ascii: "=") }

@@ -65,7 +65,8 @@ package struct OpenAPI {
         let reply =
             switch endpoint.reply {
             case .map(let name, let members): named(name, members)
-            case .value(let member), .valueOrNull(let member), .positive(let member, _):
+            case .value(let member), .valueOrNull(let member), .positive(let member, _),
+                .entries(let member, _):
                 named(title + "Reply", [member])
             }
         let key: JSON = [
@@ -239,6 +240,10 @@ package struct OpenAPI {
                 type("object") + [("additionalProperties", bytes)]
                 + count("Properties", from: minimum)
         case .names: schema = type("array") + [("items", bytes)] + count("Items", from: 1)
+        case .handles:
+            let handle = self.schema(of: Member("", .handle, ""), isRequest: isRequest)
+            schema = type("array") + [("items", handle)]
+            schema += [("minItems", .number(1)), ("maxItems", .number(AliveRequest.handlesMax))]
         case .object(let members): schema = object(members, isRequest: isRequest) + null
         case .list(let name, let members):
             schema = type("array") + [("items", named(name, members))]

@@ -97,10 +97,18 @@ struct UserTests {
             try await cluster.withClient(as: .init(user: "ann", passwordFile: file)) { client in
                 let session = try await client.sessions.create(for: "alice")
                 _ = try cluster.crash(try await cluster.leader(of: "alice"))
-                guard case .valid = try await client.sessions.validate(session.token) else {
+                guard case .valid(let valid) = try await client.sessions.validate(session.token)
+                else {
                     Issue.record("the session is not valid after a crash")
                     return
                 }
+                let end = await #expect(throws: SessionInterruption.self) {
+                    try await client.sessions.whileAlive(valid, every: .milliseconds(50)) {
+                        _ = try await client.sessions.rotate(session.token, assurance: 2)
+                        try await Task.sleep(for: .seconds(60))
+                    }
+                }
+                #expect(end?.reason == .loggedInAgain)
             }
         }
     }

@@ -31,7 +31,9 @@ struct ExpensiveRequest: Sendable, CustomTestStringConvertible {
     func arguments(number: Int, _ secrets: [String: [UInt8]] = [:]) -> [[UInt8]] {
         let split = words.firstIndex { $0.hasPrefix("...") } ?? words.count
         let times = split < words.count ? Int(words[split].dropFirst(3)) ?? 0 : 0
-        let repeated = words.dropFirst(split + 1).map { Word($0, number: number) }
+        let repeated = words.dropFirst(split + 1).map { word in
+            Word(secrets[word].map { String(decoding: $0, as: UTF8.self) } ?? word, number: number)
+        }
         var all = words[..<split].map { secrets[$0] ?? Word($0, number: number).bytes(at: 0) }
         for index in 0..<times {
             for word in repeated { all.append(word.bytes(at: index)) }

@@ -46,6 +46,7 @@ private struct Group: Sendable {
             else { throw ErrorReply("ERR a login has no \(key)") }
             group.secrets[name] = Array(secret)
         }
+        group.secrets["$handle"] = group.secrets["$id"].map { Array($0.prefix(22)) }
         return group
     }
 
@@ -60,6 +61,7 @@ private struct Group: Sendable {
         switch action {
         case .write(let command, let reply): reply(machine.apply(command))
         case .read(let read, _): read(machine)
+        case .readSessions(let read): read(machine, machine.time)
         case .validate(let request, let reply):
             reply(machine.validate(request, now: machine.time), machine.time)
         case .readKeys(let call): machine.keyspace.read(call, now: machine.time)
@@ -186,6 +188,10 @@ struct PriceTests {
             #expect(cost.steps <= own.steps, "\(cost) exceeds \(own)")
             #expect(!command.addsState || cost.added <= own.added, "\(cost) exceeds \(own)")
             #expect(own.fits(.budget), "\(own)")
+        case .multiGroup(.alive(let request)):
+            let plan = AlivePlan(request, groupCount: 1)
+            let cost = group.cost { group in plan.run { group.run($0.action) } }.price
+            #expect(cost.fits(price), "\(cost) exceeds \(price)")
         case .local(.reply(let reply)): #expect(reply.size <= price.reply)
         case .local(.command(let query)): #expect(query.reply.size <= price.reply)
         default: break

@@ -35,7 +35,8 @@ final class EndpointTests {
         var members: [Member]
         switch endpoint.reply {
         case .map(_, let all): members = all
-        case .value(let member), .valueOrNull(let member), .positive(let member, _):
+        case .value(let member), .valueOrNull(let member), .positive(let member, _),
+            .entries(let member, _):
             members = [member]
         }
         let json: [UInt8]
@@ -139,8 +140,25 @@ final class EndpointTests {
                 "status"
             ] as? Int == 409
         )
+        try alive(String(id.prefix(22)), ended: String(guest.prefix(22)))
         try phoneAndLogout()
         #expect(called == Set(Endpoint.byPath.keys))
+    }
+
+    private func alive(_ handle: String, ended: String) throws {
+        let reply = try call("sessions/alive", ["handles": [handle, ended], "touch": true])
+        let entries = try #require(reply["sessions"] as? [Object])
+        #expect(try entries.map { try text($0, "status") } == ["alive", "ended"])
+        // As a handle, the option would pass the check of the role.
+        for handles in [[], ["touch", handle], Array(repeating: handle, count: 4_097)] {
+            let problem = try call("sessions/alive", ["handles": handles])
+            #expect(try text(problem, "detail").contains("a list of 1 to 4096 handles"))
+        }
+        let failed = try Endpoint.alive.body(for: .array([.error("OOM no space")]), hasKey: false)
+        #expect(
+            String(decoding: failed, as: UTF8.self)
+                == #"{"sessions":[{"status":"unavailable","code":"full","detail":"no space"}]}"#
+        )
     }
 
     private func phoneAndLogout() throws {

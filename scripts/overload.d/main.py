@@ -42,6 +42,7 @@ def log_in() -> dict[bytes, bytes]:
     for name, key, options in ((b"$id", b"id", [b"SET", b"f", b"v" * 60000]), (b"$token", b"refresh-token", [b"REFRESH"])):
         lines = must(encode(b"SESSION", b"CREATE", b"alice", *options)).split(b"\r\n")
         secrets[name] = lines[lines.index(key) + 2]
+    secrets[b"$handle"] = secrets[b"$id"][:22]
     return secrets
 
 

@@ -34,10 +34,13 @@ package enum MultiGroupOperation: Sendable {
     case raiseLevel(ClusterLevel)
     case users(UsersRequest)
     case login(GuestLogin)
+    /// Runs as an `AlivePlan`.
+    case alive(AliveRequest)
 
     package var isWrite: Bool {
         switch self {
         case .keys(let call), .database(let call): call.command.isWrite
+        case .alive(let request): request.touches
         case .policy(.set), .policy(.end), .raiseLevel, .users(.command), .login: true
         case .count, .scan, .list, .policy, .events, .users: false
         }
@@ -114,6 +117,7 @@ package struct Join: Sendable {
         (self.operation, self.groups) = (operation, groups)
         var arguments: [[UInt8]] { (0..<frame.count).map { frame.bytes($0) } }
         switch operation {
+        case .alive: preconditionFailure("it has a plan of its own")
         case .keys(let call): try split(call)
         case .count(let call): count(call, arguments)
         case .scan(let cursor, let call): try scan(cursor, call)
@@ -336,7 +340,7 @@ package struct Join: Sendable {
         switch operation {
         case .policy(.list): return PolicyCommand.joined(values)
         case .policy, .raiseLevel, .users: return values.first
-        case .login: return nil
+        case .login, .alive: return nil
         case .events: return EventCursor.joined(values, of: groups.cluster)
         case .scan(let cursor, _): return page(values.first, from: cursor)
         case .list: return .array(Array(pages.joined()))

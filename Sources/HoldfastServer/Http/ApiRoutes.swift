@@ -52,7 +52,7 @@ struct ApiRoutes {
             throw Problem(.malformedRequest, "the request has two Idempotency-Keys")
         }
         // The body is read only after the login.
-        run(at: node, endpoint.access, .basic) { () throws(Problem) in
+        run(at: node, endpoint.access, .basic, endpoint) { () throws(Problem) in
             try endpoint.arguments(body: request.body, key: keys.first, secrets: SystemSecrets())
         } body: { reply throws(Problem) in
             try endpoint.body(for: reply, hasKey: !keys.isEmpty)
@@ -104,6 +104,7 @@ struct ApiRoutes {
         at node: ObservedNode,
         _ access: Access,
         _ source: HttpLogin.Source,
+        _ endpoint: Endpoint? = nil,
         arguments: @escaping @Sendable () throws(Problem) -> [[UInt8]],
         body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
     ) {
@@ -112,7 +113,12 @@ struct ApiRoutes {
             if case .refused(let refusal) = decision { return refuse(Problem(refusal)) }
             LargeWork.run(if: request.mustLeaveLoop) {
                 do throws(Problem) {
-                    node.client.call(try arguments(), within: Limits.apiTimeout, for: exchange) {
+                    let command = try arguments()
+                    // Only the body shows whether an option needs another role.
+                    if let stricter = endpoint?.stricterAccess(for: command) {
+                        return run(at: node, stricter, source, arguments: { command }, body: body)
+                    }
+                    node.client.call(command, within: Limits.apiTimeout, for: exchange) {
                         reply(for: $0, at: node.context, body)
                     }
                 } catch {

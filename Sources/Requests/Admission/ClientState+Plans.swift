@@ -64,6 +64,8 @@ extension ClientState {
             case nil: return .lookup
             case .keyed(let step):
                 return .step(request.rule.isWrite ? withRequester(step, request.frame) : step)
+            case .multiGroup(.alive(let alive)):
+                return .plan(AlivePlan(alive, groupCount: node.groupCount))
             case .multiGroup(let operation): return .plan(try plan(of: operation, request.frame))
             case .local(let command): return try start(command)
             }

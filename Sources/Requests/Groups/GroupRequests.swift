@@ -110,7 +110,7 @@ package final class GroupRequests {
             if replica.isLeader, replica.machine.level.hasRedisCommands { return .script }
             // A script waits for a leader, and for its state, as a read does.
             submit(.read, for: request, to: &replica, into: &effects)
-        case .readKeys, .readTransaction, .read, .backup:
+        case .readKeys, .readTransaction, .read, .readSessions, .backup:
             read(request, at: &replica, into: &effects)
         }
         return .accepted
@@ -331,6 +331,7 @@ package final class GroupRequests {
         case _ where action.isLong(in: machine): return .longRead(now)
         case .backup: return .backup
         case .read(let read, _): return .result(.value(read(machine)))
+        case .readSessions(let read): return .result(.value(read(machine, now)))
         case .validate(let proof, let reply):
             let validation = machine.validate(proof, now: now)
             guard validation.followUp == .answer else { return .again }

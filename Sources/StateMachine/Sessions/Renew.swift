@@ -1,5 +1,6 @@
 // SESSION RENEW, and touches. A touch records a use, which restarts the idle timeout. It contains
-// only handles: the leader has checked the secrets in `validate` before it logs the touch.
+// only handles: the leader has checked the secrets in `validate` before it logs the touch, or an
+// application has sent SESSION ALIVE TOUCH.
 
 package import Bytes
 package import Keyspace
