@@ -134,6 +134,7 @@ PAGE_TESTS = ("Tests/HoldfastClientTests/**/PageTests.swift",)
 PAGES = {
     "README.md": PAGE_TESTS,
     "Sources/*/*.docc/*.md": PAGE_TESTS,
+    "docs/guides/sockets.md": ("Tests/HoldfastClientTests/**/WhileAliveTests.swift",),
     "docs/guides/hummingbird.md": ("docs/examples/Devices/*.swift", "Tests/HoldfastHummingbirdTests/**/*.swift"),
 }
 

@@ -1,0 +1,156 @@
+"""The cluster of scripts/sockets, and the trials of SESSION ALIVE that need no WebSocket."""
+import base64
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import subprocess
+import time
+import uuid
+from typing import Any
+
+from resp import Connection, Refused, fields
+from upgrade_trial import free_ports, say
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+NODES = ("n1", "n2", "n3", "n4")
+
+
+def expect(found: object, wanted: object, what: str) -> None:
+    if found != wanted:
+        raise AssertionError(f"{what}: expected {wanted!r:.300}, found {found!r:.300}")
+
+
+class Client(Connection):
+    """Returns an error as its first word, because it may be one entry of a list."""
+
+    last_error = ""
+
+    def read(self) -> Any:
+        try:
+            return super().read()
+        except Refused as error:
+            Client.last_error = str(error)
+            return str(error).split()[0]
+
+
+class Store:
+    def __init__(self, work: pathlib.Path) -> None:
+        self.work, self.config = work, work / "cluster.yaml"
+        self.spare_port, *free = free_ports(1 + 4 * len(NODES))
+        self.ports = {node: {kind: free.pop() for kind in ("cluster", "standalone", "peer", "http")} for node in NODES}
+        self.running = list(NODES)
+        self.passwords: dict[str, str] = {}
+        text = "cluster-id: 7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0fd\ngroups: 4\nreplicas: 3\nreactors: 1\n"
+        text += "at-rest:\n  keys-file: keys\nnodes:\n"
+        for node in NODES:
+            ports = ", ".join(f"{kind}-port: {port}" for kind, port in self.ports[node].items())
+            text += f"  - {{name: {node}, id: {node[1:]}, host: 127.0.0.1, {ports}}}\n"
+        self.config.write_text(text)
+
+    def control(self, *words: str, programs: str | None = None) -> str:
+        environment = {**os.environ, "HOLDFAST_STATE": str(self.work), "HOLDFAST_BIN": programs or os.environ["HOLDFAST_BIN"]}
+        return subprocess.check_output([ROOT / "scripts/cluster", *words], env=environment, text=True, timeout=300).strip()
+
+    def tool(self, *words: str) -> bytes:
+        return subprocess.check_output([os.environ["HOLDFAST_BIN"] + "/holdfast", *words, "--config", self.config], timeout=120)
+
+    def add_user(self, role: str) -> None:
+        # A generated password: an unoptimized node needs seconds to check a chosen one.
+        self.passwords[role] = json.loads(self.tool("users", "add", role, "--role", role, "--json"))["password"]
+        (self.work / role).write_text(self.passwords[role])
+
+    def end_policy(self) -> None:
+        self.add_user("operator")
+        self.tool("policy", "end", "default", "--user", "operator", "--password-file", str(self.work / "operator"))
+
+    def start(self, programs: str | None) -> None:
+        self.control("up", str(self.config), programs=programs)
+        # Under this rule, a check with the handshake's id would end a rotated session.
+        self.tool("policy", "set", "default", "--reuse", "end")
+        self.add_user("app")
+        self.add_user("check")
+
+    def explain_failure(self) -> None:
+        say(f"the last error reply: {Client.last_error}")
+        for log in sorted(self.work.glob("logs/*")):
+            say("\n".join([f"the end of {log.name}:", *log.read_text().splitlines()[-15:]]))
+
+    def crash(self, node: str) -> None:
+        self.control("crash", node)
+        self.running.remove(node)
+
+    def ask(self, commands: list[list[str]], node: str = "", port: str = "standalone", user: str = "app") -> list[Any]:
+        """Sends subcommands of SESSION."""
+        with contextlib.closing(Client(self.ports[node or self.running[0]][port])) as client:
+            expect(client.ask("AUTH", user, self.passwords[user]), "OK", "a login")
+            return [reply for first in range(0, len(commands), 100)
+                    for reply in client.ask_all([["SESSION", *words] for words in commands[first:first + 100]])]
+
+    def issue(self, commands: list[list[str]]) -> list[dict[str, Any]]:
+        """Sends subcommands that must return new ids. Repeats those that meet an election, as a backend would."""
+        commands = [words if words[0] == "REFRESH" else [*words, "REQ", str(uuid.uuid4())] for words in commands]
+        replies = self.ask(commands)
+        for index, reply in enumerate(replies):
+            if reply == "UNAVAILABLE":
+                say(f"repeating {commands[index][0]} after: {Client.last_error}")
+                (replies[index],) = self.ask([commands[index]])
+        expect([reply for reply in replies if "id" not in reply], [], f"failures of {commands[0][0]}")
+        return [fields(reply) for reply in replies]
+
+    def post(self, user: str, **members: object) -> Any:
+        login = base64.b64encode(f"{user}:{self.passwords[user]}".encode()).decode()
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports["n1"]["http"], timeout=60)) as client:
+            headers = {"Content-Type": "application/json", "Authorization": f"Basic {login}"}
+            client.request("POST", "/v1/sessions/alive", json.dumps(members), headers)
+            return json.load(client.getresponse())
+
+
+def sample(store: Store) -> tuple[list[str], list[Any]]:
+    """Returns handles of all groups, and their entries. A touch of each is due."""
+    sessions = store.issue([["CREATE", f"sample-{number}", "IDLE", "48"] for number in range(16)])
+    time.sleep(48 / 16)
+    return [each["handle"] for each in sessions], [["handle", each["handle"], "logged-in-at", each["created-at"]]
+                                                   for each in sessions]
+
+
+def try_ports(store: Store) -> None:
+    handles, entries = sample(store)
+    store.ask([["REVOKE", handles[0]]])
+    entries[0] = None
+    commands = [["ALIVE", *handles], ["ALIVE", "TOUCH", *handles], ["ALIVE", *handles], ["ALIVE", "x"]]
+    for node in NODES:
+        for port in ("cluster", "standalone"):
+            for user, touched in (("app", entries), ("check", "NOPERM")):
+                expect(store.ask(commands, node, port, user), [entries, touched, entries, "ERR"], f"{user} at {node}, {port}")
+    for (listed,) in store.ask([["LIST", f"sample-{number}"] for number in range(1, 16)]):
+        expect(fields(listed)["last-used-at"] > fields(listed)["created-at"], True, "a use after TOUCH")
+    found = store.post("check", handles=handles * 256)["sessions"]
+    expect([entry["status"] for entry in found], (["ended"] + ["alive"] * 15) * 256, "4,096 handles over HTTP")
+    expect(store.post("check", handles=handles, touch=True).get("status"), 403, "a touch by check over HTTP")
+    say("ok: every node, port and role")
+
+
+def time_request(store: Store, handles: list[str]) -> None:
+    """Reports the time until the reply begins, which is more than any turn of the request takes."""
+    with contextlib.closing(Client(store.ports["n1"]["standalone"])) as client:
+        client.ask("AUTH", "check", store.passwords["check"])
+        request, times = client.encode(["SESSION", "ALIVE", *handles]), []
+        for _ in range(5):
+            start = time.monotonic()
+            client.socket.sendall(request)
+            client.file.peek(1)
+            times.append(time.monotonic() - start)
+            expect([entry[1] for entry in client.read()], handles, "the handles of a reply")
+    say(f"ok: a request with {len(handles)} handles takes {1000 * sorted(times)[2]:.1f} ms (median)")
+
+
+def try_old_leaders(store: Store) -> None:
+    store.control("crash", "n1")
+    store.control("start", "n1")
+    handles, entries = sample(store)
+    for found in store.ask([["ALIVE", *handles], ["ALIVE", "TOUCH", *handles]]):
+        others = [entry for entry, wanted in zip(found, entries, strict=True) if entry != wanted]
+        expect(set(others), {"OLDLEVEL"}, "the entries of old leaders")
+        say(f"ok: {len(others)} of {len(found)} entries are OLDLEVEL, and the others are right")
