@@ -26,7 +26,7 @@ package enum CommandTable {
         ]
         + [
             create, validate, renew, rotate, refresh, revoke, list, fields, subjectFields, lock,
-            deviceKey, sessionEvents,
+            deviceKey, alive, sessionEvents,
         ]
         .joined()
 
@@ -47,7 +47,10 @@ package enum CommandTable {
                 local: .nonce
             ),
         ]
-        + [members, backup, policies, sessionKeys, upgrade, users, allEvents, guestSteps, pinned]
+        + [
+            members, backup, policies, sessionKeys, upgrade, users, allEvents, guestSteps,
+            aliveSteps, pinned,
+        ]
         .joined()
 
     private static let rows = groups.flatMap { group in
