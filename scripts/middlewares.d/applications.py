@@ -4,13 +4,13 @@ import dataclasses
 import os
 import pathlib
 import pwd
-import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from processes import ROOT, Failed, expect, running, with_our_ports
+import guide
+from processes import expect, running, with_our_ports
 from users import GiteaUser, ProxyUser, User
 
 APPS = pathlib.Path(__file__).resolve().parent / "apps"
@@ -52,7 +52,17 @@ def php(file: str) -> Start:
 
 
 def ruby(file: str) -> Start:
-    return lambda site: site.run("puma", "--bind", f"tcp://127.0.0.1:{site.port}", "--threads", USERS, APPS / file)
+    def start(site: Site) -> contextlib.AbstractContextManager[object]:
+        version = subprocess.run(["ruby", "-rredis", "-e", "print Redis::VERSION"], capture_output=True, check=False).stdout
+        if version.startswith(b"4."):
+            (site.folder / "settings").write_text(guide.patched(site.settings, "With redis-rb 4"))
+        return site.run("puma", "--bind", f"tcp://127.0.0.1:{site.port}", "--threads", USERS, APPS / file)
+
+    return start
+
+
+def express(site: Site) -> contextlib.AbstractContextManager[object]:
+    return site.run("node", APPS / "express.js", site.port)
 
 
 @contextlib.contextmanager
@@ -92,32 +102,34 @@ class Application:
     start: Start
     # The first block of code under each of these headings is part of the settings.
     headings: list[str]
-    guide: str = "middlewares"
+    page: str = "middlewares"
+    # The heading above the rule, if it is not the last of `headings`.
+    rule_heading: str = ""
     user: type[User] = User
     has_lock: bool = False
 
     def settings(self) -> str:
-        page, text = (ROOT / f"docs/guides/{self.guide}.md").read_text(), ""
-        for heading in self.headings:
-            block = re.search(rf"(?ms)^#+ {re.escape(heading)}\n(?:(?!^#).)*?^```\w*\n(.*?)^```", page)
-            if not block:
-                raise Failed(f"the guide {self.guide} has no settings under the heading '{heading}'")
-            text += block[1]
-        return with_our_ports(text)
+        return with_our_ports("".join(guide.code(heading, self.page) for heading in self.headings))
+
+    def rule(self) -> list[str]:
+        return guide.rule(self.rule_heading or self.headings[-1])
 
 
 APPLICATIONS = {
     "django": Application(python("django_app"), ["Django"]),
-    "django-redis": Application(python("django_app"), ["Sentinel"], guide="failover"),
+    "django-redis": Application(python("django_app"), ["Sentinel"], page="failover", rule_heading="Django"),
     "flask": Application(python("flask_app"), ["Flask-Session"]),
     "pyramid": Application(python("pyramid_app"), ["Pyramid"]),
     "cherrypy": Application(python("cherrypy_app"), ["CherryPy"], has_lock=True),
     "phpredis": Application(php("phpredis.php"), ["PHP", "phpredis"]),
-    "phpredis-locking": Application(php("phpredis.php"), ["PHP", "phpredis", "With locking"], has_lock=True),
+    "phpredis-locking": Application(
+        php("phpredis.php"), ["PHP", "phpredis", "With locking"], rule_heading="phpredis", has_lock=True
+    ),
     "symfony": Application(php("symfony.php"), ["PHP", "Symfony"]),
-    "laravel": Application(php("laravel.php"), ["Laravel"], has_lock=True),
+    "laravel": Application(php("laravel.php"), ["A new id for an ended session", "Laravel"], has_lock=True),
     "redis-rack": Application(ruby("rack.ru"), ["redis-rack"]),
     "rails": Application(ruby("rails.ru"), ["Rails"]),
+    "express": Application(express, ["express-session"]),
     "oauth2-proxy": Application(oauth2_proxy, ["oauth2-proxy"], user=ProxyUser, has_lock=True),
     "gitea": Application(gitea, ["Gitea"], user=GiteaUser),
 }

@@ -87,6 +87,13 @@ class Pair:
         self.send(command)
         self.read()
 
+    def check_not_revived(self, key: str) -> None:
+        """After a late save the key must exist in Redis only."""
+        self.send(("EXISTS", key))
+        replies = self.read()
+        self.check(replies == [Reply(":", b"1"), Reply(":", b"0")], ("EXISTS", key), replies)
+        self.ignore("DEL", key)
+
     def publish(self, channel: str, message: bytes) -> None:
         """Publishes to two subscribers. A node counts only its own, which is one."""
         self.send(("PUBLISH", channel, message))
@@ -124,9 +131,10 @@ class Pair:
 class Servers(contextlib.ExitStack):
     """The connections of one replay: to one node, and for a second instance of the application to another."""
 
-    def __init__(self, port: int, other_port: int) -> None:
+    def __init__(self, port: int, other_port: int, is_spread: bool) -> None:
         super().__init__()
         self.ports = port, other_port
+        self.is_spread = is_spread
         self.pairs: list[Pair] = []
 
     def connect(self, instance: int = 0) -> Pair:

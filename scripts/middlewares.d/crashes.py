@@ -1,6 +1,5 @@
 """Kills and freezes nodes while users send requests, and counts logouts, lost updates and undone logouts."""
 import concurrent.futures
-import contextlib
 import copy
 import dataclasses
 import threading
@@ -8,7 +7,7 @@ import time
 
 from processes import Failed, expect, say, wait_until
 from stores import Cluster
-from users import LoggedOut, User
+from users import LoggedOut, User, is_valid
 
 PAUSE_SECONDS = 0.1
 DOWN_SECONDS = 2
@@ -60,13 +59,6 @@ class Tally:
         self.user.log_out()
         if not is_valid(old):
             self.ended.append(old)
-
-
-def is_valid(user: User) -> bool:
-    with contextlib.suppress(LoggedOut):
-        copy.deepcopy(user).count()
-        return True
-    return False
 
 
 def wait_until_all_are_served(tallies: list[Tally], problem: str) -> None:

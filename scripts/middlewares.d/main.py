@@ -1,27 +1,33 @@
 """The steps and the report of scripts/middlewares, which has the help."""
 import argparse
 import contextlib
+import copy
 import json
 import pathlib
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Any
 
+import guide
 import stores
 from applications import APPLICATIONS, USERS, Site
 from compare import Servers
 from crashes import crash
 from processes import Failed, expect, say
-from replays import REPLAYS
-from users import LoggedOut, User
+from races import Race, login_with_old_cookie, next_login
+from replays import REPLAYS, RULES
+from users import User, is_valid
 from wire import ask
 
 FIRST_PORT = 18001
 # Applications under load at once. More would only wait for the processor, with fewer commands in flight.
 BATCH = 3
+# The middlewares that take part in each phase.
+PHASES = {"replay": [*REPLAYS], "race": [*APPLICATIONS], "crashes": [*APPLICATIONS], "spread": [*REPLAYS, *APPLICATIONS]}
 
 
 def stored_keys() -> set[bytes]:
@@ -30,27 +36,55 @@ def stored_keys() -> set[bytes]:
     return {key.value for key in reply.value}
 
 
-def check_session(user: User, has_lock: bool) -> None:
+def check_session(user: User, has_lock: bool, prefixes: tuple[bytes, ...]) -> None:
     before = stored_keys()
     user.log_in()
-    expect(stored_keys() - before, "the login has stored no key")
+    added = stored_keys() - before
+    expect(any(key.startswith(prefixes) for key in added), f"the login has stored no key that a rule covers: {added}")
     user.check_updates()
     if has_lock:
         user.check_lock()
-    cookies = user.cookies.copy()
+    before_logout = copy.deepcopy(user)
     user.log_out()
-    user.cookies = cookies
-    with contextlib.suppress(LoggedOut):
-        user.count()
-        raise Failed("the cookie is still valid after the logout")
+    expect(not is_valid(before_logout), "the cookie is still valid after the logout")
+    user.log_in_by_form()
+    user.count()
+
+
+def new_user(application: str, name: str) -> User:
+    return APPLICATIONS[application].user(FIRST_PORT + list(APPLICATIONS).index(application), name)
+
+
+def replay_at_each_node(name: str, cluster: stores.Cluster) -> int:
+    """Returns the number of compared replies."""
+    ports, compared = list(cluster.ports.values()), 0
+    for port, other_port in zip(ports, ports[1:] + ports[:1], strict=True):
+        with Servers(port, other_port, cluster.is_spread) as servers:
+            REPLAYS[name](servers)
+        compared += sum(pair.compared for pair in servers.pairs)
+    return compared
+
+
+def can_spread(name: str, cluster: stores.Cluster) -> bool:
+    try:
+        replay_at_each_node(name, cluster)
+    except Failed as error:
+        # The two things that a spread database lacks. Any other difference is a failure.
+        if not any(reason in str(error) for reason in ("CROSSSLOT", "notify-keyspace-events")):
+            raise
+        return False
+    return True
 
 
 class Run:
     def __init__(self, options: argparse.Namespace, work: pathlib.Path) -> None:
         self.options, self.work = options, work
-        self.results: dict[str, dict[str, Any]] = {name: {} for name in options.names if name not in options.skip}
+        self.results: dict[str, dict[str, Any]] = {
+            name: {} for name in options.names
+            if name not in options.skip and any(name in PHASES[phase] for phase in options.phases)
+        }
 
-    def passing(self, table: dict[str, Any]) -> list[str]:
+    def passing(self, table: Container[str]) -> list[str]:
         return [name for name, result in self.results.items() if name in table and "problem" not in result]
 
     @contextlib.contextmanager
@@ -58,84 +92,154 @@ class Run:
         """Records a failure for these middlewares, so that the others still run."""
         try:
             yield
-        except (Failed, OSError) as error:
+        except (Failed, OSError, subprocess.TimeoutExpired) as error:
             for name in names:
                 self.results[name]["problem"] = f"{title}: {error}"
 
-    def start_and_check(self, name: str, store: str, stack: contextlib.ExitStack) -> list[User]:
-        """Returns users who have not logged in yet. The application runs until the stack closes."""
-        application = APPLICATIONS[name]
-        site = Site(self.options.tools, self.work / f"{name}-on-{store}", FIRST_PORT + list(APPLICATIONS).index(name))
+    def record(self, name: str, column: str, found: str) -> None:
+        self.results[name].setdefault("table", {})[column] = found
+        stated = guide.cell(name, column)
+        expect(stated == found, f"the guide's column '{column}' has '{stated}', but the result is '{found}'")
+
+    def folder(self, name: str, store: str) -> pathlib.Path:
+        return self.work / f"{name}-on-{store}"
+
+    def start_and_check(self, name: str, store: str, stack: contextlib.ExitStack, cluster: stores.Cluster | None) -> None:
+        """The application runs until the stack closes."""
+        say(f"{name} on {store}")
+        application, user = APPLICATIONS[name], new_user(name, "alice")
+        site = Site(self.options.tools, self.folder(name, store), user.port)
         site.folder.mkdir()
         (site.folder / "settings").write_text(application.settings())
         stack.enter_context(application.start(site))
-        check_session(application.user(site.port, "alice"), application.has_lock)
+        prefixes = [b""]
+        if cluster:
+            cluster.command(*application.rule())
+            prefixes = [rule["prefix"].encode() for rule in cluster.rules()]
+        check_session(user, application.has_lock, tuple(prefixes))
         self.results[name][store] = ["login", "update", *["lock"] * application.has_lock, "logout"]
-        return [application.user(site.port, f"user{number}") for number in range(USERS)]
 
     def on_redis(self) -> None:
         with stores.redis_with_sentinel(self.work):
             for name in self.passing(APPLICATIONS):
-                say(f"{name} on redis-server")
                 with self.step("on redis-server", name), contextlib.ExitStack() as stack:
-                    self.start_and_check(name, "redis", stack)
+                    self.start_and_check(name, "redis", stack, None)
+                    if "race" in self.options.phases:
+                        race = Race(new_user(name, "bob"), self.folder(name, "redis"))
+                        race.load_and_log_out()
+                        race.save()
+                        self.record(name, "on Redis", race.outcome())
 
-    def replay(self) -> None:
-        ports = list(stores.NODES.values())
+    def replay(self, cluster: stores.Cluster) -> None:
         with stores.redis(self.work, stores.REFERENCE):
             for name in self.passing(REPLAYS):
-                say(f"replaying {name}")
+                say(f"replaying {name}{' on spread' * cluster.is_spread}")
                 with self.step("replay", name):
-                    compared = 0
-                    for port, other_port in zip(ports, ports[1:] + ports[:1], strict=True):
-                        with Servers(port, other_port) as servers:
-                            REPLAYS[name](servers)
-                        compared += sum(pair.compared for pair in servers.pairs)
-                    self.results[name]["replies"] = compared
+                    if name in RULES:
+                        cluster.command(*guide.rule(RULES[name]))
+                    if cluster.is_spread:
+                        self.record(name, "spread", "yes" if can_spread(name, cluster) else "no")
+                    else:
+                        self.results[name]["replies"] = replay_at_each_node(name, cluster)
+
+    def race(self, cluster: stores.Cluster, store: str, names: list[str], kills_leader: bool) -> None:
+        title = f"race on {store}{' with a kill' * kills_leader}"
+        races = {name: Race(new_user(name, "bob"), self.folder(name, store)) for name in names}
+        for name in self.passing(names):
+            say(f"  {title}: {name}")
+            with self.step(title, name):
+                races[name].load_and_log_out()
+        with cluster.without_leader() if kills_leader else contextlib.nullcontext():
+            for name in self.passing(names):
+                with self.step(title, name):
+                    race, before = races[name], cluster.prevented()
+                    race.save()
+                    is_prevented = cluster.prevented() > before
+                    self.record(name, "with the rule", race.outcome())
+                    # A save that never reached the cluster would prove nothing.
+                    expect(is_prevented or guide.cell(name, "on Redis") == "holds", "the cluster has counted no late write")
+                    self.record(name, "login after the race", next_login(race.user))
+                    if APPLICATIONS[name].has_lock:
+                        race.user.check_lock()
+                    self.record(name, "login with the old cookie", login_with_old_cookie(new_user(name, "carol")))
+
+    def crashes(self, cluster: stores.Cluster, names: list[str]) -> None:
+        users = {}
+        for name in self.passing(names):
+            with self.step("before the crashes", name):
+                crowd = [new_user(name, f"user{number}") for number in range(USERS)]
+                for user in crowd:
+                    user.log_in()
+                users[name] = crowd
+        if not users:
+            return
+        nodes = [cluster.master()] if self.options.short else list(stores.NODES)
+        frozen = [] if self.options.short else nodes
+        # A failure here ends the run: a node may be down.
+        for name, totals in crash(cluster, nodes, frozen, users).items():
+            self.results[name] |= {"users": USERS, "kills": len(nodes), "freezes": len(frozen), **totals}
+            with self.step("crashes", name):
+                expect(not totals["logouts"], f"{totals['logouts']} of {USERS} users are logged out")
+                expect(not totals["lost_updates"], f"{totals['lost_updates']} acknowledged updates are lost")
+                expect(not totals["revived"], f"{totals['revived']} logouts are undone")
 
     def on_holdfast(self, cluster: stores.Cluster, names: list[str]) -> None:
         with contextlib.ExitStack() as stack:
-            users = {}
             for name in names:
-                say(f"{name} on three nodes")
                 with self.step("on three nodes", name):
-                    crowd = self.start_and_check(name, "holdfast", stack)
-                    for user in crowd:
-                        user.log_in()
-                    users[name] = crowd
-            if not users:
-                return
-            nodes = [cluster.master()] if self.options.one_kill else list(stores.NODES)
-            frozen = [] if self.options.one_kill else nodes
-            # A failure here ends the run: a node may be down.
-            for name, totals in crash(cluster, nodes, frozen, users).items():
-                self.results[name] |= {"users": USERS, "kills": len(nodes), "freezes": len(frozen), **totals}
-                with self.step("crashes", name):
-                    expect(not totals["logouts"], f"{totals['logouts']} of {USERS} users are logged out")
-                    expect(not totals["lost_updates"], f"{totals['lost_updates']} acknowledged updates are lost")
-                    expect(not totals["revived"], f"{totals['revived']} logouts are undone")
+                    self.start_and_check(name, "holdfast", stack, cluster)
+            if "race" in self.options.phases:
+                self.race(cluster, "holdfast", names, kills_leader=False)
+            if "crashes" in self.options.phases:
+                self.crashes(cluster, names)
+            if "race" in self.options.phases and not self.options.short:
+                self.race(cluster, "holdfast", names, kills_leader=True)
+
+    def on_spread(self, cluster: stores.Cluster) -> None:
+        self.replay(cluster)
+        for name in self.passing(APPLICATIONS):
+            with self.step("on a spread database", name), contextlib.ExitStack() as stack:
+                self.start_and_check(name, "spread", stack, cluster)
+                self.record(name, "spread", "yes")
+                self.race(cluster, "spread", [name], kills_leader=False)
+
+    @contextlib.contextmanager
+    def cluster(self, is_spread: bool) -> Iterator[stores.Cluster]:
+        cluster = stores.Cluster(self.options.binaries, self.work / ("spread" if is_spread else "together"), is_spread)
+        cluster.work.mkdir()
+        with cluster.running():
+            yield cluster
 
     def run(self) -> None:
-        self.on_redis()
-        cluster = stores.Cluster(self.options.binaries, self.work)
-        with cluster.running():
-            # First: the applications would cause key events that the redis-server lacks.
-            self.replay()
+        phases, names = set(self.options.phases), []
+        if phases & {"race", "crashes"}:
+            self.on_redis()
             names = self.passing(APPLICATIONS)
-            for start in range(0, len(names), BATCH):
-                self.on_holdfast(cluster, names[start : start + BATCH])
+        if names or "replay" in phases:
+            with self.cluster(is_spread=False) as cluster:
+                # First: the applications would cause key events that the redis-server lacks.
+                if "replay" in phases:
+                    self.replay(cluster)
+                for start in range(0, len(names), BATCH):
+                    self.on_holdfast(cluster, names[start : start + BATCH])
+        if "spread" in phases:
+            with self.cluster(is_spread=True) as cluster:
+                self.on_spread(cluster)
 
 
 def describe(result: dict[str, Any]) -> str:
     if "problem" in result:
         return f"FAILED {result['problem']}"
+    lines = [", ".join(result.get("holdfast", []))]
     if "replies" in result:
-        return f"replayed: {result['replies']} replies match"
-    crashes = (
-        "kills {kills}, freezes {freezes}, requests served {served}, failed {failed}, logouts {logouts}, "
-        "lost updates {lost_updates}, undone logouts {revived}"
-    )
-    return f"{', '.join(result['holdfast'])}; {crashes.format(**result)}"
+        lines.append(f"replayed: {result['replies']} replies match")
+    if "kills" in result:
+        lines.append(
+            "kills {kills}, freezes {freezes}, requests served {served}, failed {failed}, logouts {logouts}, "
+            "lost updates {lost_updates}, undone logouts {revived}".format(**result)
+        )
+    lines.append(", ".join(f"{column}: {found}" for column, found in result.get("table", {}).items()))
+    return "; ".join(filter(None, lines))
 
 
 def main() -> int:
@@ -144,23 +248,25 @@ def main() -> int:
         parser.add_argument(path, type=lambda text: pathlib.Path(text).resolve())
     parser.add_argument("names", nargs="+")
     parser.add_argument("--skip", action="append", default=[])
-    parser.add_argument("--one-kill", action="store_true")
+    parser.add_argument("--phases", nargs="+", choices=PHASES, required=True)
+    parser.add_argument("--short", action="store_true")
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
     # Stops the servers on these signals too.
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: sys.exit(1))
     run = Run(options, pathlib.Path(tempfile.mkdtemp(prefix="run-", dir=options.tools)))
+    if not run.results and not options.skip:
+        say("error: none of these middlewares takes part in these phases; see scripts/middlewares --help")
+        run.work.rmdir()
+        return 64
     run.work.chmod(0o755)  # Gitea may run as another user.
-    is_complete = True
     try:
         run.run()
-    except (Failed, OSError) as error:
+    except (Failed, OSError, subprocess.TimeoutExpired) as error:
         say(f"error: {error}")
         for result in run.results.values():
-            if not result.keys() & {"replies", "kills"}:
-                result.setdefault("problem", "the run has ended early")
-        is_complete = False
+            result.setdefault("problem", "the run has ended early")
     failed = sum("problem" in result for result in run.results.values())
     if options.json:
         print(json.dumps({"middlewares": run.results, "failed": failed, "skipped": options.skip}))
@@ -168,7 +274,7 @@ def main() -> int:
         for name, result in run.results.items():
             print(f"{name:17}{describe(result)}")
         print(f"middlewares: {len(run.results) - failed} passed, {failed} failed, {len(options.skip)} skipped")
-    if failed or not is_complete:
+    if failed:
         say(f"logs: {run.work}")
         return 1
     shutil.rmtree(run.work)

@@ -55,6 +55,10 @@ def spring(servers: Servers) -> None:
     redis("DEL", key)
     redis("HGETALL", key)
     redis("EXISTS", key)
+    # Requests that had passed their EXISTS before the login, and before the logout.
+    for ended in (anonymous, key):
+        redis("HMSET", ended, "lastAccessedTime", now())
+        redis.check_not_revived(ended)
 
 
 class IndexedSpring:
@@ -203,6 +207,17 @@ def aspnet(servers: Servers, has_script: bool) -> None:
     redis("HMGET", key, "absexp", "sldexp", "data")
 
 
+def aspnet_keys(servers: Servers) -> None:
+    """RedisXmlRepository, the key ring of Data Protection. Each instance must read the keys that any has added."""
+    instances, ring = [stack_exchange(servers), servers.connect(1)], f"DataProtection-Keys-{new_id()}"
+    instances[0]("LRANGE", ring, 0, -1)
+    # Ten years of keys: each lasts 90 days.
+    for number in range(40):
+        instances[number % 2]("RPUSH", ring, f'<key id="{new_id()}" version="1">{BLOB[:1024].hex()}</key>')
+        instances[1 - number % 2]("LRANGE", ring, 0, -1)
+    instances[0]("TTL", ring)
+
+
 def authelia(servers: Servers) -> None:
     """The Redis provider of fasthttp/session."""
     redis = resp3(servers.connect(), "go-redis")
@@ -224,8 +239,9 @@ def authelia(servers: Servers) -> None:
 
 
 def magento(servers: Servers) -> None:
-    """Cm\\RedisSession\\Handler in database 2. Two requests compete for the lock, which is a counter in the session."""
+    """Cm\\RedisSession\\Handler. Two requests compete for the lock, which is a counter in the session."""
     first, second, key = servers.connect(), servers.connect(1), f"sess_{new_id()}"
+    database = 0 if servers.is_spread else 2
 
     def read(redis: Pair, process: str, has_waited: bool) -> None:
         redis("HMGET", key, "data", "writes")
@@ -234,14 +250,14 @@ def magento(servers: Servers) -> None:
         redis.pipeline(("HMSET", key, "pid", process, "lock", 1, "req", "GET /checkout"), ("EXPIRE", key, 21600))
 
     def write(redis: Pair, data: bytes) -> None:
-        redis("SELECT", 2)
+        redis("SELECT", database)
         redis("HGET", key, "pid")
         redis.pipeline(
-            ("SELECT", 2), ("HMSET", key, "data", data, "lock", 0), ("HINCRBY", key, "writes", 1), ("EXPIRE", key, 600)
+            ("SELECT", database), ("HMSET", key, "data", data, "lock", 0), ("HINCRBY", key, "writes", 1), ("EXPIRE", key, 600)
         )
 
     for redis in (first, second):
-        redis("SELECT", 2)
+        redis("SELECT", database)
         redis("HINCRBY", key, "lock", 1)
     read(first, "web|1", has_waited=False)
     second("HINCRBY", key, "wait", 1)
@@ -254,8 +270,8 @@ def magento(servers: Servers) -> None:
     # A request that finds the lock of a dead process resets it.
     first("HSET", key, "lock", 0)
     first.pipeline(("HGETALL", key), ("TTL", key))
-    servers.connect()("EXISTS", key)  # not in database 0
-    first.pipeline(("SELECT", 2), ("UNLINK", key))
+    servers.connect()("EXISTS", key)  # in database 0
+    first.pipeline(("SELECT", database), ("UNLINK", key))
     second("HMGET", key, "data", "writes")
 
 
@@ -324,17 +340,22 @@ def connect_redis(servers: Servers) -> None:
         redis("TTL", key)
     redis("DEL", keys[0])
     redis("EXPIRE", keys[0], 3600)
+    redis("SET", keys[0], "{}", "EX", 86400)
+    redis.check_not_revived(keys[0])
     # The methods all() and clear().
     redis("MGET", *redis.scan("sess:*"))
     redis("DEL", *redis.scan("sess:*"))
     redis.scan("sess:*")
 
 
+# The headings above their rules in the guide.
+RULES = {"spring": "Spring Session", "connect-redis": "express-session"}
 REPLAYS: dict[str, Callable[[Servers], None]] = {
     "spring": spring,
     "spring-indexed": spring_indexed,
     "aspnet-8": partial(aspnet, has_script=True),
     "aspnet-9": partial(aspnet, has_script=False),
+    "aspnet-keys": aspnet_keys,
     "authelia": authelia,
     "magento": magento,
     "redisson": redisson,

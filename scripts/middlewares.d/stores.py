@@ -1,19 +1,28 @@
 """The two stores: a redis-server and three nodes. Both have one address and a Sentinel, so the same settings fit both."""
 import contextlib
 import http.client
+import json
 import os
 import pathlib
 import re
 import signal
 import subprocess
 from collections.abc import Iterator
+from typing import Any
 
-from processes import ROOT, running, wait_until, with_our_ports
+from processes import ROOT, WAIT_SECONDS, expect, running, say, wait_until, with_our_ports
 from wire import ask
 
 ADDRESS, REFERENCE, SENTINEL = 16379, 16380, 17501
 NODES = {"n1": 17201, "n2": 17202, "n3": 17203}
-HTTP_PORTS = 17401, 17402, 17403
+HTTP_OFFSET = 200
+# With a fourth node, each node lacks some groups and forwards their requests.
+SPREAD = """\
+  - {name: n4, id: 4, host: 127.0.0.1, cluster-port: 17104, standalone-port: 17204, peer-port: 17304, http-port: 17404,
+     sentinel-port: 17504}
+replicas: 3
+database-0: spread
+"""
 
 
 def redis(work: pathlib.Path, port: int) -> contextlib.AbstractContextManager[object]:
@@ -27,20 +36,54 @@ def redis_with_sentinel(work: pathlib.Path) -> Iterator[None]:
         yield
 
 
+def accepts_writes() -> bool:
+    with contextlib.suppress(OSError):
+        return ask(ADDRESS, "SET", "probe", "").kind == "+"
+    return False
+
+
 class Cluster:
     """The nodes of the sample configuration, and the haproxy of the failover guide."""
 
-    def __init__(self, binaries: pathlib.Path, work: pathlib.Path) -> None:
-        self.binaries, self.work = binaries, work
-        self.nodes = {name: contextlib.ExitStack() for name in NODES}
+    def __init__(self, binaries: pathlib.Path, work: pathlib.Path, is_spread: bool) -> None:
+        self.binaries, self.work, self.is_spread = binaries, work, is_spread
+        self.ports = NODES | ({"n4": 17204} if is_spread else {})
+        self.nodes = {name: contextlib.ExitStack() for name in self.ports}
         self.pids: dict[str, int] = {}
 
     def start(self, name: str) -> None:
         command = self.binaries / "holdfastd", "--config", "nodes.yaml", "--node", name, "--data", self.work / name
-        self.pids[name] = self.nodes[name].enter_context(running(self.work, NODES[name], *command))
+        self.pids[name] = self.nodes[name].enter_context(running(self.work, self.ports[name], *command))
 
     def kill(self, name: str) -> None:
         self.nodes[name].close()
+
+    def command(self, *arguments: str) -> str:
+        """Runs `holdfast`, with this cluster's file in place of CONFIG."""
+        words = ["nodes.yaml" if argument == "CONFIG" else argument for argument in arguments]
+        done = subprocess.run(
+            [str(self.binaries / "holdfast"), *words], cwd=self.work, capture_output=True, text=True, check=False,
+            timeout=WAIT_SECONDS,
+        )
+        expect(done.returncode == 0, f"holdfast {' '.join(words)}: {done.stderr[-500:]}")
+        return done.stdout
+
+    def rules(self) -> list[dict[str, Any]]:
+        return json.loads(self.command("session-keys", "list", "--json", "--config", "CONFIG"))["rules"]
+
+    def prevented(self) -> int:
+        return sum(rule["prevented"] for rule in self.rules())
+
+    @contextlib.contextmanager
+    def without_leader(self) -> Iterator[None]:
+        """Kills the leader of database 0, which must be together, and restarts it after the block."""
+        name = self.master()
+        say(f"  killing {name}, the master, between logout and save")
+        self.kill(name)
+        wait_until(lambda: self.is_down_in_haproxy(name) and accepts_writes(), f"no node replaces {name}")
+        yield
+        self.start(name)
+        wait_until(self.is_ready, f"{name} has not caught up")
 
     @contextlib.contextmanager
     def frozen(self, name: str) -> Iterator[None]:
@@ -53,11 +96,11 @@ class Cluster:
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
         sample = re.sub(r"(?m)^database-0:.*", "", (ROOT / "cluster-configs/three-node.yaml").read_text())
-        (self.work / "nodes.yaml").write_text(with_our_ports(sample) + "database-0: together\n")
+        (self.work / "nodes.yaml").write_text(with_our_ports(sample) + (SPREAD if self.is_spread else "database-0: together\n"))
         (self.work / "haproxy.cfg").write_text(with_our_ports((ROOT / "docs/examples/failover/haproxy.cfg").read_text()))
-        subprocess.run([self.binaries / "holdfast", "keys", "new", self.work / "keys"], capture_output=True, check=True)
+        self.command("keys", "new", "keys")
         with contextlib.ExitStack() as stack:
-            for name in NODES:
+            for name in self.ports:
                 stack.callback(self.kill, name)
                 self.start(name)
             wait_until(self.is_ready, "the nodes are not ready")
@@ -68,10 +111,9 @@ class Cluster:
         states = re.findall(rf"Server holdfast/{name} is (UP|DOWN)", (self.work / f"{ADDRESS}.log").read_text())
         return states[-1:] == ["DOWN"]
 
-    @staticmethod
-    def is_ready() -> bool:
-        for port in HTTP_PORTS:
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=10)) as connection:
+    def is_ready(self) -> bool:
+        for port in self.ports.values():
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port + HTTP_OFFSET, timeout=10)) as connection:
                 try:
                     connection.request("GET", "/readyz")
                     if connection.getresponse().status != 200:

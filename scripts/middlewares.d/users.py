@@ -1,16 +1,22 @@
 """A user with a browser, for each kind of application."""
 import concurrent.futures
+import contextlib
+import copy
 import http.client
+import pathlib
 import re
+import secrets
 import time
 import urllib.parse
+from collections.abc import Iterator
 from typing import NamedTuple
 
-from processes import Failed, expect
+from processes import Failed, expect, wait_until
 
 # Longer than any lock of the guide lasts.
 REQUEST_SECONDS = 40
 PARALLEL_REQUESTS = 6
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 
 
 class LoggedOut(Failed):
@@ -26,7 +32,7 @@ class Page(NamedTuple):
 class User:
     """Uses an application in apps/: /login?NAME, /logout, and /count, which adds one and returns "NAME COUNT".
 
-    /count?slow pauses between reading and writing the session.
+    /count?slow pauses between reading and writing the session. /form?TOKEN stores a token, and /login returns it.
     """
 
     # The least increase of the count from one request to the next.
@@ -37,14 +43,22 @@ class User:
         self.cookies: dict[str, str] = {}
 
     def request(self, path: str, form: dict[str, str] | None = None) -> Page:
-        headers = {"Cookie": "; ".join(f"{name}={value}" for name, value in self.cookies.copy().items())}
+        if form is None:
+            return self.receive(path, self.send("GET", path, None, {}))
+        return self.receive(path, self.send("POST", path, urllib.parse.urlencode(form), FORM))
+
+    def send(self, method: str, path: str, body: str | None, headers: dict[str, str]) -> http.client.HTTPConnection:
+        cookies = "; ".join(f"{name}={value}" for name, value in self.cookies.copy().items())
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=REQUEST_SECONDS)
         try:
-            if form is None:
-                connection.request("GET", path, headers=headers)
-            else:
-                headers["Content-Type"] = "application/x-www-form-urlencoded"
-                connection.request("POST", path, urllib.parse.urlencode(form), headers)
+            connection.request(method, path, body, headers | {"Cookie": cookies})
+        except OSError as error:
+            connection.close()
+            raise Failed(f"{path}: {error!r}") from error
+        return connection
+
+    def receive(self, path: str, connection: http.client.HTTPConnection, may_fail: bool = False) -> Page:
+        try:
             response = connection.getresponse()
             page = Page(response.status, response.getheader("Location", ""), response.read().decode(errors="replace"))
         except (OSError, http.client.HTTPException) as error:
@@ -56,11 +70,32 @@ class User:
             self.cookies[name] = value
             if not value.strip('"') or "max-age=0" in header.lower():
                 self.cookies.pop(name, None)
-        expect(page.status < 500, f"{path}: status {page.status}: {page.text[:200]}")
+        expect(may_fail or page.status < 500, f"{path}: status {page.status}: {page.text[:200]}")
         return page
 
     def log_in(self) -> None:
         self.request(f"/login?{self.name}")
+
+    def log_in_by_form(self) -> None:
+        token = secrets.token_hex()
+        self.request(f"/form?{token}")
+        expect(self.request(f"/login?{self.name}").text == token, "the session has lost the token of the login form")
+
+    @contextlib.contextmanager
+    def held_request(self, folder: pathlib.Path) -> Iterator[None]:
+        """Sends a request that has loaded its session when the block begins, and saves it when the block ends.
+
+        The request renames the file `hold` in the application's folder to `held`, and waits until that is removed.
+        """
+        (folder / "hold").touch()
+        connection = self.send("GET", "/count", None, {})
+        wait_until((folder / "held").exists, "the slow request has not arrived")
+        try:
+            yield
+        finally:
+            (folder / "held").unlink()
+        # A middleware that notices the logout, or the loss of its lock, fails the request.
+        self.receive("/count", connection, may_fail=True)
 
     def log_out(self) -> None:
         self.request("/logout")
@@ -88,6 +123,14 @@ class User:
         expect(counts == list(range(first, first + PARALLEL_REQUESTS)), f"parallel requests count {counts}")
 
 
+def is_valid(user: User) -> bool:
+    """Tries the user's cookies without changing them."""
+    with contextlib.suppress(LoggedOut):
+        copy.deepcopy(user).count()
+        return True
+    return False
+
+
 class ProxyUser(User):
     """Uses oauth2-proxy. The count is that of the refreshes, from the access token in the session."""
 
@@ -98,6 +141,16 @@ class ProxyUser(User):
     def log_in(self) -> None:
         query = urllib.parse.parse_qs(urllib.parse.urlsplit(self.request("/oauth2/start").location).query)
         self.request("/oauth2/callback?" + urllib.parse.urlencode({"code": self.name, "state": query["state"][0]}))
+
+    def log_in_by_form(self) -> None:
+        self.log_in()
+
+    @contextlib.contextmanager
+    def held_request(self, folder: pathlib.Path) -> Iterator[None]:
+        """Only a refresh saves the session, so the provider holds one."""
+        time.sleep(self.UNTIL_REFRESH_SECONDS)
+        with super().held_request(folder):
+            yield
 
     def log_out(self) -> None:
         self.request("/oauth2/sign_out")
@@ -127,6 +180,19 @@ class GiteaUser(User):
     def log_in(self) -> None:
         self.request("/user/login")
         self.post("/user/login", user_name=self.ACCOUNT, password=self.PASSWORD)
+
+    def log_in_by_form(self) -> None:
+        self.log_in()
+
+    @contextlib.contextmanager
+    def held_request(self, folder: pathlib.Path) -> Iterator[None]:
+        """A slow upload: Gitea asks for the body after it has loaded the session."""
+        path, body = "/user/settings/appearance/theme", f"theme=gitea-dark&_csrf={self.cookies.get('_csrf', '')}"
+        connection = self.send("POST", path, None, FORM | {"Content-Length": str(len(body)), "Expect": "100-continue"})
+        expect(connection.sock.recv(4096) == b"HTTP/1.1 100 Continue\r\n\r\n", "Gitea does not ask for the body")
+        yield
+        connection.send(body.encode())
+        self.receive(path, connection)
 
     def log_out(self) -> None:
         self.post("/user/logout")

@@ -6,17 +6,24 @@ from django.conf import settings
 from django.core.wsgi import get_wsgi_application
 from django.http import HttpRequest, HttpResponse
 from django.urls import path
+from gate import pass_gate
+
+
+def form(request: HttpRequest) -> HttpResponse:
+    request.session["token"] = request.META["QUERY_STRING"]
+    return HttpResponse()
 
 
 def login(request: HttpRequest) -> HttpResponse:
     request.session.cycle_key()
     request.session.update({"user": request.META["QUERY_STRING"], "count": 0})
-    return HttpResponse()
+    return HttpResponse(request.session.get("token", ""))
 
 
 def count(request: HttpRequest) -> HttpResponse:
     if "user" not in request.session:
         return HttpResponse(status=401)
+    pass_gate()
     request.session["count"] += 1
     return HttpResponse(f"{request.session['user']} {request.session['count']}")
 
@@ -26,7 +33,7 @@ def logout(request: HttpRequest) -> HttpResponse:
     return HttpResponse()
 
 
-urlpatterns = [path(view.__name__, view) for view in (login, count, logout)]
+urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout)]
 settings.configure(
     SECRET_KEY="test",
     ALLOWED_HOSTS=["127.0.0.1"],

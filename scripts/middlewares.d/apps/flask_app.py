@@ -3,22 +3,30 @@
 import runpy
 
 from flask import Flask, request, session
+from gate import pass_gate
 
 application = Flask(__name__)
 runpy.run_path("settings", {"app": application})
+
+
+@application.route("/form")
+def form() -> str:
+    session["token"] = request.query_string.decode()
+    return ""
 
 
 @application.route("/login")
 def login() -> str:
     session.update(user=request.query_string.decode(), count=0)
     application.session_interface.regenerate(session)
-    return ""
+    return session.get("token", "")
 
 
 @application.route("/count")
 def count() -> tuple[str, int]:
     if "user" not in session:
         return "", 401
+    pass_gate()
     session["count"] += 1
     return f"{session['user']} {session['count']}", 200
 

@@ -6,6 +6,7 @@ use Illuminate\Http\Response;
 use Illuminate\Session\Middleware\StartSession;
 
 require 'Illuminate/autoload.php';
+require __DIR__ . '/gate.php';
 
 $app = new Illuminate\Foundation\Application(getcwd());
 $app->instance('config', new Illuminate\Config\Repository([
@@ -17,13 +18,18 @@ $app->register(Illuminate\Cache\CacheServiceProvider::class);
 $app->register(Illuminate\Session\SessionServiceProvider::class);
 $app->instance('request', $request = Request::capture());
 
-$app['router']->middleware(StartSession::class)->group(function ($router) {
+$app['router']->middleware([StartSession::class, ReplaceEndedSession::class])->group(function ($router) {
+    $router->get('/form', function (Request $request) {
+        $request->session()->put('token', $request->server('QUERY_STRING'));
+    });
     $router->get('/login', function (Request $request) {
         $request->session()->regenerate(true);
         $request->session()->put(['user' => $request->server('QUERY_STRING'), 'count' => 0]);
+        return $request->session()->get('token');
     });
     $router->get('/count', function (Request $request) {
         $session = $request->session();
+        pass_gate();
         usleep($request->has('slow') ? 50000 : 0);
         return $session->has('user') ? "{$session->get('user')} {$session->increment('count')}" : new Response('', 401);
     })->block();

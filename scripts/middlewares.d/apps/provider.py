@@ -11,6 +11,8 @@ import sys
 import time
 import urllib.parse
 
+from gate import pass_gate
+
 PORT = int(sys.argv[1])
 URL = f"http://127.0.0.1:{PORT}"
 refreshes: collections.Counter[str] = collections.Counter()
@@ -48,6 +50,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if "code" in form:
             tokens["id_token"] = id_token(user)
         else:
+            pass_gate()
             time.sleep(0.05)  # Without a lock, parallel requests would all refresh.
             refreshes[user] += 1
         self.reply(json.dumps(tokens | {"access_token": f"{user} {refreshes[user]}"}))

@@ -3,6 +3,7 @@ require "logger"
 require "rails"
 require "action_controller/railtie"
 require "redis-actionpack"
+require File.expand_path("gate", File.dirname(__FILE__))
 
 class Site < Rails::Application
   config.root = Dir.pwd
@@ -14,14 +15,21 @@ end
 Site.instance.instance_eval(File.read("settings"))
 
 class UsersController < ActionController::Base
+  def form
+    session["token"] = request.query_string
+    head :ok
+  end
+
   def login
+    token = session["token"]
     reset_session
     session.update("user" => request.query_string, "count" => 0)
-    head :ok
+    render plain: token.to_s
   end
 
   def count
     return head :unauthorized unless session["user"]
+    pass_gate
     render plain: "#{session["user"]} #{session["count"] += 1}"
   end
 
@@ -32,5 +40,5 @@ class UsersController < ActionController::Base
 end
 
 Site.initialize!
-Site.routes.draw { %w[login count logout].each { |action| get action, to: "users##{action}" } }
+Site.routes.draw { %w[form login count logout].each { |action| get action, to: "users##{action}" } }
 run Site

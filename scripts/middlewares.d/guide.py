@@ -1,0 +1,44 @@
+"""Reads the settings, the rules and the tables of results from the guides."""
+import re
+import shlex
+
+from processes import ROOT, Failed, expect
+
+
+def page(name: str = "middlewares") -> str:
+    return (ROOT / f"docs/guides/{name}.md").read_text()
+
+
+def under(heading: str, pattern: str, text: str) -> str:
+    """Returns the pattern's group at its first match between this heading and the next."""
+    match = re.search(rf"(?ms)^#+ {re.escape(heading)}\n(?:(?!^#).)*?{pattern}", text)
+    if not match:
+        raise Failed(f"the guide has nothing like {pattern} under the heading '{heading}'")
+    return match[1]
+
+
+def code(heading: str, name: str = "middlewares") -> str:
+    return under(heading, r"^```\w*\n(.*?)^```", page(name))
+
+
+def patched(settings: str, heading: str) -> str:
+    """Applies the diff under the heading, in which each removed line is followed by its replacement."""
+    for old, new in re.findall(r"(?m)^-(.*)\n\+(.*)", code(heading)):
+        expect(old in settings, f"the diff under '{heading}' removes a line that the settings lack: {old}")
+        settings = settings.replace(old, new)
+    return settings
+
+
+def rule(heading: str) -> list[str]:
+    """Returns the arguments of the command that adds a middleware's rule."""
+    return shlex.split(under(heading, r"^    holdfast (session-keys add [^\n]*)", page()))
+
+
+def cell(name: str, column: str) -> str:
+    """Returns a result from the row that has `name` in its first cell, without the reason that may follow a colon."""
+    for table in re.findall(r"(?m)(?:^\|.*\n)+", page()):
+        head, *rows = ([text.strip() for text in line.split("|")[1:]] for line in table.splitlines())
+        for row in rows:
+            if column in head and f"`{name}`" in row[0]:
+                return row[head.index(column)].split(":")[0].strip("*")
+    raise Failed(f"the guide's column '{column}' has no row for `{name}`")
