@@ -8,12 +8,11 @@ from users import User, is_valid
 
 
 def next_login(user: User) -> str:
-    """Returns when this browser can log in, in the words of the guide."""
-    for outcome in ("at once", "second try"):
-        with contextlib.suppress(Failed):
-            user.log_in_by_form()
-            user.count()
-            return outcome
+    """Returns whether this browser can log in, in the words of the guide."""
+    with contextlib.suppress(Failed):
+        user.log_in_by_form()
+        user.count()
+        return "at once"
     return "fails"
 
 

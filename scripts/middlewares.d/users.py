@@ -143,6 +143,7 @@ class ProxyUser(User):
         self.request("/oauth2/callback?" + urllib.parse.urlencode({"code": self.name, "state": query["state"][0]}))
 
     def log_in_by_form(self) -> None:
+        self.request("/")  # Any protected page shows the form.
         self.log_in()
 
     @contextlib.contextmanager
