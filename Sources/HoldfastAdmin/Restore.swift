@@ -47,7 +47,10 @@ package struct Restore {
         /// Sessions that were ended.
         package var ended = 0
         /// Handles that match no live session of the backup.
-        package var unknown = 0
+        package var unknown: Int { withoutSession - keyHandles.count }
+        fileprivate var withoutSession = 0
+        /// Those of them that have ended session keys.
+        fileprivate var keyHandles: Set<SessionHandle> = []
         /// Keys that no rule of session keys covers.
         package var uncoveredKeys = 0
         /// Identifies the restored state; it must be the same on all nodes of the cluster.
@@ -368,15 +371,14 @@ package struct Restore {
     ) {
         let note = RevocationNote(reason: Array("restore".utf8)[...])
         let endsAll = if case .all = ending { true } else { false }
-        let keys = machine.endSessionKeys { endsAll || endedHandles.contains($0) }
+        let keys = machine.endSessionKeys { handle in
+            guard endedHandles.contains(handle) else { return endsAll }
+            summary.keyHandles.insert(handle)
+            return true
+        }
         summary.ended += keys.ended
         summary.uncoveredKeys += keys.uncovered
-        if endsAll {
-            summary.ended += machine.revokeAllSessions(note)
-        } else {
-            // The groups of their slots count these handles as unknown.
-            summary.unknown -= keys.ended
-        }
+        if endsAll { summary.ended += machine.revokeAllSessions(note) }
         for id in ended[group] ?? [] {
             let handle = id.handle
             // Revoke a rotated id only if it is still live in the backup. If the backup already has
@@ -386,7 +388,7 @@ package struct Restore {
             if canRevoke, case .revoked(1) = machine.apply(.revoke(revoke)) {
                 summary.ended += 1
             } else {
-                summary.unknown += 1
+                summary.withoutSession += 1
             }
         }
     }

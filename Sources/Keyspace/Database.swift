@@ -46,8 +46,8 @@ extension Keyspace {
     package var isFlushing: Bool { flushSweep != nil }
 
     mutating func flush(_ database: UInt8) {
-        guard databases[Int(database)].index.count > 0 else { return }
         noteFlush(of: database)
+        guard databases[Int(database)].index.count > 0 else { return }
         databases[Int(database)].index = HashIndex()
         databases[Int(database)].flushedVersion = lastVersion
         if flushSweep == nil { flushSweep = FlushSweep() } else { flushSweep?.repeats = true }

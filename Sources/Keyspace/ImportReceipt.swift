@@ -26,7 +26,7 @@ package struct ImportReceipt: Equatable {
     var deadline: UInt64
     /// Only the tool reads it.
     var note: ArraySlice<UInt8>
-    /// Whether the key's deadline here is before that at the source, as after a logout.
+    /// Whether a client has shortened the key's life here, as for a logout.
     var isShortened = false
 
     /// Deadlines of servers before Redis 7 are calculated, and vary by the time of a request.
@@ -56,15 +56,16 @@ package struct ImportReceipt: Equatable {
     /// Returns the later deadline, unless either side has shortened it: that may end a session.
     func merged(here: UInt64, source: UInt64) -> UInt64 {
         let earlier = min(here, source)
-        return shortens(earlier) ? earlier : max(here, source)
+        return isShortened || Self.isWellBefore(earlier, deadline) ? earlier : max(here, source)
     }
 
-    mutating func record(deadlineHere end: MachineTime?) {
-        isShortened = shortens(end?.millisecondsSince1970 ?? .max)
+    mutating func moveEnd(from old: UInt64, to new: UInt64) {
+        guard new != old else { return }
+        isShortened = Self.isWellBefore(new, max(old, deadline)) || isShortened && new < old
     }
 
-    private func shortens(_ end: UInt64) -> Bool {
-        end < deadline && deadline - end > Self.toleranceMilliseconds
+    private static func isWellBefore(_ end: UInt64, _ other: UInt64) -> Bool {
+        end < other && other - end > toleranceMilliseconds
     }
 }
 

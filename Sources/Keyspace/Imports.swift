@@ -108,6 +108,7 @@ enum Imports {
         let (deadline, part) = (try call.importDeadline(3), try Part(call, itemsFrom: 6))
         guard let target = try importable(&keyspace, call) else { return .integer(0) }
         try part.store(in: target, of: &keyspace, until: time(deadline))
+        if keyspace.isRevival(call.key(1)) { throw .markedCopy }
         return .integer(1)
     }
 
@@ -143,6 +144,9 @@ enum Imports {
             return .integer(0)
         }
         try part.store(in: keyspace.entry(call.key(1)), of: &keyspace, until: next.deadline)
+        // The import has deleted the key itself, and the source has it again.
+        if call.expects(.dropped, at: 6) { keyspace.claim(call.key(1)) }
+        if keyspace.isRevival(call.key(1)) { throw .markedCopy }
         if next.receipt.state == .changed { next.receipt.state = .renewed }
         if part.isLast { keyspace.mark(call.key(1), with: next.receipt) }
         return .integer(1)
@@ -184,12 +188,13 @@ enum Imports {
         let (state, old) = try keyspace.importState(of: call.key(1))
         guard call.expects(state, at: stateAt) else { return nil }
         var next = ImportReceipt(state: .copy, deadline: source, note: note)
-        guard state != .copy, let record = keyspace.find(call.key(1)) else {
+        guard state != .copy, keyspace.find(call.key(1)) != nil else {
             return (next, time(source))
         }
         // An earlier key may have been written here before this import.
         next.state = state == .renewed ? .renewed : .changed
-        let here = keyspace.records.deadline(record)?.millisecondsSince1970 ?? .max
+        next.isShortened = old?.isShortened == true
+        let here = keyspace.end(of: call.key(1))
         return (next, time(old?.merged(here: here, source: source) ?? max(here, source)))
     }
 
@@ -274,6 +279,10 @@ extension Call {
 }
 
 extension ErrorReply {
+    fileprivate static let markedCopy = ErrorReply(
+        "ERR a session key that was just deleted or flushed here; it stays deleted for as long as "
+            + "its rule remembers that"
+    )
     package static let importEnded = ErrorReply(
         "ERR the import into this database has ended, and another one could bring "
             + "deleted keys back; "

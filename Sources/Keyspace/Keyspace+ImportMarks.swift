@@ -28,7 +28,13 @@ extension Keyspace {
         }
     }
 
-    mutating func markWritten(by call: Call) {
+    /// Returns a key's deadline in milliseconds; `max` for none.
+    func end(of key: DatabaseKey?) -> UInt64 {
+        key.flatMap(find).flatMap(records.deadline)?.millisecondsSince1970 ?? .max
+    }
+
+    /// `oldEnd` is the `end` of the first key before the call.
+    mutating func markWritten(by call: Call, oldEnd: UInt64) {
         guard !call.command.flags.contains(.imports) else { return }
         let isRenewal = call.command.flags.contains(.renews)
         for key in call.keys where !records.isFull {
@@ -36,8 +42,9 @@ extension Keyspace {
             if isRenewal, hasImportReceipts, find(key) == nil { continue }
             let mark = entry(DatabaseKey(key.name, in: Database.marks(of: key.database)))
             let old = ImportReceipt(value(of: mark.record))
-            let new = old?.written(isRenewal: isRenewal)
-            if mark.record == nil || new != old || new?.state == .renewed {
+            var new = old?.written(isRenewal: isRenewal)
+            if isRenewal { new?.moveEnd(from: oldEnd, to: end(of: key)) }
+            if mark.record == nil || new != old {
                 self.mark(key, with: new)
             }
         }
@@ -61,8 +68,6 @@ extension Keyspace {
     }
 
     mutating func mark(_ key: DatabaseKey, with receipt: ImportReceipt?) {
-        var receipt = receipt
-        receipt?.record(deadlineHere: find(key).flatMap(records.deadline))
         let mark = entry(DatabaseKey(key.name, in: Database.marks(of: key.database)))
         store(receipt?.bytes ?? [], in: mark, .to(.at(databases[Int(key.database)].importEndsAt)))
         guard mark.record == nil else { return }

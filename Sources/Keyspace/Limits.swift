@@ -54,7 +54,7 @@ package enum KeyspaceLimits {
     /// How long the parts of an imported key wait for the next one. The tool may have ended.
     static let importPartWindow = Milliseconds.seconds(60)
     /// During an import, a shorter timeout for a key that is not here counts as its logout.
-    static let logoutTimeout = Milliseconds.seconds(10)
+    package static let logoutTimeout = Milliseconds.seconds(10)
     /// A page of a scan ends once its names and values have this size.
     static let scanBytes = 1024 * 1024
     /// Maximum COUNT of a SCAN call; larger values are clamped, because the call blocks the group.

@@ -127,9 +127,10 @@ extension Keyspace {
         if call.command.flags.contains(.grows), isNearlyFull { return RESPValue(.recordLimit) }
         let leavesMarks = isImporting(call.database)
         if leavesMarks { markEarlier(of: call) }
+        let oldEnd = leavesMarks ? end(of: call.key) : 0
         do {
             let reply = try write(&self, call)
-            if leavesMarks { markWritten(by: call) }
+            if leavesMarks { markWritten(by: call, oldEnd: oldEnd) }
             return reply
         } catch {
             return RESPValue(error)

@@ -29,6 +29,9 @@ extension StateMachine {
             event.kind = .rotated
             event.successor = successor
             counters.rotated &+= 1
+        case .flushed:
+            event.kind = .revoked
+            event.reason = ArraySlice("flush".utf8)
         case .prevented: event.kind = .usedAfterEnd
         }
         events.append(event)
@@ -52,9 +55,9 @@ extension StateMachine {
     ) {
         var counts = (ended: 0, uncovered: 0)
         for record in 0..<RecordID(records.slots) {
-            guard let (key, handle) = keyspace.liveKey(record) else { continue }
-            if handle == nil { counts.uncovered += 1 }
-            guard let handle, hasEnded(handle),
+            guard let (key, handles) = keyspace.liveKey(record) else { continue }
+            if handles.isEmpty { counts.uncovered += 1 }
+            guard handles.count(where: hasEnded) > 0,
                 var delete = Call([ArraySlice("DEL".utf8), key.name])
             else { continue }
             delete.database = key.database

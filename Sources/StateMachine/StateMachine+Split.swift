@@ -45,7 +45,12 @@ extension StateMachine {
             let isHome = database > 0 && database % count == number
             let source = isHome ? try old(database % oldCount).keyspace : parent.keyspace
             if isHome { child.keyspace.copy(database: UInt8(database), from: source) { _ in true } }
-            child.keyspace.sessionKeys.adopt(database: UInt8(database), from: source.sessionKeys)
+            let hasKeys = isHome || database == 0 && (!isTogether || number == 0)
+            child.keyspace.sessionKeys.adopt(
+                database: UInt8(database),
+                from: hasKeys ? source.sweptSessionKeys : source.sessionKeys,
+                withMarks: hasKeys
+            )
         }
         return child
     }

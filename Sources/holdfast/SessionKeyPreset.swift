@@ -5,13 +5,19 @@ import ArgumentParser
 struct SessionKeyPreset: ExpressibleByArgument {
     let prefix: String
     var lockSuffix: String?
+    /// What the rule needs of the application.
+    var note: String?
 
     private static let all: KeyValuePairs<String, SessionKeyPreset> = [
         "connect-redis": .init(prefix: "sess:"),
         "django": .init(prefix: ":1:django.contrib.sessions.cache"),
         "flask-session": .init(prefix: "session:"),
         "oauth2-proxy": .init(prefix: "_oauth2_proxy-", lockSuffix: ".lock"),
-        "phpredis": .init(prefix: "PHPREDIS_SESSION:", lockSuffix: "_LOCK"),
+        "phpredis": .init(
+            prefix: "PHPREDIS_SESSION:",
+            lockSuffix: "_LOCK",
+            note: "set session.use_strict_mode=1, or a browser cannot log in again after a logout"
+        ),
         "spring-session": .init(prefix: "spring:session:sessions:"),
         "symfony": .init(prefix: "sf_s"),
     ]

@@ -77,6 +77,7 @@ struct SessionKeysAdd: AsyncParsableCommand {
                 reportError("another command has changed the rule meanwhile; run this one again")
                 throw ExitCode(1)
             }
+            if let note = rule.preset?.note, !options.json { reportError("note: \(note)") }
             printOutput(options.json ? [stored.report.json] : table([stored]))
         }
     }

@@ -74,6 +74,7 @@ struct ImportTests {
             ("EXPIRE k 1", false), ("GETEX k PXAT 1", false),
             ("COPY; EXPIREAT k 3000", true), ("COPY; EXPIREAT k 3000; EXPIREAT k 1500", false),
             ("COPY; EXPIRE k 0", false),
+            ("COPY; EXPIREAT k 9000; EXPIREAT k 2500; IMPORT.NOTE k 9000000 renewed n", false),
         ]
     )
     mutating func renewals(lines: String, isCopied: Bool) {

@@ -75,8 +75,9 @@ struct SessionKeyTests {
         let late = machine.apply(try command("HSETNX s:a f v & EXPIRE s:a 9 & PUBLISH c s:a"))
         #expect(late == .reply(.array([.integer(1), .integer(1), .integer(0)])))
         #expect(!machine.has("s:a") && machine.publications?.map(\.channel) == [bytes("c")])
-        #expect(machine.allEvents.map(\.kind) == [.created, .revoked, .usedAfterEnd])
-        #expect(Set(machine.allEvents.map(\.handle)).count == 1)
+        let events = machine.allEvents.filter { $0.reason != bytes("flush") }
+        #expect(events.map(\.kind) == [.created, .revoked, .usedAfterEnd])
+        #expect(Set(events.map(\.handle)).count == 1)
         machine.at(100)
         try machine.run("SET s:a v")
         #expect(machine.has("s:a") && machine.keyspace.sessionKeys.memoryBytes == 0)
@@ -168,6 +169,33 @@ struct SessionKeyTests {
         #expect(
             machine.counters.revoked == 7_002 && machine.keyspace.sessionKeys.markCount == 7_001
         )
+    }
+
+    @Test("a restore knows a later flush before its sweep, and ignores an earlier one")
+    mutating func restoreAfterFlush() throws {
+        try machine.run("SET s:old v; FLUSHDB; SET s:a v")
+        var backup = try StateMachine(snapshot: machine.encodedSnapshot())
+        for (line, ended) in [("DEL none", 0), ("FLUSHDB", 1)] {
+            try machine.run(line)
+            let list = machine.allEvents.filter { $0.kind == .revoked }.map(\.handle)
+            let counts = backup.endSessionKeys(where: list.contains)
+            #expect(counts.ended == ended)
+        }
+        let parent = machine
+        let children = (0..<2).map {
+            StateMachine.split($0, of: 2, oldCount: 1, isTogether: true) { _ in parent }
+        }
+        #expect(children.map(\.keyspace.sessionKeys.markCount) == [2, 0])
+    }
+
+    @Test("an import is refused a marked key, unless it has deleted that itself")
+    mutating func imports() throws {
+        try machine.run("SET s:a v; FLUSHDB; IMPORT.BEGIN")
+        let outcome = machine.apply(try command("IMPORT.COPY s:a string -1 0 1 absent n v"))
+        #expect("\(outcome)".contains("just deleted") && !machine.has("s:a"))
+        try machine.run("IMPORT.COPY s:b string -1 0 1 absent n v; IMPORT.DROP s:b copy")
+        try machine.run("IMPORT.COPY s:b string -1 0 1 dropped n v")
+        #expect(machine.has("s:b"))
     }
 
     @Test("a new rule counts the keys that exist, while they change")

@@ -48,7 +48,10 @@ package final class LazyExpire: Plan {
 
     package func next(after reply: RESPValue, toStep number: Int) -> PlanMove {
         guard number == 0, case .integer(let left) = reply else { return .reply(reply) }
-        if left == -2 { return .reply(.integer(0)) }
+        // A running import must learn of a timeout that is short enough to be a logout.
+        if left == -2, accepted.lowerBound >= KeyspaceLimits.logoutTimeout.count {
+            return .reply(.integer(0))
+        }
         return accepted.contains(left)
             ? .reply(.integer(1)) : run("PEXPIRE", "\(accepted.upperBound)")
     }

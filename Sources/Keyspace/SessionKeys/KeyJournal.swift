@@ -9,6 +9,8 @@ package struct SessionKeyEvent: Equatable, Sendable {
         case renamed(to: SessionHandle)
         /// A write would have brought the key back.
         case prevented
+        /// All keys of a database. Their own events follow only with the sweep.
+        case flushed
     }
 
     package let kind: Kind

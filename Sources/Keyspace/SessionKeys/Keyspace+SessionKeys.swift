@@ -67,6 +67,19 @@ extension Keyspace {
         if let position = changePosition(of: key) { journal.changes[position].isClaimed = true }
     }
 
+    /// Whether `endCommand` will remove a key that was just created.
+    func isRevival(_ key: DatabaseKey) -> Bool {
+        changePosition(of: key).map { isRevival(journal.changes[$0]) } ?? false
+    }
+
+    private func isRevival(_ change: KeyJournal.Change) -> Bool {
+        let active = sessionKeys.rules[change.rule]
+        guard change.isCreation, !change.isClaimed,
+            let mark = active.marks.position(of: change.handle.high)
+        else { return false }
+        return active.end(ofMarkAt: mark) > time
+    }
+
     mutating func noteRename(of old: DatabaseKey, to new: DatabaseKey) {
         guard let position = changePosition(of: old) else { return }
         journal.changes[position].successor = changePosition(of: new)
@@ -109,8 +122,7 @@ extension Keyspace {
             guard let record = change.record,
                 let mark = sessionKeys.rules[change.rule].marks.position(of: change.handle.high)
             else { continue }
-            guard !change.isClaimed, sessionKeys.rules[change.rule].end(ofMarkAt: mark) > time
-            else {
+            guard isRevival(change) else {
                 sessionKeys.rules[change.rule].marks.cancel(at: mark)
                 continue
             }
@@ -139,6 +151,10 @@ extension Keyspace {
     /// Takes over the index that a flush is about to drop.
     mutating func noteFlush(of database: UInt8) {
         guard let scope = sessionKeys.scope(of: database) else { return }
+        let handle = sessionKeys.scopes[scope].nextFlush
+        sessionKeys.scopes[scope].flushCount &+= 1
+        guard databases[Int(database)].index.count > 0 else { return }
+        journal.events.append(SessionKeyEvent(kind: .flushed, handle: handle))
         sessionKeys.scopes[scope].flushed.add(databases[Int(database)].index)
         for rule in sessionKeys.rules.indices
         where sessionKeys.rules[rule].rule.database == database {
@@ -166,6 +182,13 @@ extension Keyspace {
             leaveMark(sessionKeys.rules[rule].handle(of: key.name), of: rule, .deleted)
         }
         discard(record)
+    }
+
+    /// The rules, with the marks that the sweep of flushed keys has yet to leave.
+    package var sweptSessionKeys: SessionKeys {
+        var copy = self
+        while copy.isFlushing, !sessionKeys.rules.isEmpty { copy.continueFlush() }
+        return copy.sessionKeys
     }
 
     // MARK: Sweeps
@@ -200,10 +223,16 @@ extension Keyspace {
         return key.database < Database.selectable ? key : nil
     }
 
-    /// Returns the live key of a record, with its handle if a rule covers it.
-    package func liveKey(_ record: RecordID) -> (key: DatabaseKey, handle: SessionHandle?)? {
+    /// Returns the live key of a record, and if a rule covers it, the handles of the events that
+    /// would end it.
+    package func liveKey(_ record: RecordID) -> (key: DatabaseKey, handles: [SessionHandle])? {
         guard let key = listedKey(record), !isExpired(record) else { return nil }
-        return (key, sessionKeys.rule(of: key).map { sessionKeys.rules[$0].handle(of: key.name) })
+        guard let rule = sessionKeys.rule(of: key), let scope = sessionKeys.scope(of: key.database)
+        else { return (key, []) }
+        return (
+            key,
+            [sessionKeys.rules[rule].handle(of: key.name), sessionKeys.scopes[scope].nextFlush]
+        )
     }
 }
 

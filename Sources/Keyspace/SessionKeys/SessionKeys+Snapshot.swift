@@ -1,6 +1,6 @@
 // Session keys in a snapshot. A group that has never had a rule writes nothing.
 //
-//     header   prevented | evicted | n | n x (database | seed | flushed version)
+//     header   prevented | evicted | n | n x (database | seed | flushed version | flushes)
 //              | n | n x (rule | next counted record | prevented)
 //     marks    for each: the rule's number | hash u64 | time, or the latest one if it is cancelled
 
@@ -16,6 +16,7 @@ extension SessionKeys {
             writer.write(scope.database)
             scope.seed.encode(into: &writer)
             writer.writeVarint(scope.flushedVersion)
+            writer.writeVarint(scope.flushCount)
         }
         writer.writeCount(rules.count)
         for active in rules {
@@ -34,7 +35,8 @@ extension SessionKeys {
                 Scope(
                     database: UInt8(try reader.readCount(limit: Database.selectable - 1)),
                     seed: try HashSeed(from: &reader),
-                    flushedVersion: try reader.readVarint()
+                    flushedVersion: try reader.readVarint(),
+                    flushCount: try reader.readVarint()
                 )
             )
         }

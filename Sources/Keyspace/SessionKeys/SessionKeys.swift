@@ -14,7 +14,13 @@ package struct SessionKeys: Sendable {
         let seed: HashSeed
         /// Keys of this version or below were flushed before the first rule.
         let flushedVersion: UInt64
+        var flushCount: UInt64 = 0
         var flushed = FlushedKeys()
+
+        /// The handle of the next flush's event, by which a backup knows a later flush.
+        var nextFlush: SessionHandle {
+            SessionHandle(high: SipHash.hash([], seed: seed), low: flushCount)
+        }
     }
 
     package struct ActiveRule: Sendable {
@@ -98,12 +104,20 @@ package struct SessionKeys: Sendable {
         return rules.count < count
     }
 
-    /// Takes the rules and marks of a database from another group, after its keys were copied.
-    package mutating func adopt(database: UInt8, from source: SessionKeys) {
-        guard let seed = source.scope(of: database).map({ source.scopes[$0].seed }) else { return }
-        scopes.append(Scope(database: database, seed: seed, flushedVersion: 0))
+    /// Takes the rules of a database from another group, after its keys were copied.
+    package mutating func adopt(database: UInt8, from source: SessionKeys, withMarks: Bool) {
+        guard let old = source.scope(of: database).map({ source.scopes[$0] }) else { return }
+        scopes.append(
+            Scope(database: database, seed: old.seed, flushedVersion: 0, flushCount: old.flushCount)
+        )
         for active in source.rules where active.rule.database == database {
-            rules.append(ActiveRule(rule: active.rule, seed: seed, marks: active.marks))
+            rules.append(
+                ActiveRule(
+                    rule: active.rule,
+                    seed: old.seed,
+                    marks: withMarks ? active.marks : MarkQueue()
+                )
+            )
         }
     }
 
