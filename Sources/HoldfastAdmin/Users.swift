@@ -1,6 +1,5 @@
 // Reads and changes the users of a cluster through any of its nodes.
 
-import ClusterConfig
 package import ClusterStatus
 import HoldfastWire
 
@@ -14,19 +13,7 @@ package struct Users: Sendable {
         package var passwordCount: UInt64
     }
 
-    /// The reason why a request failed.
-    package enum Failure: Error, CustomStringConvertible {
-        /// The cluster refuses the request.
-        case refused(String)
-        /// No node answers, or the outcome is unknown.
-        case unavailable(String)
-
-        package var description: String {
-            switch self {
-            case .refused(let text), .unavailable(let text): text
-            }
-        }
-    }
+    package typealias Failure = AdminFailure
 
     package init(of cluster: KnownCluster) { self.cluster = cluster }
 
@@ -80,50 +67,11 @@ package struct Users: Sendable {
         try await sendAtThirdLevel(["PASSWORD", name, "DISCARD", isOld ? "OLD" : "NEW"]) != .null
     }
 
-    /// Sends a command that nodes of earlier releases do not know.
     private func sendAtThirdLevel(_ arguments: [String]) async throws(Failure) -> RESPValue {
-        do throws(Failure) {
-            return try await send(arguments)
-        } catch {
-            guard case .refused(let text) = error, ErrorReply(text).isUnknownSubcommand else {
-                throw error
-            }
-            throw .refused(
-                "OLDLEVEL this needs cluster level 3, and a node runs an older release; nothing "
-                    + "was done. Upgrade all nodes, then run 'holdfast upgrade finalize'"
-            )
-        }
+        try await cluster.administer(["USERS"] + arguments, since: 3)
     }
 
-    /// Sends the command to the first node of this cluster that answers. Tries the next node only
-    /// if the reply says that nothing was done: otherwise a change could be applied twice.
     private func send(_ arguments: [String]) async throws(Failure) -> RESPValue {
-        var problems: [String] = []
-        for node in cluster.nodes {
-            do {
-                try await cluster.identify(node)
-            } catch {
-                problems.append("\(node.name): \(error)")
-                continue
-            }
-            let reply: RESPValue
-            do {
-                reply = try await NodeProbe.send(
-                    node,
-                    ["HOLDFAST", "USERS"] + arguments,
-                    using: cluster.encryption,
-                    timeout: .seconds(10)
-                )
-            } catch {
-                throw .unavailable(ErrorReply.unknown("\(node.name): \(error)").message)
-            }
-            guard let error = reply.asError else { return reply }
-            guard error.effect == .notDone else { throw .unavailable(error.text) }
-            guard ["UNAVAILABLE", "OVERLOADED", "OOM"].contains(error.code) else {
-                throw .refused(error.text)
-            }
-            problems.append("\(node.name): \(error.text)")
-        }
-        throw .unavailable("no node answers: \(problems.joined(separator: "; "))")
+        try await cluster.administer(["USERS"] + arguments)
     }
 }

@@ -23,7 +23,9 @@ extension Replica {
             max(bytes - bytes / 8, limit.bytes / divisor / limit.groupCount, Self.keptBytesMin)
         }
         let (marks, events) = (machine.keyspace.sessionKeys.memoryBytes, machine.eventBytes)
-        let keptMarks = kept(of: marks, Self.keptMarksDivisor)
+        // One group may have all keys. A flush leaves many marks, but frees more than they take.
+        let ownShare = machine.memoryBytes / (machine.keyspace.isFlushing ? 3 : 16)
+        let keptMarks = max(kept(of: marks, Self.keptMarksDivisor), ownShare)
         let keptEvents = kept(of: events, Self.keptEventsDivisor)
         guard marks > keptMarks || events > keptEvents,
             proposals.queue(own: .trim(markBytes: keptMarks, eventBytes: keptEvents))

@@ -29,6 +29,7 @@ extension StateMachine {
             event.kind = .rotated
             event.successor = successor
             counters.rotated &+= 1
+        case .swept: return counters.revoked &+= 1
         case .flushed:
             event.kind = .revoked
             event.reason = ArraySlice("flush".utf8)

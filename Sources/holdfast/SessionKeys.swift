@@ -3,8 +3,10 @@
 import ArgumentParser
 import Bytes
 import ClusterStatus
-import HoldfastClient
+import Glibc
+import HoldfastAdmin
 import HoldfastWire
+import NodeBasics
 
 struct SessionKeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -69,17 +71,16 @@ struct SessionKeysAdd: AsyncParsableCommand {
         var arguments = ["ADD"] + rule.arguments
         if let remember { arguments += ["REMEMBER", "\(remember.count)"] }
         if let suffix = exceptSuffix ?? rule.preset?.lockSuffix { arguments += ["EXCEPT", suffix] }
-        try await options.run { client in
-            try await client.sessionKeys(arguments, .idempotent)
-            guard let stored = try await client.rules().first(where: rule.matches),
-                stored.isComplete
-            else {
-                reportError("another command has changed the rule meanwhile; run this one again")
-                throw ExitCode(1)
-            }
-            if let note = rule.preset?.note, !options.json { reportError("note: \(note)") }
-            printOutput(options.json ? [stored.report.json] : table([stored]))
+        let cluster = await options.cluster.connect()
+        await cluster.sessionKeys(arguments)
+        guard let stored = await cluster.rules().first(where: rule.matches),
+            stored.isComplete
+        else {
+            reportError("another command has changed the rule meanwhile; run this one again")
+            throw ExitCode(1)
         }
+        if let note = rule.preset?.note, !options.json { reportError("note: \(note)") }
+        printOutput(options.json ? [stored.report.json] : table([stored]))
     }
 }
 
@@ -92,21 +93,20 @@ struct SessionKeysList: AsyncParsableCommand {
     @OptionGroup var options: SessionOptionsGroup
 
     func run() async throws {
-        try await options.run { client in
-            let rules = try await client.rules()
-            if options.json {
-                printOutput("{\"rules\":[\(rules.map(\.report.json).joined(separator: ","))]}")
-            } else {
-                printOutput(
-                    rules.isEmpty ? ["no rules: all keys behave as in Redis"] : table(rules)
-                )
-            }
-            for rule in rules where !rule.isComplete {
-                reportError(
-                    "warning: only some groups have the rule '\(rule.shown("prefix"))'; repeat its "
-                        + "'add' or 'remove'"
-                )
-            }
+        let cluster = await options.cluster.connect()
+        let rules = await cluster.rules()
+        if options.json {
+            printOutput("{\"rules\":[\(rules.map(\.report.json).joined(separator: ","))]}")
+        } else {
+            printOutput(
+                rules.isEmpty ? ["no rules: all keys behave as in Redis"] : table(rules)
+            )
+        }
+        for rule in rules where !rule.isComplete {
+            reportError(
+                "warning: only some groups have the rule '\(rule.shown("prefix"))'; repeat its "
+                    + "'add' or 'remove'"
+            )
         }
     }
 }
@@ -121,17 +121,14 @@ struct SessionKeysRemove: AsyncParsableCommand {
     @OptionGroup var rule: RuleOptions
 
     func run() async throws {
-        try await options.run { client in
-            // The reply would not show this after a retry.
-            guard try await client.rules().contains(where: rule.matches) else {
-                reportError(
-                    "database \(rule.database) has no such rule; see 'holdfast session-keys list'"
-                )
-                throw ExitCode(1)
-            }
-            try await client.sessionKeys(["REMOVE"] + rule.arguments, .idempotent)
-            printOutput(options.json ? "{\"removed\":true}" : "the rule is removed")
+        let cluster = await options.cluster.connect()
+        guard await cluster.sessionKeys(["REMOVE"] + rule.arguments) != .integer(0) else {
+            reportError(
+                "database \(rule.database) has no such rule; see 'holdfast session-keys list'"
+            )
+            throw ExitCode(1)
         }
+        printOutput(options.json ? "{\"removed\":true}" : "the rule is removed")
     }
 }
 
@@ -154,18 +151,22 @@ private func table(_ rules: [ReplyFields]) -> [String] {
     return rows.map { zip($0.dropLast(), widths).map { $0.padded($1) }.joined() + ($0.last ?? "") }
 }
 
-extension HoldfastClient {
+extension KnownCluster {
+    /// Ends the process if the command fails.
     @discardableResult
-    fileprivate func sessionKeys(_ arguments: [String], _ effect: CallEffect) async throws
-        -> RESPValue
-    {
-        let words = ["HOLDFAST", "SESSION-KEYS"] + arguments
-        return try await command(words.map { Array($0.utf8) }, slot: nil, effect: effect)
+    fileprivate func sessionKeys(_ arguments: [String]) async -> RESPValue {
+        do {
+            return try await administer(["SESSION-KEYS"] + arguments, since: 4)
+        } catch {
+            guard case .refused(let text) = error else { fail(.unavailable("\(error)")) }
+            reportError(text)
+            exit(1)
+        }
     }
 
-    fileprivate func rules() async throws -> [ReplyFields] {
-        guard case .array(let rules) = try await sessionKeys(["LIST"], .read) else {
-            throw ProbeError(description: "the reply is no list of rules: is it holdfastd?")
+    fileprivate func rules() async -> [ReplyFields] {
+        guard case .array(let rules) = await sessionKeys(["LIST"]) else {
+            fail(.unavailable("the reply is no list of rules: is it holdfastd?"))
         }
         return rules.map(ReplyFields.init)
     }

@@ -67,6 +67,9 @@ struct SessionKeysTests {
             try tool("session-keys remove session:", code: 1, cluster)
             #expect(try each(0..<40, "INCR", in: cluster) != each(0..<40, "INCR", in: cluster))
 
+            try tool("users add web --role app", cluster)
+            #expect(try tool("session-keys list", cluster).contains("no rules"))
+
             try cluster.reconfigure("11111111222", "99999999222")
             try cluster.reconfigure("groups: 4", "groups: 8")
             let restore = "restore \(backup) --groups 8 --node n1 --data \(cluster.data("new"))"

@@ -75,9 +75,9 @@ struct SessionKeyTests {
         let late = machine.apply(try command("HSETNX s:a f v & EXPIRE s:a 9 & PUBLISH c s:a"))
         #expect(late == .reply(.array([.integer(1), .integer(1), .integer(0)])))
         #expect(!machine.has("s:a") && machine.publications?.map(\.channel) == [bytes("c")])
-        let events = machine.allEvents.filter { $0.reason != bytes("flush") }
+        let events = machine.allEvents
         #expect(events.map(\.kind) == [.created, .revoked, .usedAfterEnd])
-        #expect(Set(events.map(\.handle)).count == 1)
+        #expect(Set(events.map(\.handle)).count == (lines == "FLUSHALL" ? 2 : 1))
         machine.at(100)
         try machine.run("SET s:a v")
         #expect(machine.has("s:a") && machine.keyspace.sessionKeys.memoryBytes == 0)

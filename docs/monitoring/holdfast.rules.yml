@@ -148,6 +148,12 @@ groups:
         annotations:
           summary: "{{ $labels.job }} was shown {{ $value | humanize }} session ids that do not exist"
 
+      - alert: HoldfastLogoutsForgotten
+        expr: min by (job) (increase(holdfast_session_events_total{event="mark-evicted"}[5m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has no memory to remember all logouts of middlewares: a slow request can undo one"
+
       - alert: HoldfastDenials
         expr: sum by (job, instance) (increase(holdfast_denials_total[5m])) > 100
         labels: {severity: warning}

@@ -100,6 +100,7 @@ tests:
       - {series: 'holdfast_gateway_checks_total{status="200", instance="n1"}', values: '0+900x30'}
       - {series: 'holdfast_gateway_checks_total{status="503", instance="n1"}', values: '0+30x30'}
       - {series: 'holdfast_http_connections_dropped_total{instance="n1"}', values: '0+5x30'}
+      - {series: 'holdfast_session_events_total{event="mark-evicted", instance="n1"}', values: '0+5x30'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25m
@@ -120,3 +121,4 @@ tests:
           - {labels: '{alertname="HoldfastSlowDisk"}', value: 1}
           - {labels: '{alertname="HoldfastReplicaRepairs"}', value: 1}
           - {labels: '{alertname="HoldfastStartTakesLong"}', value: 1}
+          - {labels: '{alertname="HoldfastLogoutsForgotten"}', value: 1}

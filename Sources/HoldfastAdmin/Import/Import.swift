@@ -121,10 +121,11 @@ package final class Import {
                 $0.1.state != .own
             }
             let (missing, rules) = (try await source.missing(known.map(\.0)), rules(source))
-            for (key, history) in known {
+            let own = try await target.own(among: Array(missing))
+            for (key, history) in known where !own.contains(key) {
                 survey.add(history, isMissing: missing.contains(key), by: rules)
             }
-            found += missing
+            found += missing.filter { !own.contains($0) }
         }
         guard !survey.isOtherSource || acceptsNewSource else {
             throw ProbeError(

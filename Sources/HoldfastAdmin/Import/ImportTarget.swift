@@ -68,6 +68,14 @@ final class ImportTarget {
         }
     }
 
+    /// Returns those of the keys that clients have written, if `histories` cannot tell.
+    func own(among keys: Words) async throws(ProbeError) -> Set<[UInt8]> {
+        guard !hasReceipts else { return [] }
+        // A middle part changes no key, and gets 0 for a key that an import must leave alone.
+        let replies = try await send(keys.map { words("IMPORT.PUT", [$0] + words("set -1 1 3 -")) })
+        return Set(zip(keys, replies).filter { $0.1 == .integer(0) }.map(\.0))
+    }
+
     /// Returns the commands of a step on a key that is in this state.
     func commands(
         _ step: ImportRules.Step,

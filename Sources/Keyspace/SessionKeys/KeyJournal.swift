@@ -9,8 +9,10 @@ package struct SessionKeyEvent: Equatable, Sendable {
         case renamed(to: SessionHandle)
         /// A write would have brought the key back.
         case prevented
-        /// All keys of a database. Their own events follow only with the sweep.
+        /// All keys of a database. An event for each would displace all others.
         case flushed
+        /// One of those keys, which only counts.
+        case swept
     }
 
     package let kind: Kind

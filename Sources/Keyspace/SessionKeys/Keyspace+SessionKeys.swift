@@ -171,7 +171,7 @@ extension Keyspace {
         sessionKeys.scopes[scope].flushed.insert(record, hash: hash(key.name))
     }
 
-    /// Frees a flushed key. Only now does a session key get its mark and its event.
+    /// Frees a flushed key. Only now does a session key get its mark.
     mutating func discardFlushed(_ record: RecordID) {
         let key = key(of: record)
         if let scope = sessionKeys.scope(of: key.database),
@@ -179,7 +179,7 @@ extension Keyspace {
             let rule = sessionKeys.rule(of: key)
         {
             records.steps &+= Steps.sessionKey
-            leaveMark(sessionKeys.rules[rule].handle(of: key.name), of: rule, .deleted)
+            leaveMark(sessionKeys.rules[rule].handle(of: key.name), of: rule, .swept)
         }
         discard(record)
     }

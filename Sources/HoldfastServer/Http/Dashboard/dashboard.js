@@ -96,7 +96,7 @@ function showTiles(cluster, all) {
     [compact(sum(all, "refused")), "refusals a second", part],
   ];
   const prevented = max(members.map((node) => node.events), "revival-prevented");
-  if (prevented > 0) tiles.push([compact(prevented), "revivals prevented", "saves after a logout"]);
+  if (prevented > 0) tiles.push([compact(prevented), "revivals prevented", ""]);
   byId("tiles").replaceChildren(...tiles.map(([value, name, note, isBad]) => {
     const tile = element("div", undefined, { class: "tile" });
     tile.append(element("b", value, isBad ? { class: "bad" } : {}), element("span", name));

@@ -1,0 +1,70 @@
+// Sends an operator's command through any node of a cluster.
+
+import ClusterConfig
+package import ClusterStatus
+package import HoldfastWire
+
+/// The reason why a request failed.
+package enum AdminFailure: Error, CustomStringConvertible {
+    /// The cluster refuses the request.
+    case refused(String)
+    /// No node answers, or the outcome is unknown.
+    case unavailable(String)
+
+    package var description: String {
+        switch self {
+        case .refused(let text), .unavailable(let text): text
+        }
+    }
+}
+
+extension KnownCluster {
+    /// Sends a subcommand of HOLDFAST to the first node that answers. Tries the next node only
+    /// if the reply says that nothing was done: otherwise a change could be applied twice.
+    package func administer(_ arguments: [String]) async throws(AdminFailure) -> RESPValue {
+        var problems: [String] = []
+        for node in nodes {
+            do {
+                try await identify(node)
+            } catch {
+                problems.append("\(node.name): \(error)")
+                continue
+            }
+            let reply: RESPValue
+            do {
+                reply = try await NodeProbe.send(
+                    node,
+                    ["HOLDFAST"] + arguments,
+                    using: encryption,
+                    timeout: .seconds(10)
+                )
+            } catch {
+                throw .unavailable(ErrorReply.unknown("\(node.name): \(error)").message)
+            }
+            guard let error = reply.asError else { return reply }
+            guard error.effect == .notDone else { throw .unavailable(error.text) }
+            guard ["UNAVAILABLE", "OVERLOADED", "OOM"].contains(error.code) else {
+                throw .refused(error.text)
+            }
+            problems.append("\(node.name): \(error.text)")
+        }
+        throw .unavailable("no node answers: \(problems.joined(separator: "; "))")
+    }
+
+    /// Does the same for a command that releases below a cluster level do not know.
+    package func administer(_ arguments: [String], since level: Int) async throws(AdminFailure)
+        -> RESPValue
+    {
+        do throws(AdminFailure) {
+            return try await administer(arguments)
+        } catch {
+            guard case .refused(let text) = error, ErrorReply(text).isUnknownSubcommand else {
+                throw error
+            }
+            throw .refused(
+                "OLDLEVEL this needs cluster level \(level), and a node runs an older release; "
+                    + "nothing was done. Upgrade all nodes, then run 'holdfast upgrade finalize'"
+            )
+        }
+    }
+}
