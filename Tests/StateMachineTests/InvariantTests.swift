@@ -66,7 +66,7 @@ struct InvariantTests {
     @Test("a record of unknown kind")
     func noKind() {
         let found = Self.violations {
-            $0.records.replace(Self.lasting, with: [9, 0, 0], deadline: nil)
+            $0.records.replace(Self.lasting, with: [99, 0, 0], deadline: nil)
         }
         #expect(found == ["record 1 has an unknown kind"])
     }
