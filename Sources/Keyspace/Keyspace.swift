@@ -55,6 +55,9 @@ package struct Keyspace: Sendable {
     package internal(set) var discardedMembers = 0
     /// The messages for this node's subscribers; `nil` if it has none. Not replicated.
     package var publications: [Publication]?
+    /// Beyond this size the replies of a transaction become null; `nil` if a client needs them. Not
+    /// replicated.
+    package var keptReplyBytes: Int?
     /// See `RaftNode.passedByAddress`.
     private let passedByAddress: (any Sendable)? = nil
 

@@ -183,8 +183,14 @@ extension Keyspace {
         _ = meter.charge(Price(reply: writes.reply, steps: writes.steps))
         let before = meter.spent.steps
         defer { records.steps &+= meter.spent.steps - before }
+        var room = keptReplyBytes
         return .array(
-            transaction.calls.map { $0.command.isWrite ? apply($0) : read($0, now: time, &meter) }
+            transaction.calls.map { call in
+                let reply = call.command.isWrite ? apply(call) : read(call, now: time, &meter)
+                guard room ?? 0 >= 0 else { return .null }
+                room? -= reply.size
+                return reply
+            }
         )
     }
 

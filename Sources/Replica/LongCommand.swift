@@ -12,6 +12,7 @@ package struct LongCommand: Sendable {
     let number: Int
     let command: Command
     var machine: StateMachine
+    var hasWaiter = true
     private(set) var outcome: Outcome?
 
     init(_ command: Command, number: Int, at position: LogPosition, machine: StateMachine) {
@@ -22,7 +23,9 @@ package struct LongCommand: Sendable {
     }
 
     /// Applies the command to the copy. May be called on any thread, once.
-    package mutating func run() { outcome = machine.apply(command) }
+    package mutating func run() {
+        outcome = hasWaiter ? machine.apply(command) : machine.applyUnanswered(command)
+    }
 }
 
 extension Replica {

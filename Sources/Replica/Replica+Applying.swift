@@ -194,6 +194,7 @@ extension Replica {
             at: entry.position,
             machine: copy
         )
+        effects.longCommand?.hasWaiter = entry.next < entry.waiters.writes.count
         entry.isWaiting = true
     }
 

@@ -169,6 +169,14 @@ package struct StateMachine: Sendable {
         }
     }
 
+    /// Applies a command whose outcome no client waits for here. A reply that is too large for a
+    /// receipt is not completed: this node may be receiving the same one from the leader.
+    package mutating func applyUnanswered(_ command: Command) -> Outcome {
+        keyspace.keptReplyBytes = Limits.receiptBytes
+        defer { keyspace.keptReplyBytes = nil }
+        return apply(command)
+    }
+
     /// A lower bound on all deadlines; `nil` if no record has one. When the leader's clock passes
     /// this time, the leader must append an entry, even an empty one, and then check for the next
     /// deadline. During a sweep it is `zero`, because only new entries advance the sweep.

@@ -315,6 +315,23 @@ struct MemoryTests {
         expectEqualMachines(&group)
     }
 
+    @Test("a follower keeps only the start of a huge reply, and never gives that to a repeat")
+    func unanswered() throws {
+        let calls =
+            [store("a", Self.value)] + Array(repeating: redis("GET", "a"), count: 90) + [store("b")]
+        let command = Command.forwarded(
+            try transaction(calls),
+            ForwardID(sender: 1, number: 1, oldest: 1, lane: 0)
+        )
+        var (own, follower) = (group[leader].machine, group[leader].machine)
+        let megabytes = [own.apply(command), follower.applyUnanswered(command)].map { outcome in
+            if case .reply(let reply) = outcome { reply.size / 1_000_000 } else { 0 }
+        }
+        #expect(megabytes == [9, 4] && own.digest == follower.digest)
+        let again = follower.apply(command)
+        #expect(again == .refused(.forgotten))
+    }
+
     @Test("a limit survives the log, and cannot be nested")
     func codec() throws {
         func decoded(_ command: Command) -> Command? {
