@@ -47,11 +47,12 @@ extension Replica {
         memoryLimit.map { $0.snapshotBacklog >= $0.backlogShare } == true
     }
 
-    /// Whether it has two shares, and a third as far as the data leaves room for that.
+    /// Whether it has one and a half shares, and as many again as far as the data leaves room.
     private var refusesLargeWrites: Bool {
         guard let limit = memoryLimit else { return false }
         let room = max(0, limit.bytes - limit.usedByOthers - machine.memoryBytes)
-        return limit.snapshotBacklog >= 2 * limit.backlogShare + min(room / 2, limit.backlogShare)
+        let least = limit.backlogShare * 3 / 2
+        return limit.snapshotBacklog >= least + min(room / 2, least)
     }
 
     private var reservedBytes: Int {

@@ -126,13 +126,13 @@ struct MemoryTests {
         #expect(burst(loads) == [.applied, .noMemory])
     }
 
-    @Test("a full memory leaves less for the backlog, in MiB", arguments: [63, 65])
+    @Test("a full memory leaves less for the backlog, in MiB", arguments: [47, 49])
     mutating func largeWriteWhenFull(backlog: Int) {
         var limit = MemoryLimit(bytes: 1 << 28, usedByOthers: 255 << 20)
         limit.snapshotBacklog = backlog << 20
         group.turn(leader) { replica, _ in replica.memoryLimit = limit }
         let large = store("a", String(repeating: "v", count: 300_000))
-        #expect(burst([large]) == [backlog == 65 ? .overloaded : .applied])
+        #expect(burst([large]) == [backlog == 49 ? .overloaded : .applied])
     }
 
     @Test("at the limit, writes that grow nothing succeed")
