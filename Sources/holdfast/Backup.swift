@@ -224,13 +224,6 @@ struct RestoreCommand: ParsableCommand {
                     + "Restore into an empty directory with a newer list, or with --end-all"
             )
         }
-        if summary.uncoveredKeys > 0, !json {
-            reportError(
-                "warning: no rule of 'holdfast session-keys' covers \(summary.uncoveredKeys) keys "
-                    + "of the backup. If they are sessions of a middleware, later logouts are "
-                    + "undone: delete them, or send FLUSHDB, before clients connect"
-            )
-        }
         if let transport = configuration.transport, transport.files == nil {
             reportError("clients with TLS need the new cluster's authority: 'holdfast certs ca'")
         }
@@ -278,6 +271,13 @@ extension Restore.Summary {
                 list.completeUntil(in: cluster).map {
                     "the list is complete until \($0): sessions that ended later may be valid again"
                 } ?? "it is unknown up to when the list is complete: it does not say"
+            )
+        }
+        if uncoveredKeys > 0 {
+            lines.append(
+                "warning: no rule of 'holdfast session-keys' covers \(uncoveredKeys) keys "
+                    + "of the backup. If they are sessions of a middleware, later logouts are "
+                    + "undone: delete them, or send FLUSHDB, before clients connect"
             )
         }
         lines.append("restored state \(state): it must be the same on every node")
