@@ -26,6 +26,7 @@ enum Lists {
             "LPOP key [count]",
             "Removes and returns elements at the start of a list.",
             [.fast],
+            handling: .pop,
             level: .fourth,
             price: .listElements + .listRemoval,
             write: pop(at: .head)
@@ -50,6 +51,7 @@ enum Lists {
             "RPOP key [count]",
             "Removes and returns elements at the end of a list.",
             [.fast],
+            handling: .pop,
             level: .fourth,
             price: .listElements + .listRemoval,
             write: pop(at: .tail)

@@ -52,6 +52,8 @@ package final class RedisCommand: Sendable {
         case setIfAbsent
         /// The kinds of `wholeDatabase` commands that `Join` tells apart.
         case page, allPages, count, allDatabases
+        /// With a count, its null is a null array. RESP3, in which nodes forward, has only one null.
+        case pop
     }
 
     package let syntax: CommandSyntax

@@ -76,6 +76,8 @@ package struct ClientTransaction: Sendable {
     private var hasScope = false
     /// The replies that need no group, by their positions.
     private var known: [(position: Int, reply: RESPValue)] = []
+    /// The positions of the commands whose null is a null array.
+    private var nullArrays: [Int] = []
     private var count = 0
     private var hasFailed = false
     /// Whether a WATCH has failed. Its client may have sent EXEC without waiting for the reply.
@@ -138,6 +140,7 @@ package struct ClientTransaction: Sendable {
         if let call = operation.call {
             try place(call.keys.map(\.name), in: scope)
             try program.transaction.add(call)
+            if call.hasNullArray { nullArrays.append(count) }
         } else if case .local(.script(.run(let script))) = operation {
             try place(script.keys, in: scope)
             try program.add(script)
@@ -180,13 +183,22 @@ package struct ClientTransaction: Sendable {
             return .error("EXECABORT Transaction discarded because of: \(error.text)")
         }
         guard case .array(let replies) = reply, replies.count + known.count == count else {
-            return reply == .null ? .nullArray : reply
+            return reply.withNullArray
         }
         var (own, others) = (known[...], replies[...])
-        return .array(
-            (0..<count).map {
-                own.first?.position == $0 ? own.removeFirst().reply : others.removeFirst()
-            }
-        )
+        var all = (0..<count).map {
+            own.first?.position == $0 ? own.removeFirst().reply : others.removeFirst()
+        }
+        for position in nullArrays { all[position] = all[position].withNullArray }
+        return .array(all)
     }
+}
+
+extension Call {
+    package var hasNullArray: Bool { command.handling == .pop && count == 3 }
+}
+
+extension RESPValue {
+    /// Restores the null array that a forwarded reply has lost.
+    package var withNullArray: RESPValue { self == .null ? .nullArray : self }
 }

@@ -21,9 +21,10 @@ extension ClientState {
 
     /// Gives a command on keys the plan that its row asks for.
     func prepare(_ request: ClientRequest, of command: CommandSpec) {
-        guard command.handling == .message || node.expireSlack > 0,
+        guard command.handling == .message || command.handling == .pop || node.expireSlack > 0,
             case .keyed(let keyed) = request.operation, let call = keyed.action.call
         else { return }
+        if call.hasNullArray { return request.plan = MappedStep(keyed) { $0.withNullArray } }
         guard command.handling != .message else {
             guard call[1].count <= KeyspaceLimits.channelBytes else { return }
             // Counted now: parsing has a time limit, and a batch of replies from a leader has none.
