@@ -52,7 +52,7 @@ package final class RedisCommand: Sendable {
         case setIfAbsent
         /// The kinds of `wholeDatabase` commands that `Join` tells apart.
         case page, allPages, count, allDatabases
-        /// With a count, its null is a null array. RESP3, in which nodes forward, has only one null.
+        /// With a count, its null is a null array. RESP3, in which nodes forward, has one null.
         case pop
     }
 
