@@ -129,7 +129,12 @@ extension ClientState {
         let directory = host.leaders
         var servesAll = origin.port == .standalone || database > 0
         var counters: Set<NodeID> = []
-        if case .count = operation, origin.port == .standalone {
+        var operation = operation
+        // Earlier leaders can only count all groups that they lead, and that cannot be repeated.
+        if case .count(let call) = operation, servesAll, host.level(of: GroupID(0)).hasRedisCommands
+        {
+            operation = .database(call)
+        } else if case .count = operation, origin.port == .standalone {
             guard directory.groups(ledBy: nil).isEmpty else {
                 throw ErrorReply("UNAVAILABLE a shard group has no leader; try again")
             }

@@ -96,8 +96,8 @@ extension Dispatcher {
         }
     }
 
-    /// Whether a step is for the DBSIZE of a spread database, which depends on the node that
-    /// counts.
+    /// Whether a step is for the DBSIZE of a spread database at the cluster port or below cluster
+    /// level 3, which depends on the node that counts.
     private func isCount(_ step: RequestStep) -> Bool {
         elsewhere(step) == .refuse && step.operation.action.call != nil
     }

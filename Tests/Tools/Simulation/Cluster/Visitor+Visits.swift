@@ -8,7 +8,7 @@ extension Visitor {
         guard !isPhone else { return logIn() }
         let list = cluster.random.below(ListHistory.keys.count)
         switch cluster.random.below(9) {
-        case 0: expireAndDelete()
+        case 0: if port == .standalone, list == 0 { countKeys() } else { expireAndDelete() }
         case 1, 2: transact(on: list)
         case 3: logOutOrSaveLate()
         default: mix(on: list)
@@ -96,6 +96,19 @@ extension Visitor {
     }
 
     // MARK: Keys of one visit
+
+    /// A count that meets a change of leader is repeated, as any other read is.
+    private func countKeys() {
+        let keys = ListHistory.keys.map { "\($0)\(number):\(cluster.now)" }
+        send((keys.map { "SET \($0) 1 EX 50" } + ["DBSIZE"]).map { ($0, []) }) { [self] replies in
+            later(visit)
+            guard replies.count > keys.count, let reply = replies.last else { return }
+            guard case .integer(let count) = reply else {
+                return expect(reply.asError?.text.contains("try again") == false, "DBSIZE", reply)
+            }
+            expect(count >= replies.count { $0 == .ok }, "DBSIZE", reply)
+        }
+    }
 
     private func expireAndDelete() {
         let one = "{a}\(number):\(cluster.now)"
@@ -186,11 +199,25 @@ extension Visitor {
     }
 
     private func logOut(_ login: Login) {
-        call("SESSION REVOKEALL \(login.subject)") { [self] reply in
-            if let reply {
+        checkSocket(of: login) { [self] entry in
+            if entry == .null { return lose(login, .null) }
+            call("SESSION REVOKEALL \(login.subject)") { [self] reply in
+                guard let reply else { return logIn() }
                 expect([.integer(0), .integer(1)].contains(reply), "one login's logout", reply)
+                checkSocket(of: login) { [self] entry in
+                    if let entry { expect(entry == .null, "a socket after its logout", entry) }
+                    logIn()
+                }
             }
-            logIn()
+        }
+    }
+
+    /// `completion` gets the session's entry; `nil` if the cluster could not be asked.
+    private func checkSocket(of login: Login, _ completion: @escaping (RESPValue?) -> Void) {
+        guard !login.id.isEmpty else { return completion(nil) }
+        call("SESSION ALIVE \(login.id.prefix { $0 != "." })") { reply in
+            guard case .array(let entries)? = reply else { return completion(nil) }
+            completion(entries.first { $0.asError == nil })
         }
     }
 }
