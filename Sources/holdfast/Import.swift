@@ -162,7 +162,6 @@ struct ImportCommand: AsyncParsableCommand {
                     )
                     Glibc.exit(1)
                 }
-                if match != "*" { reportError("warning: --finish applies to all keys and sources") }
                 return printOutput(
                     json ? "{\"finished\":true}" : "the import into database \(number) has ended"
                 )

@@ -82,6 +82,7 @@ struct ImportSourceTests {
             try cluster.importing("\(redis.url) --list \(list)", 1, "--prefer source")
             #expect(try String(contentsOfFile: list, encoding: .utf8) == "undecided \"secret\"\n")
             #expect(try ask(here, "EXISTS a b; GET c; GET secret") == ":0 out 2")
+            try cluster.importing("--finish --match c", 69, "without --match")
             try cluster.importing("--finish", 0, "has ended")
             try ask(redis.port, "DEL c")
             try cluster.importing("\(redis.url) --again", 0, "2 keys from before --again")
@@ -103,6 +104,9 @@ struct ImportSourceTests {
             try cluster.importing(redis.url, 1, "1: a list of more than 4096 elements")
             #expect(try ask(here, "LINDEX ring 2; LINDEX ring -1; LLEN ring") == "b k :12")
             try cluster.importing("\(redis.url) --compare --match ring", 0, "1 keys are equal")
+            try ask(here, "SET own 1")
+            try cluster.importing("--finish --match ring", 0, "has ended")
+            try cluster.importing("--finish --match ring", 1, "no import")
         }
     }
 

@@ -324,7 +324,8 @@ package struct Join: Sendable {
         if let error = values.lazy.compactMap(\.asError).first {
             // One group's "nothing was done" is wrong if another group has executed its part.
             // The end of an import makes no such claim, and no retry can help.
-            guard operation.isWrite, error != .importEnded,
+            let isImport = parts.first?.action.call?.command.flags.contains(.imports) == true
+            guard operation.isWrite, !isImport || error.code != "ERR",
                 values.contains(where: { $0.asError != error && $0.asError?.effect != .notDone })
             else {
                 return RESPValue(error)

@@ -48,7 +48,29 @@ package final class Import {
     }
 
     /// Ends the import. Returns whether one was running.
-    package func finish() async throws(ProbeError) -> Bool { try await target.end() }
+    package func finish() async throws(ProbeError) -> Bool {
+        if pattern != "*", try await target.isRunning() { try await refuseOtherCopies() }
+        return try await target.end()
+    }
+
+    /// The end applies to all keys, and the logouts at another source would then not arrive.
+    private func refuseOtherCopies() async throws(ProbeError) {
+        let named = GlobPattern(pattern.utf8)
+        try await scanHere(matching: "*") { keys throws(ProbeError) in
+            let others = keys.filter { !named.matches($0) }
+            let (known, own) = (
+                try await target.histories(of: others), try await target.own(among: others)
+            )
+            guard zip(others, known).contains(where: { $1.isCopy && !own.contains($0) }) else {
+                return
+            }
+            throw ProbeError(
+                description: "the import has also copied keys that --match excludes, and it can "
+                    + "only end for all; nothing was done. After the last source, run --finish "
+                    + "without --match"
+            )
+        }
+    }
 
     /// Deletes the copies of keys that the source has deleted, and copies all others.
     package func copy(from url: RedisURL) async throws(ProbeError) {
@@ -94,7 +116,7 @@ package final class Import {
                 }
             }
         }
-        try await scanHere { keys throws(ProbeError) in
+        try await scanHere(matching: pattern) { keys throws(ProbeError) in
             for key in try await source.missing(keys) { count(.extra, key) }
         }
     }
@@ -116,7 +138,7 @@ package final class Import {
     /// Returns the keys that may have to be deleted. Throws if the source seems to be a wrong one.
     private func survey(_ source: ImportSource) async throws(ProbeError) -> Words {
         var (survey, found) = (CopySurvey(), Words())
-        try await scanHere { keys throws(ProbeError) in
+        try await scanHere(matching: pattern) { keys throws(ProbeError) in
             let known = zip(keys, try await target.histories(of: keys)).filter {
                 $0.1.state != .own
             }
@@ -252,8 +274,10 @@ package final class Import {
         }
     }
 
-    private func scanHere(_ body: (Words) async throws(ProbeError) -> Void) async throws(ProbeError)
-    {
+    private func scanHere(
+        matching pattern: String,
+        _ body: (Words) async throws(ProbeError) -> Void
+    ) async throws(ProbeError) {
         var (position, done, total) = ("0", 0, try await target.reader.count())
         repeat {
             let (keys, next) = try await target.reader.page(from: position, matching: pattern)

@@ -40,14 +40,18 @@ final class ImportTarget {
 
     func begin(again: Bool) async throws(ProbeError) {
         try await require(words(again ? "IMPORT.BEGIN AGAIN" : "IMPORT.BEGIN"))
-        // No key is ever dropped in this state.
-        guard let error = try await send([words("IMPORT.DROP probe own")])[0].asError else {
-            return
-        }
-        guard error != .importEnded, ["ERR", "OLDLEVEL"].contains(error.code) else {
-            throw refusal(error)
-        }
+        guard try await isRunning() else { throw refusal(.importEnded) }
+    }
+
+    /// Also finds out whether the cluster `hasReceipts`.
+    func isRunning() async throws(ProbeError) -> Bool {
+        // No key is ever dropped in this state, and a middle part changes none.
+        let probe = hasReceipts ? "IMPORT.DROP probe own" : "IMPORT.PUT probe set -1 1 3 -"
+        guard let error = try await send([words(probe)])[0].asError else { return true }
+        guard hasReceipts, error != .importEnded else { return error != .importEnded }
+        guard ["ERR", "OLDLEVEL"].contains(error.code) else { throw refusal(error) }
         hasReceipts = false
+        return try await isRunning()
     }
 
     /// Returns whether an import was running.
