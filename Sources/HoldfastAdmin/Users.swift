@@ -13,11 +13,9 @@ package struct Users: Sendable {
         package var passwordCount: UInt64
     }
 
-    package typealias Failure = AdminFailure
-
     package init(of cluster: KnownCluster) { self.cluster = cluster }
 
-    package func list() async throws(Failure) -> [Listed] {
+    package func list() async throws(AdminFailure) -> [Listed] {
         guard case .array(let items) = try await send(["LIST"]) else {
             throw .unavailable("the node sent an unexpected reply: is it holdfastd?")
         }
@@ -35,17 +33,19 @@ package struct Users: Sendable {
 
     /// Adds a user; `verifier` is the hash of the password. Returns `false` if the user exists
     /// already.
-    package func add(_ name: String, role: String, verifier: String) async throws(Failure) -> Bool {
+    package func add(_ name: String, role: String, verifier: String) async throws(AdminFailure)
+        -> Bool
+    {
         try await send(["ADD", name, role, verifier]) != .null
     }
 
     /// Returns `false` if the user does not exist. `changes` are pairs of a property and its value.
-    package func change(_ name: String, _ changes: [String]) async throws(Failure) -> Bool {
+    package func change(_ name: String, _ changes: [String]) async throws(AdminFailure) -> Bool {
         try await send(["CHANGE", name] + changes) != .null
     }
 
     /// Returns `false` if the user does not exist.
-    package func remove(_ name: String) async throws(Failure) -> Bool {
+    package func remove(_ name: String) async throws(AdminFailure) -> Bool {
         try await send(["REMOVE", name]) != .null
     }
 
@@ -54,7 +54,7 @@ package struct Users: Sendable {
     package func addPassword(
         of name: String,
         verifier: (_ salt: String?) -> String
-    ) async throws(Failure) -> Bool {
+    ) async throws(AdminFailure) -> Bool {
         var salt: String?
         if case .bulk(let bytes) = try await sendAtThirdLevel(["SALT", name]) {
             salt = String(decoding: bytes, as: UTF8.self)
@@ -63,15 +63,15 @@ package struct Users: Sendable {
     }
 
     /// Leaves a user with one password. Returns `false` if the user does not exist.
-    package func discardPassword(of name: String, isOld: Bool) async throws(Failure) -> Bool {
+    package func discardPassword(of name: String, isOld: Bool) async throws(AdminFailure) -> Bool {
         try await sendAtThirdLevel(["PASSWORD", name, "DISCARD", isOld ? "OLD" : "NEW"]) != .null
     }
 
-    private func sendAtThirdLevel(_ arguments: [String]) async throws(Failure) -> RESPValue {
+    private func sendAtThirdLevel(_ arguments: [String]) async throws(AdminFailure) -> RESPValue {
         try await cluster.administer(["USERS"] + arguments, since: 3)
     }
 
-    private func send(_ arguments: [String]) async throws(Failure) -> RESPValue {
+    private func send(_ arguments: [String]) async throws(AdminFailure) -> RESPValue {
         try await cluster.administer(["USERS"] + arguments)
     }
 }

@@ -39,9 +39,9 @@ struct UserOptions: ParsableArguments {
     /// it cannot be reached.
     func run<Answer>(
         on cluster: KnownCluster,
-        _ body: (Users) async throws(Users.Failure) -> Answer
+        _ body: (Users) async throws(AdminFailure) -> Answer
     ) async throws -> Answer {
-        do throws(Users.Failure) {
+        do throws(AdminFailure) {
             return try await body(Users(of: cluster))
         } catch {
             guard case .refused = error else { fail(.unavailable("\(error)")) }
@@ -53,7 +53,7 @@ struct UserOptions: ParsableArguments {
     /// Makes a change, calls `show`, and waits until the nodes know the change. If `change` returns
     /// `false`, reports `problem` instead.
     func apply(
-        _ change: (Users) async throws(Users.Failure) -> Bool,
+        _ change: (Users) async throws(AdminFailure) -> Bool,
         orReport problem: String,
         show: () -> Void
     ) async throws {
@@ -76,7 +76,7 @@ struct UserOptions: ParsableArguments {
     /// Changes a user, which must exist.
     func change(_ name: String, _ changes: [String], show: () -> Void) async throws {
         try await apply(
-            { users throws(Users.Failure) in try await users.change(name, changes) },
+            { users throws(AdminFailure) in try await users.change(name, changes) },
             orReport: Self.unknown(name),
             show: show
         )
@@ -152,7 +152,7 @@ struct UsersAdd: AsyncParsableCommand {
         let secret = password.resolve()
         let role = role.name
         try await options.apply(
-            { users throws(Users.Failure) in
+            { users throws(AdminFailure) in
                 try await users.add(name, role: role, verifier: secret.verifier(nil))
             },
             orReport: "the user '\(name)' exists already; 'holdfast users password' sets a new "
@@ -214,7 +214,7 @@ struct UsersPassword: AsyncParsableCommand {
         case .retainCurrent?:
             let secret = password.resolve()
             try await options.apply(
-                { users throws(Users.Failure) in
+                { users throws(AdminFailure) in
                     try await users.addPassword(of: name, verifier: secret.verifier)
                 },
                 orReport: UserOptions.unknown(name),
@@ -224,7 +224,7 @@ struct UsersPassword: AsyncParsableCommand {
             )
         case .discardOld?, .discardNew?:
             try await options.apply(
-                { users throws(Users.Failure) in
+                { users throws(AdminFailure) in
                     try await users.discardPassword(of: name, isOld: step == .discardOld)
                 },
                 orReport: UserOptions.unknown(name),
@@ -300,7 +300,7 @@ struct UsersRemove: AsyncParsableCommand {
 
     func run() async throws {
         try await options.apply(
-            { users throws(Users.Failure) in try await users.remove(name) },
+            { users throws(AdminFailure) in try await users.remove(name) },
             orReport: UserOptions.unknown(name),
             show: { options.show(name, "is removed") }
         )
@@ -317,7 +317,7 @@ struct UsersList: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = await options.cluster.connect()
-        let users = try await options.run(on: cluster) { users throws(Users.Failure) in
+        let users = try await options.run(on: cluster) { users throws(AdminFailure) in
             try await users.list()
         }
         guard !options.json else {

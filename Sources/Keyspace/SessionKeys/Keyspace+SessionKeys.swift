@@ -44,22 +44,22 @@ extension Keyspace {
             discardFlushed(namesake)
         }
         guard let rule = count(record, entry.key, by: 1) else { return }
-        note(entry.key, of: rule, is: record)
+        note(sessionKeys.rules[rule].handle(of: entry.key.name), of: rule, is: record)
     }
 
     mutating func noteRemoval(of record: RecordID, _ key: DatabaseKey) {
         guard let rule = count(record, key, by: -1) else { return }
         let handle = sessionKeys.rules[rule].handle(of: key.name)
         guard isExpired(record), journal.position(of: handle) == nil else {
-            return note(key, of: rule, is: nil)
+            return note(handle, of: rule, is: nil)
         }
         journal.events.append(SessionKeyEvent(kind: .expired, handle: handle))
     }
 
-    private mutating func note(_ key: DatabaseKey, of rule: Int, is record: RecordID?) {
+    private mutating func note(_ handle: SessionHandle, of rule: Int, is record: RecordID?) {
         records.steps &+= Steps.sessionKey
         if journal.changes.isEmpty { journal.publicationCount = publications?.count ?? 0 }
-        journal.note(sessionKeys.rules[rule].handle(of: key.name), of: rule, is: record)
+        journal.note(handle, of: rule, is: record)
     }
 
     /// Lets a key stay that was just created by a write with NX. Locks are taken that way.
