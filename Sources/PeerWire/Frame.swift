@@ -147,6 +147,12 @@ package struct Heartbeats: Hashable, Sendable {
         self.beats = beats
         self.answers = answers
     }
+
+    /// Checks the groups without making their messages.
+    package func allGroups(satisfy isValid: (GroupID) -> Bool) -> Bool {
+        beats.allSatisfy { isValid($0.group) } && answers.allSatisfy { isValid($0.group) }
+            && reads.allSatisfy { isValid($0.group) }
+    }
 }
 
 extension Heartbeats: RandomAccessCollection {

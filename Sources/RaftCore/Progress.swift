@@ -66,6 +66,7 @@ package struct Progress: Hashable, Sendable {
     }
 
     var isRecentlyActive: Bool { isActive || wasActive }
+    var needsSnapshot: Bool { if case .snapshot = state { true } else { false } }
 
     /// The last index that the follower has, or will have after the current snapshot transfer.
     /// `nil` if the transfer has sent no chunk yet.

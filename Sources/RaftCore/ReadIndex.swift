@@ -51,8 +51,8 @@ extension RaftNode {
     /// Reports the barriers that failed when this node stepped down. On a leader, starts a round
     /// for the next batch of barriers, if the previous batch is confirmed.
     mutating func startReadRoundIfNeeded(_ effects: inout Effects) {
-        effects.unreadable.append(contentsOf: failedReads)
-        failedReads.removeAll(keepingCapacity: true)
+        for token in failedReads { effects.unreadable.append(token) }
+        failedReads.clear()
         guard role == .leader else { return }
         if hasCommittedInTerm, !leaderState.reads.beforeFirstCommit.isEmpty {
             for token in leaderState.reads.beforeFirstCommit {

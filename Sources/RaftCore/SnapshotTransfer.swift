@@ -69,7 +69,7 @@ extension RaftNode {
     /// Requests the next chunk for each waiting transfer among the first `snapshotStreamsMax` in
     /// the queue, while this tick's byte budget lasts.
     mutating func fetchChunks(_ effects: inout Effects) {
-        guard role == .leader else { return }
+        guard role == .leader, leaderState.progress.contains(where: \.needsSnapshot) else { return }
         var previousQueueNumber: UInt64 = 0
         for _ in 0..<configuration.limits.snapshotStreamsMax {
             guard let next = leaderState.snapshotTransfer(after: previousQueueNumber) else {

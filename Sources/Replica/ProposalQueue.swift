@@ -112,13 +112,14 @@ struct ProposalQueue: Sendable {
 
     /// Adds a write. Returns `false` if too many are waiting. Large ones leave room for others.
     mutating func enqueue(_ command: Command, _ token: RequestToken) -> Bool {
-        let isLarge = command.isLarge
+        let bytes = command.byteCount
+        let isLarge = bytes > Limits.largeWriteBytes
         guard pendingWrites + waiting.count < Limits.pendingWritesMax,
             waitingBytes < Limits.waitingBytesMax * (isLarge ? 4 : 5) / 4
         else { return false }
         if !isLarge { bytesBeforeSmallWrite = waitingBytes }
         waiting.append((command, token))
-        waitingBytes += command.byteCount
+        waitingBytes += bytes
         return true
     }
 

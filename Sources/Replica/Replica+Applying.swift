@@ -188,13 +188,14 @@ extension Replica {
     ) {
         var copy = machine
         copy.publications = entry.publishes ? [] : nil
-        effects.longCommand = LongCommand(
+        var long = LongCommand(
             command,
             number: entry.next,
             at: entry.position,
             machine: copy
         )
-        effects.longCommand?.hasWaiter = entry.next < entry.waiters.writes.count
+        long.hasWaiter = entry.next < entry.waiters.writes.count
+        effects.longCommands = [long]
         entry.isWaiting = true
     }
 

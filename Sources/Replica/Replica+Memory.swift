@@ -104,10 +104,11 @@ extension Replica {
             guard advanceQuote(of: first) else { return }
             let quoted = proposals.quote.take()?.writes
             var (command, token) = proposals.takeWaiting()
-            bytes += command.byteCount
+            let byteCount = command.byteCount
+            bytes += byteCount
             weight += command.transaction?.pricingWeight ?? 0
             if let refusal = quoted.map(\.refusal)
-                ?? command.transaction.flatMap(machine.keyspace.refusal)
+                ?? command.transaction.flatMap({ machine.keyspace.refusal(of: $0) })
             {
                 effects.answer(token, .refused(refusal))
                 continue
@@ -124,7 +125,7 @@ extension Replica {
                 effects.answer(token, .noMemory)
                 continue
             }
-            let size = max(command.byteCount, added)
+            let size = max(byteCount, added)
             // Slowing these down further would stop the logins behind them.
             if size > Limits.throttledBytesPerTick, refusesLargeWrites {
                 effects.answer(token, .overloaded)

@@ -30,7 +30,7 @@ extension Replica {
             membership: membership
         )
         snapshots.recordStarted(at: applied)
-        effects.snapshotToWrite = SnapshotCapture(mark: mark, machine: machine)
+        effects.snapshotsToWrite = [SnapshotCapture(mark: mark, machine: machine)]
     }
 
     /// Requests a snapshot for a backup. It will cover the entry at `index`, which must be applied.
@@ -50,13 +50,13 @@ extension Replica {
     /// Requests a new snapshot, even at the same entry, because the newest is unreadable.
     package mutating func snapshotLost() { snapshots.requestReplacement() }
 
-    /// Records that `effects.snapshotToWrite` is durable, so the log up to it can be removed.
+    /// Records that the snapshot to write is durable, so the log up to it can be removed.
     package mutating func snapshotStored(_ mark: SnapshotMark) {
         snapshots.recordStored()
         raft.step(.snapshotStored(mark), into: &raftEffects)
     }
 
-    /// Records that `effects.snapshotToWrite` was abandoned: it was superseded by a newer one
+    /// Records that the snapshot to write was abandoned: it was superseded by a newer one
     /// from the leader, or the disk was full. The log stays. The next snapshot is created when it
     /// is due, or after a pause if a follower or a backup needs one.
     package mutating func snapshotAbandoned() { snapshots.recordAbandoned(in: ticks) }

@@ -74,8 +74,9 @@ package struct ReplicaEffects: Sendable {
     package var publications: [Publication] = []
     /// Whether a snapshot has replaced entries, so that their messages are lost.
     package var hasSkippedEntries = false
-    /// A command to run on another thread. Call `finished` with it afterwards.
-    package var longCommand: LongCommand?
+    /// At most one command to run on another thread. Call `finished` with it afterwards. Each turn
+    /// would copy an optional of this size, even an empty one.
+    package var longCommands: [LongCommand] = []
     /// The databases whose imports this leader ends, because their marks have no room.
     package var endedImports: [UInt8] = []
     package var leadership: Leadership?
@@ -85,7 +86,7 @@ package struct ReplicaEffects: Sendable {
     package var membership: Membership?
     /// A snapshot to create. Call `snapshotStored` when it is durable, or `snapshotAbandoned`. One
     /// at a time.
-    package var snapshotToWrite: SnapshotCapture?
+    package var snapshotsToWrite: [SnapshotCapture] = []
     /// Chunks to read from this node's snapshot. Call `fetched` with each.
     package var fetch: [SnapshotFetch] = []
     /// Chunks of a leader's snapshot to store in order. Call `chunkStored` after each. After the
@@ -118,12 +119,12 @@ package struct ReplicaEffects: Sendable {
         leaderTime = nil
         publications.clear()
         hasSkippedEntries = false
-        longCommand = nil
+        longCommands.clear()
         endedImports.clear()
         leadership = nil
         changes.clear()
         membership = nil
-        snapshotToWrite = nil
+        snapshotsToWrite.clear()
         fetch.clear()
         chunks.clear()
         dispute = nil

@@ -188,7 +188,7 @@ struct Group {
         stepsPerTurnMax = max(stepsPerTurnMax, members[index].replica.machine.steps - steps)
         answersPerTurnMax = max(answersPerTurnMax, effects.answers.count)
         members[index].isUnfinished = effects.isUnfinished
-        if let command = effects.longCommand { members[index].work.append(.run(command)) }
+        for command in effects.longCommands { members[index].work.append(.run(command)) }
         if effects.stop == nil { check(index, before: before.raft) }
         carryOut(effects, at: index)
     }

@@ -39,7 +39,7 @@ extension Group {
                 members[index].work.append(.receive(chunk.mark, members[index].incoming))
             }
         }
-        guard let cut = effects.snapshotToWrite else { return }
+        guard let cut = effects.snapshotsToWrite.first else { return }
         if members[index].work.contains(where: \.isStore) {
             fail("two snapshots are stored at the same time")
         }

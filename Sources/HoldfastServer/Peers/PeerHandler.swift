@@ -144,7 +144,7 @@ final class PeerHandler: ChannelInboundHandler {
             reactor.received(message, for: group, at: MonotonicClock.now())
         case (.heartbeats(let heartbeats), .open(let peer)):
             guard isAddressedCorrectly(peer, from: heartbeats.from, to: heartbeats.to),
-                heartbeats.allSatisfy({ isValidGroup($0.group) })
+                heartbeats.allGroups(satisfy: isValidGroup)
             else { return refuse("heartbeats with a wrong sender, recipient or group", context) }
             let now = MonotonicClock.now()
             for (group, message) in heartbeats {

@@ -21,7 +21,7 @@ extension Reactor {
 
     /// Submits the group's pending work: a snapshot to write, and chunks to read or to store.
     func startSnapshotJobs(_ group: LocalGroup) {
-        if let snapshot = group.effects.snapshotToWrite {
+        for snapshot in group.effects.snapshotsToWrite {
             node.snapshots.store(snapshot, of: group.id, for: self)
         }
         for fetch in group.effects.fetch {

@@ -140,7 +140,7 @@ extension Reactor {
         if let batch = group.effects.persist {
             diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
         }
-        if let command = group.effects.longCommand { run(command, of: group) }
+        for command in group.effects.longCommands { run(command, of: group) }
         for database in group.effects.endedImports {
             node.logger.warning(
                 "ended an import, because the memory has no room for its marks of written keys",

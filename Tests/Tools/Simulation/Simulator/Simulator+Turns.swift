@@ -229,7 +229,7 @@ extension Simulator {
         for (token, answer) in effects.changes { process.steps.append(.changed(token, answer)) }
         for fetch in effects.fetch { process.steps.append(.fetch(fetch)) }
         for chunk in effects.chunks { process.steps.append(.storeChunk(chunk)) }
-        if let cut = effects.snapshotToWrite { process.steps.append(.cut(cut)) }
+        for cut in effects.snapshotsToWrite { process.steps.append(.cut(cut)) }
         if let loss = effects.loss, !node.isWipedWithOldID {
             // Simulated disks detect every loss at startup, so a later report is a bug.
             return fail("\(node.number) reports the loss of entry \(loss.acknowledged.rawValue)")
