@@ -24,6 +24,8 @@ enum Limits {
     static let deliveryTime: UInt64 = 2_000_000
     /// Maximum nanoseconds per turn for passing replies to sockets.
     static let flushTime: UInt64 = 4_000_000
+    /// Replaces `servingTime` during a backlog: enough to pass connections that have no request.
+    static let backlogServingTime: UInt64 = 100_000
     /// The pause between consecutive turns: long enough for the event loop to poll its sockets, but
     /// short compared to a turn.
     static let turnPause = TimeAmount.microseconds(50)
@@ -113,6 +115,8 @@ enum Limits {
     static let queuedPublicationsMax = 262_144
     /// Maximum size of those messages.
     static let queuedMessageBytesMax = 64 * 1024 * 1024
+    /// How long one of them may wait: it can be the news of a logout.
+    static let messageDelayMilliseconds = 20_000
 
     // MARK: Peer connections
 

@@ -134,6 +134,25 @@ struct ClientMemoryTests {
         #expect(counted == [HoldfastServer.Limits.slowReplyTicks + 10])
     }
 
+    @Test("only a long queue of messages slows clients down, and a late one closes subscribers")
+    func lateMessage() throws {
+        let bench = try TestNode()
+        let reactor = bench.reactor
+        var request = ByteBuffer(string: "SUBSCRIBE news\r\n")
+        bench.connection.received(&request)
+        reactor.serveConnections(until: .distantFuture)
+        let delivery = Delivery(Publication(channel: ArraySlice("other".utf8), message: []))
+        for _ in 0..<50_000 { reactor.queue(delivery) }
+        reactor.turn()
+        #expect(!reactor.messages.isEmpty && !reactor.isBehind && reactor.isTurnScheduled)
+        for _ in 0..<50_000 { reactor.queue(delivery) }
+        #expect(reactor.messages.isLong && bench.connection.isOpen)
+        reactor.view.ticks += 21_000 / reactor.node.configuration.timing.tick
+        reactor.enforceMessageLimits()
+        bench.loop.run()
+        #expect(reactor.messages.isEmpty && !bench.connection.isOpen)
+    }
+
     @Test("subscribers share a message, and its delivery can pause after each of them")
     func message() throws {
         let bench = try TestNode()

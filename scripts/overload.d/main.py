@@ -121,6 +121,8 @@ def try_crowds(nodes: Nodes) -> None:
     channels = b"".join(encode(b"SUBSCRIBE", *names[part::9]) for part in range(9))
     ask(PORTS[0], channels + encode(b"UNSUBSCRIBE") + channels)
     nodes.check("90,000 subscriptions")
+    numbers = [b"%d" % number for number in range(10000)]
+    crowd(nodes, "many large subscriptions", 300, encode(b"SUBSCRIBE", *numbers) + encode(b"UNSUBSCRIBE", *numbers))
     crowd(nodes, "large replies that are not read", 40, encode(b"HGETALL", b"hash") * 4)
     crowd(nodes, "old values that are not read", 40, encode(b"GETSET", b"big", value) + encode(b"MGET", *[b"big"] * 16))
     slices = (encode(b"SETRANGE", b"big", b"0", b"y") + encode(b"GETRANGE", b"big", b"0", b"0")) * 15

@@ -9,7 +9,7 @@
 // All but step 3 have time limits, and leftover work waits for the next turn. Between turns the
 // loop polls its sockets and runs the Raft timer, so busy clients do not hold back heartbeats.
 //
-// While groups or answers have a backlog, each turn serves only one connection. This finishes
+// While groups, answers or messages have a backlog, step 1 gets very little time. This finishes
 // started requests first and bounds memory use.
 
 import ClusterStatus
@@ -51,12 +51,13 @@ extension Reactor {
         if !messages.isEmpty {
             deliverMessages(until: MonotonicClock.now().advanced(by: Limits.deliveryTime))
         }
-        isBehind = !isComplete || !answeringGroups.isEmpty || !messages.isEmpty
+        isBehind = !isComplete || !answeringGroups.isEmpty || messages.isLong
         sendToClients()
         isInTurn = false
         guard
             !turnOrder.isEmpty || isBehind || !dirtyGroups.isEmpty || !scriptOrder.isEmpty
                 || !unflushed.isEmpty || view.clients.needsTurn || !pacedLinks.isEmpty
+                || !messages.isEmpty
         else { return }
         // The event loop drains its task queue before it polls sockets. Without a pause, busy
         // clients would starve the messages from peers.
@@ -74,7 +75,9 @@ extension Reactor {
         }
         hasServedLast = true
         if !areScriptsDue {
-            serveConnections(until: isBehind ? start : start.advanced(by: Limits.servingTime))
+            serveConnections(
+                until: start.advanced(by: isBehind ? Limits.backlogServingTime : Limits.servingTime)
+            )
         }
         guard !scriptOrder.isEmpty else { return }
         let now = MonotonicClock.now()

@@ -71,6 +71,7 @@ final class Reactor: @unchecked Sendable {
     var scriptBrake = ScriptBrake()
     var messages = DeliveryQueue()
     var longReads = LongReads()
+    let topicChanges = TopicChanges()
     /// Whether the clients of all reactors hold more than half of their limit (`ClientMemory`).
     var areClientsShortOfMemory = false
     var largeRequests = LargeRequestGate()
@@ -189,6 +190,7 @@ final class Reactor: @unchecked Sendable {
         checkClientMemory()
         view.clients.tick()
         continueLongReads()
+        enforceMessageLimits()
         endTrials()
         if ticks.isMultiple(of: LeaderBalance.publishTicks) {
             publishGroups()

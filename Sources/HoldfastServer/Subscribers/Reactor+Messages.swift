@@ -2,6 +2,7 @@
 // applies, finds their subscribers, and passes each message once to every reactor that has some. A
 // delivery can pause after any subscriber, so a large audience takes several turns.
 
+import ClusterConfig
 import Keyspace
 import Logging
 import NIOConcurrencyHelpers
@@ -14,6 +15,8 @@ struct Delivery: Sendable {
     let publication: Publication
     /// The subscriptions that remain; `nil` until they are looked up.
     fileprivate var audiences: [Audience]?
+    fileprivate var queuedAtTick = 0
+    fileprivate var byteCount: Int { publication.channel.count + publication.message.count }
 
     init(_ publication: Publication, to audiences: [Audience]? = nil) {
         self.publication = publication
@@ -29,6 +32,12 @@ struct DeliveryQueue {
     fileprivate var rest: Set<ClientID>.Iterator?
 
     var isEmpty: Bool { deliveries.isEmpty }
+
+    /// Whether clients must slow down, lest the queue overflow.
+    var isLong: Bool {
+        deliveries.count > Limits.queuedPublicationsMax / 4
+            || bytes > Limits.queuedMessageBytesMax / 4
+    }
 }
 
 extension Reactor {
@@ -40,11 +49,20 @@ extension Reactor {
     }
 
     func queue(_ delivery: Delivery) {
+        var delivery = delivery
+        delivery.queuedAtTick = ticks
         messages.deliveries.append(delivery)
-        messages.bytes += delivery.publication.message.count
+        messages.bytes += delivery.byteCount
         scheduleTurn()
-        guard
-            messages.deliveries.count > Limits.queuedPublicationsMax
+        enforceMessageLimits()
+    }
+
+    /// Also called each tick.
+    func enforceMessageLimits() {
+        guard let oldest = messages.deliveries.first,
+            (ticks - oldest.queuedAtTick) * node.configuration.timing.tick
+                > Limits.messageDelayMilliseconds
+                || messages.deliveries.count > Limits.queuedPublicationsMax
                 || messages.bytes > Limits.queuedMessageBytesMax
         else { return }
         messages = DeliveryQueue()
@@ -61,7 +79,7 @@ extension Reactor {
                 continue
             }
             guard let audience = audiences.last else {
-                messages.bytes -= messages.deliveries.removeFirst().publication.message.count
+                messages.bytes -= messages.deliveries.removeFirst().byteCount
                 continue
             }
             var rest = messages.rest.take() ?? audience.clients.makeIterator()

@@ -145,7 +145,7 @@ struct Subscriber {
             return answerFront(all: body(&connection.subscriptions, topics()))
         }
         let (before, channel) = (connection.subscriptions, connection.channel)
-        Background.run(on: reactor.loop) {
+        reactor.topicChanges.run(on: reactor.loop, isEnd: false) {
             var own = before
             let replies = channel.isActive ? body(&own, topics()) : []
             return (own, replies)
@@ -195,7 +195,7 @@ struct Subscriber {
         guard topics.contains(where: { $0.count > Limits.topicsPerStep }) else {
             return finish(work())
         }
-        Background.run(on: reactor.loop, work, then: finish)
+        reactor.topicChanges.run(on: reactor.loop, isEnd: true, work, then: finish)
     }
 
     func deliver(_ publication: Publication, to audience: Audience) {
