@@ -62,8 +62,13 @@ struct Ready: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
-        let notReadyReasons = await ClusterStatus.fetchAllMembers(cluster.discover())
-            .notReadyReasons
+        let known = await cluster.discover()
+        let status = await afterHandOvers {
+            await ClusterStatus.fetchAllMembers(known)
+        } isSettled: {
+            $0.isReady || $0.nodes.contains { $0.problem != nil || $0.isStopping }
+        }
+        let notReadyReasons = status.notReadyReasons
         guard notReadyReasons.isEmpty else {
             reportError("not ready: \(notReadyReasons.joined(separator: "; "))")
             throw ExitCode(1)
@@ -89,7 +94,12 @@ struct Leader: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let status = await cluster.discover().withAllMembers().requireAccess()
+        let known = await cluster.discover().withAllMembers()
+        let status = await afterHandOvers {
+            await known.requireAccess()
+        } isSettled: {
+            $0.hasAllLeaders || $0.nodes.allSatisfy { $0.problem != nil }
+        }
         let isTogether = status.nodes.contains(where: \.isTogether)
         var group = status.group(of: key)
         if let database, database > 0 || isTogether {

@@ -41,7 +41,7 @@ struct MembersAdd: AsyncParsableCommand {
     @Option(help: "The node's name in the configuration.")
     var node: String
 
-    @Flag(help: "The node receives the data but does not vote.")
+    @Flag(help: "The node receives the data but does not vote. No effect with 'replicas'.")
     var learner = false
 
     func run() async throws {
@@ -208,6 +208,9 @@ struct ChangeOptions: ParsableArguments {
         let view = try await run.untilDone { printOutput($0.lines) }
         guard view.isPlaced else {
             return printOutput("done: \(result) in all \(known.groupCount) groups")
+        }
+        if case .learner = goal {
+            printOutput("note: --learner has no effect with 'replicas': a rebalance gives it votes")
         }
         let advice = goal.old == nil ? "; 'holdfast rebalance' moves groups to it" : ""
         if let new = goal.new { printOutput("done: \(new.name) is a member\(advice)") }

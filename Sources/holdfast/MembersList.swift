@@ -21,7 +21,12 @@ struct MembersList: AsyncParsableCommand {
     var json = false
 
     func run() async throws {
-        let view = await MembershipView.fetch(cluster.connect())
+        let known = await cluster.connect()
+        let view = await afterHandOvers {
+            await MembershipView.fetch(known)
+        } isSettled: {
+            $0.groups.allSatisfy { $0 != nil }
+        }
         printOutput(json ? [view.json] : view.lines)
         if view.groups.contains(where: { $0 == nil }) { throw ExitCode(1) }
     }
@@ -74,7 +79,9 @@ extension MembershipView {
 
     private func state(of id: NodeID) -> String {
         let reachability = isAnswering(id) ? "up" : problems[id] ?? "not asked"
-        if isRemoved(id) { return "removed (\(reachability))" }
+        if isRemoved(id) {
+            return "removed (\(reachability)), or skipped: it needs a higher id to join"
+        }
         guard roles(of: id).isEmpty else { return reachability }
         // Only a leader knows the current members.
         let isKnown = !groups.contains { $0 == nil }

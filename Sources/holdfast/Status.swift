@@ -18,7 +18,10 @@ struct Status: AsyncParsableCommand {
 
     func run() async throws {
         let known = await cluster.discover()
-        let status = await ClusterStatus.fetchAllMembers(known)
+        let status = await afterHandOvers(
+            { await ClusterStatus.fetchAllMembers(known) },
+            isSettled: \.hasAllLeaders
+        )
         printOutput(json ? [status.json.encoded] : status.lines)
         for (zone, groups) in status.groupsThatDependOnAZone(known.nodes).sorted(by: {
             $0.key < $1.key
@@ -29,14 +32,13 @@ struct Status: AsyncParsableCommand {
                     + "majority; with 'replicas', 'holdfast rebalance' spreads them"
             )
         }
-        let allGroupsHaveLeaders = (0..<status.groupCount).allSatisfy {
-            status.leader(of: $0) != nil
-        }
-        if !allGroupsHaveLeaders { throw ExitCode(1) }
+        if !status.hasAllLeaders { throw ExitCode(1) }
     }
 }
 
 extension ClusterStatus {
+    var hasAllLeaders: Bool { (0..<groupCount).allSatisfy { leader(of: $0) != nil } }
+
     fileprivate var lines: [String] {
         var lines = ["node        address                 leads   behind  state"]
         for node in nodes {

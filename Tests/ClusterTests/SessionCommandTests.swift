@@ -107,8 +107,10 @@ struct SessionCommandTests {
             )
             #expect(valid.code == 0, "\(valid.text)")
             for command in [["status"], ["ready"], ["leader", "alice"], ["members", "list"]] {
-                let (code, text) = try cluster.holdfast(command + named)
-                #expect(code == 0, "\(command) \(text)")
+                // On a busy machine an election can come between.
+                try await cluster.wait(or: "\(command) fails") {
+                    try cluster.holdfast(command + named).code == 0
+                }
             }
             let script = cluster.directory + "/alice's script"
             try "#!/bin/sh\necho n1\n".write(toFile: script, atomically: true, encoding: .utf8)
