@@ -133,7 +133,7 @@ extension Replica {
             }
             let marks = machine.markBytes(of: command)
             if marks > 0 {
-                endImportIfFull(before: command, room: room - reserved - marks, &effects)
+                endImportIfFull(before: command, adding: reserved + marks, room: room, &effects)
             }
             reserved += added + marks
             if isThrottled { throttledBytes += size }
@@ -208,11 +208,14 @@ extension Replica {
     /// room, the import ends instead: then it can bring no key back.
     private mutating func endImportIfFull(
         before command: Command,
+        adding bytes: Int,
         room: Int,
         _ effects: inout ReplicaEffects
     ) {
         guard let limit = memoryLimit, limit.bytes > 0,
-            room < -limit.bytes / Limits.markShareDivisor,
+            room - bytes < -limit.bytes / Limits.markShareDivisor,
+            machine.keyspace.marks.reduce(bytes, { $0 + $1.bytes }) > limit.bytes
+                / Limits.fewMarksDivisor,
             let call = command.calls.first
         else { return }
         endImport(into: call.database, &effects)

@@ -30,9 +30,9 @@ extension StateMachine {
             event.successor = successor
             counters.rotated &+= 1
         case .swept: return counters.revoked &+= 1
-        case .flushed:
+        case .flushed, .uncovered:
             event.kind = .revoked
-            event.reason = ArraySlice("flush".utf8)
+            event.reason = ArraySlice((change.kind == .flushed ? "flush" : "rule").utf8)
         case .prevented: event.kind = .usedAfterEnd
         }
         events.append(event)
@@ -50,17 +50,21 @@ extension StateMachine {
     }
 
     /// Deletes session keys of a group that was restored from a backup. Returns the numbers of
-    /// those, and of the keys that no rule covers.
+    /// those, and of the keys that no rule has covered ever since.
     package mutating func endSessionKeys(where hasEnded: (SessionHandle) -> Bool) -> (
         ended: Int, uncovered: Int
     ) {
         var counts = (ended: 0, uncovered: 0)
         for record in 0..<RecordID(records.slots) {
             guard let (key, handles) = keyspace.liveKey(record) else { continue }
-            if handles.isEmpty { counts.uncovered += 1 }
             guard handles.count(where: hasEnded) > 0,
                 var delete = Call([ArraySlice("DEL".utf8), key.name])
-            else { continue }
+            else {
+                if handles.isEmpty || keyspace.nextGap(in: key.database).map(hasEnded) == true {
+                    counts.uncovered += 1
+                }
+                continue
+            }
             delete.database = key.database
             _ = apply(.call(delete))
             counts.ended += 1

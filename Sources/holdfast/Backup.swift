@@ -276,7 +276,8 @@ extension Restore.Summary {
         if uncoveredKeys > 0 {
             lines.append(
                 "warning: no rule of 'holdfast session-keys' covers \(uncoveredKeys) keys "
-                    + "of the backup. If they are sessions of a middleware, later logouts are "
+                    + "of the backup, or a rule of their database was removed or changed later. "
+                    + "If they are sessions of a middleware, later logouts are "
                     + "undone: delete them, or send FLUSHDB, before clients connect"
             )
         }

@@ -352,14 +352,22 @@ struct BackupTests {
         }
     }
 
-    @Test("a restore can end all sessions, and values stay")
+    @Test("a restore ends an import, can end all sessions, and values stay")
     func endAll() async throws {
         try await withBackup(nodeCount: 1) { cluster, file, before, client in
             try await client.set("kept", Array("yes".utf8))
             let second = file + ".2"
+            func beginImport() throws -> String? {
+                let raw = try RawClient(port: cluster.port(of: "n1"))
+                raw.send(command: ["SELECT", "1"])
+                raw.send(command: ["IMPORT.BEGIN"])
+                return raw.line() == "+OK" ? raw.line() : nil
+            }
+            #expect(try beginImport()?.hasPrefix("-") == false)
             #expect(try cluster.backup(to: second).code == 0)
             #expect(try cluster.backup(to: second).code == 64, "it is there already")
             let texts = try await restore(cluster, second, ["--end-all"])
+            #expect(try beginImport()?.contains("has ended") == true)
             #expect(texts[0].contains("ended"))
             try await cluster.withClient { client in
                 let live = try await statuses(of: before.live, client)

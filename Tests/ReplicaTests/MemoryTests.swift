@@ -178,6 +178,14 @@ struct MemoryTests {
         #expect(isRunning == (count == 1))
     }
 
+    @Test("a logout far above the limit ends no import that has few marks")
+    mutating func fewMarks() {
+        _ = burst([store("data", String(repeating: "v", count: 900_000)), redis("IMPORT.BEGIN")])
+        limit(to: used * 3 / 4)
+        #expect(burst([redis("DEL", "key")]) == [.applied])
+        #expect(group.write(redis("IMPORT.END"), at: leader) == .reply(.integer(1)))
+    }
+
     @Test("an import whose copies fill the memory goes on")
     mutating func copiesAtLimit() {
         _ = burst([redis("IMPORT.BEGIN")])

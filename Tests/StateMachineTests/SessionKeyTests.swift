@@ -188,6 +188,23 @@ struct SessionKeyTests {
         #expect(children.map(\.keyspace.sessionKeys.markCount) == [2, 0])
     }
 
+    @Test("a restore knows that keys have lost their rule since the backup", arguments: 0..<3)
+    mutating func restoreAfterGap(kind: Int) throws {
+        var rule = SessionKeyRule(prefix: Array("s:".utf8))
+        try machine.run("MSET s:a v s:b v")
+        _ = machine.apply(.sessionKeys(.remove(rule)))
+        machine.addRule("s:")
+        var backup = try StateMachine(snapshot: machine.encodedSnapshot())
+        try machine.run("DEL s:b")
+        rule.exemptSuffix = machine.keyspace.sessionKeys.rules[0].rule.exemptSuffix
+        if kind == 1 { rule.exemptSuffix = Array("a".utf8) }
+        let seed = HashSeed(low: 1, high: 1)
+        _ = machine.apply(.sessionKeys(kind == 2 ? .remove(rule) : .add(rule, seed: seed)))
+        let list = machine.allEvents.filter { $0.kind == .revoked }.map(\.handle)
+        let counts = backup.endSessionKeys(where: list.contains)
+        #expect(counts == (1, kind == 0 ? 0 : 1))
+    }
+
     @Test("an import is refused a marked key, unless it has deleted that itself")
     mutating func imports() throws {
         try machine.run("SET s:a v; FLUSHDB; IMPORT.BEGIN")

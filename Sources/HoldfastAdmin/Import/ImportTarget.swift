@@ -164,7 +164,7 @@ final class ImportTarget {
         guard error == .importEnded else { return reader.refusal(error) }
         return ProbeError(
             description: "\(reader.refusal(error)). An import ends by --finish, FLUSHDB or "
-                + "'restore --groups', after three days, or if the memory has no room for its "
+                + "a restore, after three days, or if the memory has no room for its "
                 + "marks, which a node logs"
         )
     }

@@ -13,6 +13,8 @@ package struct SessionKeyEvent: Equatable, Sendable {
         case flushed
         /// One of those keys, which only counts.
         case swept
+        /// A rule was removed, or exempts other keys.
+        case uncovered
     }
 
     package let kind: Kind

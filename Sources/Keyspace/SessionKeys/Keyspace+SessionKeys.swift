@@ -8,6 +8,8 @@ package import HoldfastWire
 
 extension Keyspace {
     package mutating func apply(_ change: SessionKeyChange) -> RESPValue {
+        let before = sessionKeys.rules.map(\.rule)
+        defer { for rule in before { noteGap(ifChanged: rule) } }
         switch change {
         case .remove(let rule): return .integer(sessionKeys.remove(rule) ? 1 : 0)
         case .add(let rule, let seed):
@@ -144,6 +146,22 @@ extension Keyspace {
     ) {
         sessionKeys.rules[rule].marks.append(.init(hash: handle.high, time: time))
         journal.events.append(SessionKeyEvent(kind: kind, handle: handle))
+    }
+
+    private mutating func noteGap(ifChanged old: SessionKeyRule) {
+        let new = sessionKeys.rules.first { $0.rule.overlaps(old) }
+        guard new?.rule.exemptSuffix != old.exemptSuffix,
+            let scope = sessionKeys.scope(of: old.database)
+        else { return }
+        let handle = sessionKeys.scopes[scope].nextGap
+        sessionKeys.scopes[scope].gapCount &+= 1
+        guard databases[Int(old.database)].index.count > 0 else { return }
+        journal.events.append(SessionKeyEvent(kind: .uncovered, handle: handle))
+    }
+
+    /// The handle of the event that says that keys of a database have lost their rule.
+    package func nextGap(in database: UInt8) -> SessionHandle? {
+        sessionKeys.scope(of: database).map { sessionKeys.scopes[$0].nextGap }
     }
 
     // MARK: Flushes

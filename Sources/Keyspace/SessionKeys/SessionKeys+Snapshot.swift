@@ -17,6 +17,7 @@ extension SessionKeys {
             scope.seed.encode(into: &writer)
             writer.writeVarint(scope.flushedVersion)
             writer.writeVarint(scope.flushCount)
+            writer.writeVarint(scope.gapCount)
         }
         writer.writeCount(rules.count)
         for active in rules {
@@ -36,7 +37,8 @@ extension SessionKeys {
                     database: UInt8(try reader.readCount(limit: Database.selectable - 1)),
                     seed: try HashSeed(from: &reader),
                     flushedVersion: try reader.readVarint(),
-                    flushCount: try reader.readVarint()
+                    flushCount: try reader.readVarint(),
+                    gapCount: try reader.readVarint()
                 )
             )
         }

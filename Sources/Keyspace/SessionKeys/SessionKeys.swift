@@ -15,11 +15,18 @@ package struct SessionKeys: Sendable {
         /// Keys of this version or below were flushed before the first rule.
         let flushedVersion: UInt64
         var flushCount: UInt64 = 0
+        /// How often keys may have lost their rule. Their logouts then have no events.
+        var gapCount: UInt64 = 0
         var flushed = FlushedKeys()
 
         /// The handle of the next flush's event, by which a backup knows a later flush.
         var nextFlush: SessionHandle {
             SessionHandle(high: SipHash.hash([], seed: seed), low: flushCount)
+        }
+
+        /// The same for the next gap. No key has this name, because no prefix has a star.
+        var nextGap: SessionHandle {
+            SessionHandle(high: SipHash.hash([UInt8(ascii: "*")], seed: seed), low: gapCount)
         }
     }
 
@@ -108,7 +115,13 @@ package struct SessionKeys: Sendable {
     package mutating func adopt(database: UInt8, from source: SessionKeys, withMarks: Bool) {
         guard let old = source.scope(of: database).map({ source.scopes[$0] }) else { return }
         scopes.append(
-            Scope(database: database, seed: old.seed, flushedVersion: 0, flushCount: old.flushCount)
+            Scope(
+                database: database,
+                seed: old.seed,
+                flushedVersion: 0,
+                flushCount: old.flushCount,
+                gapCount: old.gapCount
+            )
         )
         for active in source.rules where active.rule.database == database {
             rules.append(
