@@ -53,6 +53,7 @@ package struct Restore {
         fileprivate var keyHandles: Set<SessionHandle> = []
         /// Keys that no rule of session keys covers.
         package var uncoveredKeys = 0
+        package var uncoveredDatabases: Set<UInt8> = []
         /// Identifies the restored state; it must be the same on all nodes of the cluster.
         package var state = ""
     }
@@ -381,7 +382,8 @@ package struct Restore {
             return true
         }
         summary.ended += keys.ended
-        summary.uncoveredKeys += keys.uncovered
+        summary.uncoveredKeys += keys.uncovered.values.reduce(0, +)
+        summary.uncoveredDatabases.formUnion(keys.uncovered.keys)
         if endsAll { summary.ended += machine.revokeAllSessions(note) }
         for id in ended[group] ?? [] {
             let handle = id.handle

@@ -17,7 +17,11 @@ extension StateMachine {
     private static let comparedSessionsMax = 64
 
     /// Returns the price of a command in any state, without a lookup.
-    package static func worstPrice(of command: Command) -> Price { price(of: command, in: nil) }
+    package static func worstPrice(of command: Command) -> Price {
+        // Even an absent state takes hundreds of instructions to copy.
+        if case .call(let call) = command { return Forecast.price(of: call, in: nil) }
+        return price(of: command, in: nil)
+    }
 
     /// Returns the price of a command in this state.
     package func price(of command: Command) -> Price { Self.price(of: command, in: self) }

@@ -50,18 +50,18 @@ extension StateMachine {
     }
 
     /// Deletes session keys of a group that was restored from a backup. Returns the numbers of
-    /// those, and of the keys that no rule has covered ever since.
+    /// those, and of each database's keys that no rule has covered ever since.
     package mutating func endSessionKeys(where hasEnded: (SessionHandle) -> Bool) -> (
-        ended: Int, uncovered: Int
+        ended: Int, uncovered: [UInt8: Int]
     ) {
-        var counts = (ended: 0, uncovered: 0)
+        var counts = (ended: 0, uncovered: [UInt8: Int]())
         for record in 0..<RecordID(records.slots) {
             guard let (key, handles) = keyspace.liveKey(record) else { continue }
             guard handles.count(where: hasEnded) > 0,
                 var delete = Call([ArraySlice("DEL".utf8), key.name])
             else {
                 if handles.isEmpty || keyspace.nextGap(in: key.database).map(hasEnded) == true {
-                    counts.uncovered += 1
+                    counts.uncovered[key.database, default: 0] += 1
                 }
                 continue
             }

@@ -278,7 +278,8 @@ extension Restore.Summary {
                 "warning: no rule of 'holdfast session-keys' covers \(uncoveredKeys) keys "
                     + "of the backup, or a rule of their database was removed or changed later. "
                     + "If they are sessions of a middleware, later logouts are "
-                    + "undone: delete them, or send FLUSHDB, before clients connect"
+                    + "undone: delete them, or send FLUSHDB, before clients connect. They are in "
+                    + uncoveredDatabases.sorted().map { "database \($0)" }.joined(separator: ", ")
             )
         }
         lines.append("restored state \(state): it must be the same on every node")

@@ -75,7 +75,7 @@ struct ImportSourceTests {
         try await TestCluster.withNode { cluster, here in
             let redis = try await Redis(cluster)
             try ask(redis.port, "MSET a 1 b 1 c 1 secret 1 e 1")
-            try cluster.importing(redis.url, 0, "5 keys copied")
+            try cluster.importing("\(redis.url) --resume 7", 0, "5 keys copied")
             try ask(here, "EXPIRE a 900; SET b 2; GETEX c EX 900; SET secret 2")
             try ask(redis.port, "DEL a b; MSET c out secret out")
             let list = cluster.directory + "/list"

@@ -74,7 +74,9 @@ struct SessionKeysTests {
             try cluster.reconfigure("groups: 4", "groups: 8")
             let restore = "restore \(backup) --groups 8 --node n1 --data \(cluster.data("new"))"
             let some = try tool("\(restore)1 --revoked \(list)", cluster)
-            for part in ["23 values", "ended 40 sessions; 0 handles", "covers 3 keys"] {
+            for part in [
+                "23 values", "ended 40 sessions; 0 handles", "covers 3 keys", "in database 0",
+            ] {
                 #expect(some.contains(part), "\(some)")
             }
             #expect(try tool("\(restore)2 --end-all", cluster).contains(" 3 values"))

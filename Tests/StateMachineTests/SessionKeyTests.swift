@@ -202,7 +202,7 @@ struct SessionKeyTests {
         _ = machine.apply(.sessionKeys(kind == 2 ? .remove(rule) : .add(rule, seed: seed)))
         let list = machine.allEvents.filter { $0.kind == .revoked }.map(\.handle)
         let counts = backup.endSessionKeys(where: list.contains)
-        #expect(counts == (1, kind == 0 ? 0 : 1))
+        #expect(counts == (1, kind == 0 ? [:] : [0: 1]))
     }
 
     @Test("an import is refused a marked key, unless it has deleted that itself")
@@ -259,6 +259,6 @@ struct SessionKeyTests {
         var child = StateMachine.split(1, of: 2, oldCount: 1, isTogether: true) { _ in parent }
         try child.run("SET s:b v", in: 1)
         let counts = child.endSessionKeys { $0 == parent.allEvents[0].handle }
-        #expect(counts == (1, 1) && child.keyspace.keyCount == 1 && child.fullCheck == [])
+        #expect(counts == (1, [1: 1]) && child.keyspace.keyCount == 1 && child.fullCheck == [])
     }
 }

@@ -78,7 +78,9 @@ package final class Import {
         if source.shardCount > 1 { cursor = "0" }
         // A source that refuses to be read must not use up the first import.
         _ = try await source.page(of: 0, from: "0", matching: pattern)
+        let isFirstRun = try await !target.isRunning()
         try await target.begin(again: isAgain)
+        if isFirstRun { await beginFirstRun() }
         warnOfLimits(source)
         // Logouts come first, because a full memory may stop the copying.
         let missing = try await survey(source)
@@ -119,6 +121,18 @@ package final class Import {
         try await scanHere(matching: pattern) { keys throws(ProbeError) in
             for key in try await source.missing(keys) { count(.extra, key) }
         }
+    }
+
+    private func beginFirstRun() async {
+        if cursor != "0" {
+            report.warnings.append("no import was running, so this run has ignored --resume")
+            cursor = "0"
+        }
+        guard !isAgain, await target.isRestored() else { return }
+        report.warnings.append(
+            "this cluster is from a backup. If its predecessor imported this source after that "
+                + "backup, sessions that ended there are valid again: send FLUSHDB to end all"
+        )
     }
 
     private func warnOfLimits(_ source: ImportSource) {

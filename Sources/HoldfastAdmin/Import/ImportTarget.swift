@@ -54,6 +54,10 @@ final class ImportTarget {
         return try await isRunning()
     }
 
+    func isRestored() async -> Bool {
+        await ClusterStatus.fetch(cluster).nodes.contains { $0.restored != nil }
+    }
+
     /// Returns whether an import was running.
     func end() async throws(ProbeError) -> Bool {
         try await require(words("IMPORT.END")) != .integer(0)
