@@ -42,7 +42,7 @@ package struct Presence: Sendable {
     /// Whether the client has closed its sending side.
     package var hasInputEnded = false
     /// Whether requests may have waited since the connection was last seen open.
-    private var isLate = false
+    package private(set) var isLate = false
     private var hearing = Hearing.current
     private var answered: UInt64 = 0
     private var ticksWithoutAnswer = 0

@@ -112,6 +112,7 @@ extension Dispatcher {
         step.place = .forwarded(leader)
         let frame = step.operation.forwarded(for: request.frame)
         if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
+        step.ticket?.hasWaited = hasLateWrite || node.ticks - step.tick > 1
         // On another connection it could overtake the write before it.
         let earlier = before == .here ? nil : pipeline.runningWrite(before: request)?.step?.lane
         let lane = earlier ?? Forward.Lane(to: leader, for: step.operation.action)

@@ -37,7 +37,11 @@ extension Dispatcher {
         presence.hasInputEnded = client?.hasInputEnded ?? true
         // The other node recalls its writes (`ForwardQueue`), or this one stops.
         if presence.hasInputEnded, state.isFromNode { presence.doubt() }
+        if presence.hasInputEnded, hasLateWrite { presence.doubt() }
     }
+
+    /// A late write that has gone ahead can wait again, and its client may time out at any moment.
+    var hasLateWrite: Bool { pipeline.front < lateUntil }
 
     func withdrawWrites() {
         guard !pipeline.isEmpty else { return }
@@ -79,6 +83,7 @@ extension Dispatcher {
     func mayWrite(_ step: RequestStep, of request: ClientRequest) -> Bool {
         guard step.isWrite else { return true }
         noteEndOfInput()
+        if presence.isLate { lateUntil = max(lateUntil, request.sequence + 1) }
         let host = host
         let isDoubted = forwarder.doubts(request.sequence)
         switch isDoubted ? .drop : presence.verdictOnWrite(isTickNear: host.isTickNear) {

@@ -64,6 +64,8 @@ package final class Dispatcher {
     /// `nil` before `open` and after `close`.
     private(set) var client: (any DispatchClient)?
     var presence = Presence()
+    /// The sequence number after the last write that was late.
+    var lateUntil: UInt64 = 0
     var forwarder = ForwarderWatch()
     /// The steps that wait for another attempt. Until then no further write starts.
     var postponed: [RequestStep] = []

@@ -131,11 +131,12 @@ package struct ForwardQueue {
     }
 
     /// Returns `true` once if the sending side must be closed. Call it after `withdraw`, and at
-    /// each tick. A request gets a whole tick first, in which nearly all are answered.
+    /// each tick. A new request gets a whole tick first, in which nearly all are answered.
     package mutating func recall(at tick: Int) -> Bool {
         guard !isRecalled else { return false }
         isRecalled = inFlight.contains {
-            tick - $0.queuedAtTick > 1 && clients[$0.target.connection]?.hasGivenUp == true
+            (tick - $0.queuedAtTick > 1 || $0.ticket?.hasWaited == true)
+                && clients[$0.target.connection]?.hasGivenUp == true
         }
         return isRecalled
     }

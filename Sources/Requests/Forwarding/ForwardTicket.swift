@@ -40,6 +40,8 @@ package final class ForwardTicket {
     private(set) var number: UInt64?
     /// Whether an attempt has ended without a result, and so may have taken effect.
     var wasLost = false
+    /// Whether it had waited before this attempt, so that its recall must not.
+    var hasWaited = false
     private var envelope: Envelope
     private let numbers: ForwardNumbers
 
