@@ -3,12 +3,21 @@
 import HoldfastWire
 package import Keyspace
 
+/// The names stay in their request while it waits: an array for each takes five times the memory.
+package struct TopicNames: RandomAccessCollection, Sendable {
+    fileprivate let frame: RequestFrame
+    package let startIndex: Int
+    package var endIndex: Int { frame.count }
+
+    package subscript(index: Int) -> [UInt8] { frame.bytes(index) }
+}
+
 package enum SubscriptionCommand: Sendable {
-    case add(arePatterns: Bool, [[UInt8]])
+    case add(arePatterns: Bool, TopicNames)
     /// No names mean all.
-    case remove(arePatterns: Bool, [[UInt8]])
+    case remove(arePatterns: Bool, TopicNames)
     case channels(GlobPattern?)
-    case countSubscribers([[UInt8]])
+    case countSubscribers(TopicNames)
     case countPatterns
 }
 
@@ -80,7 +89,7 @@ extension RequestReader {
     func subscribe(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let arePatterns = frame.equals(0, "PSUBSCRIBE")
         let names = try names(frame, from: 1)
-        let longest = names.map(\.count).max() ?? 0
+        let longest = names.indices.lazy.map(frame.byteCount).max() ?? 0
         if arePatterns, longest > KeyspaceLimits.patternBytes { throw .longPattern }
         if longest > KeyspaceLimits.channelBytes { throw .longChannel }
         return .local(.subscription(.add(arePatterns: arePatterns, names)))
@@ -105,10 +114,10 @@ extension RequestReader {
         .local(.subscription(.countSubscribers(try names(frame, from: 2))))
     }
 
-    private func names(_ frame: RequestFrame, from start: Int) throws(ErrorReply) -> [[UInt8]] {
+    private func names(_ frame: RequestFrame, from start: Int) throws(ErrorReply) -> TopicNames {
         guard frame.count <= KeyspaceLimits.keysPerCall else {
             throw ErrorReply("ERR more than \(KeyspaceLimits.keysPerCall) arguments in one command")
         }
-        return (start..<frame.count).map(frame.bytes)
+        return TopicNames(frame: frame, startIndex: start)
     }
 }

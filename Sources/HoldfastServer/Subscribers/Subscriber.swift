@@ -121,7 +121,7 @@ struct Subscriber {
     }
 
     /// Refuses a subscription to key events that would never arrive.
-    private func requireFirstGroup(_ names: [[UInt8]]) throws(ErrorReply) {
+    private func requireFirstGroup(_ names: TopicNames) throws(ErrorReply) {
         for database in 0..<UInt8(Database.selectable)
         where !reactor.view.hasKeyEvents(in: database) {
             let prefix = "__keyevent@\(database)__".utf8
@@ -136,7 +136,7 @@ struct Subscriber {
     /// Changes subscriptions, and answers with the replies of `body`. Many change on another
     /// thread, in a copy: the connection runs no other request meanwhile.
     private func change(
-        _ names: [[UInt8]],
+        _ names: TopicNames,
         _ arePatterns: Bool,
         _ body: @escaping @Sendable (inout Subscriptions, [Topic]) -> [RESPValue]
     ) {
