@@ -139,11 +139,12 @@ private struct GroupHealth {
 extension ClusterStatus {
     /// Whether any group has a leader. If none has, the lag of the nodes is unknown.
     package var hasAnyLeader: Bool { (0..<groupCount).contains { leader(of: $0) != nil } }
+    package var hasAllLeaders: Bool { (0..<groupCount).allSatisfy { leader(of: $0) != nil } }
 
     /// The sessions of the cluster; `nil` if a group has no leader. A follower's count is no
     /// substitute: after a restart it has applied nothing until a leader reports the commit index.
     package var sessions: Int? {
-        guard (0..<groupCount).allSatisfy({ leader(of: $0) != nil }) else { return nil }
+        guard hasAllLeaders else { return nil }
         return nodes.reduce(0) { $0 &+ (sessions(ledBy: $1) ?? 0) }
     }
 

@@ -9,6 +9,7 @@ func afterHandOvers<View>(_ look: () async -> View, isSettled: (View) -> Bool) a
         let isLast = ContinuousClock.now >= deadline
         let view = await look()
         if isSettled(view) || isLast { return view }
+        // Nodes announce no new leader to the tool. If cancelled, the deadline still ends the loop.
         try? await Task.sleep(for: .milliseconds(50))
     }
 }

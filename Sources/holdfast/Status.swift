@@ -37,8 +37,6 @@ struct Status: AsyncParsableCommand {
 }
 
 extension ClusterStatus {
-    var hasAllLeaders: Bool { (0..<groupCount).allSatisfy { leader(of: $0) != nil } }
-
     fileprivate var lines: [String] {
         var lines = ["node        address                 leads   behind  state"]
         for node in nodes {
