@@ -313,10 +313,7 @@ package struct Restore {
         for group in groups {
             progress("groups written", Int(group.rawValue), configuration.groupCount)
             var (machine, position) = try source.state(of: Int(group.rawValue))
-            // The marks of an import lack the keys that were deleted after the backup.
-            for end in machine.keyspace.marks.compactMap({ Call.endingImport(into: $0.database) }) {
-                _ = machine.apply(.call(end))
-            }
+            for call in machine.keyspace.importEndsAfterRestore { _ = machine.apply(.call(call)) }
             endSessions(of: group, &machine, &summary)
             let mark = SnapshotMark(
                 position: position,

@@ -39,6 +39,8 @@ enum Limits {
     static let topicsPerStep = 64
     /// The same for the names in one command. It is higher, because that thread copies all others.
     static let namedTopicsPerStep = 1_024
+    /// If that thread has to end the subscriptions of this many connections, new ones wait for it.
+    static let waitingTopicEndsMax = 16
     /// Maximum long reads that wait at a reactor.
     static let longReadsMax = 4_096
     /// Ticks between long reads while the clients are short of memory.

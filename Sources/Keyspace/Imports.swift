@@ -270,11 +270,14 @@ extension Call {
         state != .own && self[position].elementsEqual(state.rawValue.utf8)
     }
 
-    /// Returns the command that ends the import into a database.
-    package static func endingImport(into database: UInt8) -> Call? {
-        var end = Call([ArraySlice("IMPORT.END".utf8)])
-        end?.database = database
-        return end
+    static func beginningImport(into database: UInt8) -> Call? { call("IMPORT.BEGIN", database) }
+
+    package static func endingImport(into database: UInt8) -> Call? { call("IMPORT.END", database) }
+
+    private static func call(_ name: String, _ database: UInt8) -> Call? {
+        var call = Call([ArraySlice(name.utf8)])
+        call?.database = database
+        return call
     }
 }
 

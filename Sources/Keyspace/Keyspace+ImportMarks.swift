@@ -112,6 +112,14 @@ extension Keyspace {
         }
     }
 
+    /// The commands after which an import cannot undo the logouts that a backup lacks. The import
+    /// of session keys may even have begun after the backup.
+    package var importEndsAfterRestore: [Call] {
+        Set(marks.map(\.database) + sessionKeys.rules.map(\.rule.database)).sorted().flatMap {
+            [Call.beginningImport(into: $0), Call.endingImport(into: $0)].compactMap(\.self)
+        }
+    }
+
     mutating func endImport(_ database: UInt8) {
         guard isImporting(database) else { return }
         databases[Int(database)].importEndsAt = .zero

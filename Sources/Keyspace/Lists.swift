@@ -173,7 +173,7 @@ enum Lists {
     static func linsert(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         guard call.equals(2, "BEFORE") || call.equals(2, "AFTER") else { throw .syntax }
         var list = try keyspace.list(of: call)
-        guard let pivot = list.firstIndex(of: call[3]) else {
+        guard let pivot = list.positions(of: call[3]).first else {
             return .integer(list.isEmpty ? 0 : -1)
         }
         list.insert(call[4], at: call.equals(2, "AFTER") ? pivot + 1 : pivot)
@@ -183,8 +183,8 @@ enum Lists {
 
     static func lrem(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let count = try call.integer(2)
-        let (list, element) = (try keyspace.list(of: call), call[3])
-        let all = list.indices.filter { list[$0] == element }
+        let list = try keyspace.list(of: call)
+        let all = list.positions(of: call[3])
         let limit = count == 0 ? all.count : Int(clamping: count.magnitude)
         let removed = Set(count < 0 ? all.suffix(limit) : all.prefix(limit))
         guard !removed.isEmpty else { return .integer(0) }
@@ -233,6 +233,14 @@ extension Keyspace {
 
 // Negative indexes count from the end.
 extension ListValue.Elements {
+    /// `==` compares single bytes, which takes longer than a command's price says.
+    fileprivate func positions(of element: ArraySlice<UInt8>) -> [Int] {
+        indices.filter { index in
+            let stored = self[index]
+            return stored.span.bytes.isEqual(to: element.span.bytes)
+        }
+    }
+
     fileprivate func position(_ index: Int64) -> Int? {
         let position = index < 0 ? Int(index) + count : Int(index)
         return indices.contains(position) ? position : nil

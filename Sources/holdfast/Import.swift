@@ -85,8 +85,7 @@ struct ImportCommand: AsyncParsableCommand {
     var finish = false
 
     @Flag(
-        help:
-            "Imports into a database whose import has ended. Keys that were deleted here come back."
+        help: "Imports after an import has ended, or after a restore. Deleted keys come back."
     )
     var again = false
 

@@ -9,8 +9,8 @@ import Testing
 
 @Suite("Backup and restore", .serialized)
 struct BackupTests {
-    private static let oldID = "11111111222233334444555555555555"
-    private static let newID = "99999999222233334444555555555555"
+    fileprivate static let oldID = "11111111222233334444555555555555"
+    fileprivate static let newID = "99999999222233334444555555555555"
 
     /// Creates a cluster, with a backup taken under load, and what was acknowledged before that.
     private func withBackup(
@@ -38,31 +38,6 @@ struct BackupTests {
             #expect(load.snapshot.broken == [])
             try await body(cluster, file, before, client)
         }
-    }
-
-    /// Stops the cluster's nodes, and starts a new cluster with their addresses.
-    private func restore(
-        _ cluster: TestCluster,
-        _ file: String,
-        _ flags: [String] = []
-    ) async throws -> [String] {
-        for name in cluster.names {
-            #expect(try cluster.terminate(name) == 0)
-            try FileManager.default.moveItem(
-                atPath: cluster.data(name),
-                toPath: cluster.data(name) + "-old"
-            )
-        }
-        try cluster.reconfigure(Self.oldID, Self.newID)
-        var texts: [String] = []
-        for name in cluster.names {
-            let (code, text) = try cluster.restore(name, from: file, flags)
-            #expect(code == 0, "\(text)")
-            texts.append(text)
-        }
-        for name in cluster.names { try cluster.start(name) }
-        try await cluster.waitUntilReady()
-        return texts
     }
 
     private func statuses(
@@ -95,7 +70,7 @@ struct BackupTests {
             #expect(same.code == 78)
             #expect(same.text.contains("cluster-id"), "\(same.text)")
 
-            let texts = try await restore(cluster, file, ["--revoked", tail])
+            let texts = try await cluster.replace(from: file, ["--revoked", tail])
             #expect(Set(texts.map { $0.split(separator: "\n").dropFirst().joined() }).count == 1)
             #expect(texts[0].contains("ended 10 sessions; 1 handles"), "\(texts[0])")
             #expect(texts[0].contains("unknown up to when the list is complete"), "\(texts[0])")
@@ -159,7 +134,7 @@ struct BackupTests {
                 try events.text.write(toFile: tail, atomically: true, encoding: .utf8)
                 return events.text.contains("expired")
             }
-            let texts = try await restore(cluster, file, ["--revoked", tail])
+            let texts = try await cluster.replace(from: file, ["--revoked", tail])
             #expect(texts[0].contains("the list is complete until 2"), "\(texts[0])")
             #expect(!texts[0].contains("warning"), "\(texts[0])")
             // This follower stopped long before the backup.
@@ -209,7 +184,7 @@ struct BackupTests {
             #expect(code == 0, "\(text)")
             #expect(try filesBelow(path) == before)
             #expect(before.count >= 10)
-            _ = try await restore(cluster, file)
+            _ = try await cluster.replace(from: file)
             try await cluster.withClient { client in
                 let ended = try await statuses(of: Array(tokens.prefix(40)), client)
                 #expect(ended.revoked == 40)
@@ -366,7 +341,7 @@ struct BackupTests {
             #expect(try beginImport()?.hasPrefix("-") == false)
             #expect(try cluster.backup(to: second).code == 0)
             #expect(try cluster.backup(to: second).code == 64, "it is there already")
-            let texts = try await restore(cluster, second, ["--end-all"])
+            let texts = try await cluster.replace(from: second, ["--end-all"])
             #expect(try beginImport()?.contains("has ended") == true)
             #expect(texts[0].contains("ended"))
             try await cluster.withClient { client in
@@ -416,6 +391,27 @@ struct BackupTests {
 }
 
 extension TestCluster {
+    /// Stops the cluster's nodes, and starts a new cluster with their addresses.
+    func replace(from file: String, _ flags: [String] = []) async throws -> [String] {
+        for name in names {
+            #expect(try terminate(name) == 0)
+            try FileManager.default.moveItem(
+                atPath: data(name),
+                toPath: data(name) + "-old"
+            )
+        }
+        try reconfigure(BackupTests.oldID, BackupTests.newID)
+        var texts: [String] = []
+        for name in names {
+            let (code, text) = try restore(name, from: file, flags)
+            #expect(code == 0, "\(text)")
+            texts.append(text)
+        }
+        for name in names { try start(name) }
+        try await waitUntilReady()
+        return texts
+    }
+
     func backup(to file: String) throws -> (code: Int32, text: String) {
         try holdfast(["backup", file, "--config", configurationPath])
     }

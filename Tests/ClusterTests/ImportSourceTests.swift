@@ -95,6 +95,32 @@ struct ImportSourceTests {
         }
     }
 
+    @Test("after a restore, an import of session keys needs --again")
+    func restored() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let (redis, file) = (try await Redis(cluster), cluster.data("backup"))
+            func addRule(in database: Int) async throws {
+                let line = "session-keys add s: --database \(database) --config"
+                try await cluster.wait {
+                    (try? cluster.holdfast(words(line) + [cluster.configurationPath]))?.code == 0
+                }
+            }
+            try ask(redis.port, "SET s:1 alice")
+            try await addRule(in: 0)
+            #expect(try cluster.backup(to: file).code == 0)
+            try cluster.importing(redis.url, 0, "1 keys copied")
+            #expect(try ask(here, "DEL s:1") == ":1")
+            _ = try await cluster.replace(from: file)
+            try cluster.importing(redis.url, 69, "never imported, add --again")
+            #expect(try ask(here, "EXISTS s:1; IMPORT.BEGIN").hasPrefix(":0 -ERR the import"))
+            try await addRule(in: 1)
+            try cluster.importing("\(redis.url) --database 1", 69, "never imported, add --again")
+            try cluster.importing("\(redis.url) --database 2", 0, "is from a backup")
+            try cluster.importing("\(redis.url) --again", 0, "1 keys copied")
+            try cluster.importing(redis.url, 0, "0 keys deleted")
+        }
+    }
+
     @Test("a short list keeps its order, and a long one is skipped")
     func lists() async throws {
         try await TestCluster.withNode { cluster, here in

@@ -78,9 +78,8 @@ package final class Import {
         if source.shardCount > 1 { cursor = "0" }
         // A source that refuses to be read must not use up the first import.
         _ = try await source.page(of: 0, from: "0", matching: pattern)
-        let isFirstRun = try await !target.isRunning()
+        if try await !target.isRunning() { try await prepareFirstRun() }
         try await target.begin(again: isAgain)
-        if isFirstRun { await beginFirstRun() }
         warnOfLimits(source)
         // Logouts come first, because a full memory may stop the copying.
         let missing = try await survey(source)
@@ -123,15 +122,22 @@ package final class Import {
         }
     }
 
-    private func beginFirstRun() async {
+    private func prepareFirstRun() async throws(ProbeError) {
         if cursor != "0" {
             report.warnings.append("no import was running, so this run has ignored --resume")
             cursor = "0"
         }
         guard !isAgain, await target.isRestored() else { return }
-        report.warnings.append(
-            "this cluster is from a backup. If its predecessor imported this source after that "
-                + "backup, sessions that ended there are valid again: send FLUSHDB to end all"
+        let risk =
+            "this cluster is from a backup. If its predecessor imported this source, an import "
+            + "brings back the sessions that ended there"
+        // Without a rule, any restore undoes logouts, and earlier releases allow this import.
+        guard try await target.hasSessionKeys() else {
+            return report.warnings.append("\(risk): send FLUSHDB to end all")
+        }
+        throw ProbeError(
+            description: "\(risk); nothing was done. For a source that was never imported, add "
+                + "--again"
         )
     }
 

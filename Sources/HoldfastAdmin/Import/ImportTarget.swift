@@ -58,6 +58,19 @@ final class ImportTarget {
         await ClusterStatus.fetch(cluster).nodes.contains { $0.restored != nil }
     }
 
+    /// Returns whether the database has a rule, as far as this user may know.
+    func hasSessionKeys() async throws(ProbeError) -> Bool {
+        guard hasReceipts else { return false }
+        do throws(AdminFailure) {
+            let reply = try await cluster.administer(["SESSION-KEYS", "LIST"])
+            guard case .array(let rules) = reply else { return false }
+            return rules.contains { ReplyFields($0)["database"] == .number(database) }
+        } catch {
+            guard case .refused = error else { throw ProbeError(description: "\(error)") }
+            return false
+        }
+    }
+
     /// Returns whether an import was running.
     func end() async throws(ProbeError) -> Bool {
         try await require(words("IMPORT.END")) != .integer(0)

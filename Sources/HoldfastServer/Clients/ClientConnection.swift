@@ -465,6 +465,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
         dispatcher.close()
         reactor.node.clientMemory.withLockedValue { $0.closed(clientID) }
         reactor.endLargeRequest(of: id)
+        reactor.topicChanges.dropChange(of: id)
         Subscriber(self).endAll {}
         // Only now: many clients, nodes among them, log in only after a reply with NOAUTH.
         if state.hasMissedLogin, state.isAnonymous {

@@ -141,17 +141,33 @@ struct Subscriber {
         _ body: @escaping @Sendable (inout Subscriptions, [Topic]) -> [RESPValue]
     ) {
         let topics = { @Sendable in names.map { Topic(name: $0, isPattern: arePatterns) } }
-        guard names.count > Limits.namedTopicsPerStep else {
+        let mustWait =
+            reactor.topicChanges.isBehind
+            && connection.subscriptions.count + names.count > Limits.topicsPerStep
+        guard mustWait || names.count > Limits.namedTopicsPerStep else {
             return answerFront(all: body(&connection.subscriptions, topics()))
         }
         let (before, channel) = (connection.subscriptions, connection.channel)
-        reactor.topicChanges.run(on: reactor.loop, isEnd: false) {
+        let job = job {
             var own = before
-            let replies = channel.isActive ? body(&own, topics()) : []
+            let replies = body(&own, topics())
             return (own, replies)
         } then: { own, replies in
             connection.subscriptions = own
             if channel.isActive { answerFront(all: replies) } else { endAll {} }
+        }
+        reactor.topicChanges.change(for: connection.id, job)
+    }
+
+    private func job<Value: Sendable>(
+        _ work: @escaping @Sendable () -> Value,
+        then finish: @escaping (Value) -> Void
+    ) -> TopicChanges.Job {
+        { [loop = reactor.loop] done in
+            Background.run(on: loop, work) {
+                finish($0)
+                done()
+            }
         }
     }
 
@@ -195,7 +211,7 @@ struct Subscriber {
         guard topics.contains(where: { $0.count > Limits.topicsPerStep }) else {
             return finish(work())
         }
-        reactor.topicChanges.run(on: reactor.loop, isEnd: true, work, then: finish)
+        reactor.topicChanges.end(job(work, then: finish))
     }
 
     func deliver(_ publication: Publication, to audience: Audience) {

@@ -1,32 +1,38 @@
-// Runs a reactor's large changes of subscriptions on another thread, one at a time. Each takes the
-// lock of the subscribers thousands of times, and an unbroken series would keep it from the turns.
+// Runs a reactor's large changes of subscriptions, one at a time. Each takes the lock of the
+// subscribers thousands of times, and an unbroken series would keep it from the turns.
 
-import NIOCore
-
-/// A connection runs one change at a time, so the limit on clients bounds this queue.
+/// The limit on clients bounds both queues: a connection has one change at a time, which goes when
+/// it closes, and while this `isBehind`, new connections cannot cause further ends.
 final class TopicChanges {
-    private var waiting = CircularBuffer<() -> Void>()
+    /// Starts work on another thread, and calls its argument in the event loop when that is done.
+    typealias Job = (_ done: @escaping () -> Void) -> Void
+
+    private var changes: [(connection: UInt64, job: Job)] = []
+    private var ends: [Job] = []
     private var isRunning = false
 
-    /// The end of all of a client's subscriptions goes first, because it frees memory.
-    func run<Value: Sendable>(
-        on loop: any EventLoop,
-        isEnd: Bool,
-        _ work: @escaping @Sendable () -> Value,
-        then finish: @escaping (Value) -> Void
-    ) {
-        let start = { [self] in
-            Background.run(on: loop, work) { [self] value in
-                finish(value)
-                startNext()
-            }
-        }
-        if isEnd { waiting.prepend(start) } else { waiting.append(start) }
+    /// Whether a client that wants many subscriptions must wait here, even with small commands.
+    var isBehind: Bool { ends.count >= Limits.waitingTopicEndsMax }
+
+    func change(for connection: UInt64, _ job: @escaping Job) {
+        changes.append((connection, job))
         if !isRunning { startNext() }
     }
 
+    /// The end of all of a client's subscriptions goes first, because it frees memory.
+    func end(_ job: @escaping Job) {
+        ends.append(job)
+        if !isRunning { startNext() }
+    }
+
+    func dropChange(of connection: UInt64) {
+        guard let index = changes.firstIndex(where: { $0.connection == connection }) else { return }
+        changes.remove(at: index)
+    }
+
     private func startNext() {
-        isRunning = !waiting.isEmpty
-        waiting.popFirst()?()
+        let job = ends.popLast() ?? (changes.isEmpty ? nil : changes.removeFirst().job)
+        isRunning = job != nil
+        job?(startNext)
     }
 }
