@@ -15,9 +15,9 @@ package import HoldfastWire
 enum Imports {
     static let commands: [RedisCommand] = [
         .init(
-            "IMPORT.BEGIN [AGAIN]",
+            "IMPORT.BEGIN [AGAIN|RESTORED]",
             "Begins an import into the database, or continues it. AGAIN follows one "
-                + "that has ended.",
+                + "that has ended. RESTORED fails if the database has a rule of session keys.",
             [.wholeDatabase, .imports],
             price: .lookup,
             write: begin
@@ -80,11 +80,15 @@ enum Imports {
     ]
 
     static func begin(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        guard call.count == 1 || call.count == 2 && call.equals(1, "AGAIN"),
-            call.database < Database.selectable
+        let isAgain = call.count == 2 && call.equals(1, "AGAIN")
+        let isRestored = call.count == 2 && call.equals(1, "RESTORED") && keyspace.hasImportReceipts
+        guard call.count == 1 || isAgain || isRestored, call.database < Database.selectable
         else { throw .syntax }
         guard !keyspace.isImporting(call.database) else { return .ok }
-        guard call.count == 2 || keyspace.databases[Int(call.database)].importVersion == 0 else {
+        if isRestored, keyspace.sessionKeys.rules.map(\.rule.database).contains(call.database) {
+            throw .importAfterRestore
+        }
+        guard isAgain || keyspace.databases[Int(call.database)].importVersion == 0 else {
             throw .importEnded
         }
         let marks = Int(Database.marks(of: call.database))
@@ -285,6 +289,11 @@ extension ErrorReply {
     fileprivate static let markedCopy = ErrorReply(
         "ERR a session key that was just deleted or flushed here; it stays deleted for as long as "
             + "its rule remembers that"
+    )
+    fileprivate static let importAfterRestore = ErrorReply(
+        "ERR this cluster is from a backup, so a source that was imported before could bring "
+            + "ended sessions back; nothing was done. For a source that was never imported, add "
+            + "--again"
     )
     package static let importEnded = ErrorReply(
         "ERR the import into this database has ended, and another one could bring "

@@ -26,12 +26,14 @@ final class TopicChangesTests {
         #expect(started == ["1", "end", "2", "4", "again"])
     }
 
-    @Test("are behind only while many ends wait")
+    @Test("are behind while many ends wait, or while ends delay a change")
     func backlog() {
         for _ in 0...Limits.waitingTopicEndsMax { changes.end(job("end")) }
         #expect(changes.isBehind)
         let done = finish
         done?()
         #expect(!changes.isBehind)
+        changes.change(for: 1, job("1"))
+        #expect(changes.isBehind)
     }
 }

@@ -128,16 +128,11 @@ package final class Import {
             cursor = "0"
         }
         guard !isAgain, await target.isRestored() else { return }
-        let risk =
-            "this cluster is from a backup. If its predecessor imported this source, an import "
-            + "brings back the sessions that ended there"
+        try await target.beginRestored()
         // Without a rule, any restore undoes logouts, and earlier releases allow this import.
-        guard try await target.hasSessionKeys() else {
-            return report.warnings.append("\(risk): send FLUSHDB to end all")
-        }
-        throw ProbeError(
-            description: "\(risk); nothing was done. For a source that was never imported, add "
-                + "--again"
+        report.warnings.append(
+            "this cluster is from a backup. If its predecessor imported this source after that "
+                + "backup, sessions that ended there are valid again: send FLUSHDB to end all"
         )
     }
 

@@ -58,17 +58,9 @@ final class ImportTarget {
         await ClusterStatus.fetch(cluster).nodes.contains { $0.restored != nil }
     }
 
-    /// Returns whether the database has a rule, as far as this user may know.
-    func hasSessionKeys() async throws(ProbeError) -> Bool {
-        guard hasReceipts else { return false }
-        do throws(AdminFailure) {
-            let reply = try await cluster.administer(["SESSION-KEYS", "LIST"])
-            guard case .array(let rules) = reply else { return false }
-            return rules.contains { ReplyFields($0)["database"] == .number(database) }
-        } catch {
-            guard case .refused = error else { throw ProbeError(description: "\(error)") }
-            return false
-        }
+    /// Begins the first import after a restore. The cluster refuses that for session keys.
+    func beginRestored() async throws(ProbeError) {
+        if hasReceipts { try await require(words("IMPORT.BEGIN RESTORED")) }
     }
 
     /// Returns whether an import was running.

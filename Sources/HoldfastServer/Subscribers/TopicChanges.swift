@@ -1,6 +1,8 @@
 // Runs a reactor's large changes of subscriptions, one at a time. Each takes the lock of the
 // subscribers thousands of times, and an unbroken series would keep it from the turns.
 
+import NIOCore
+
 /// The limit on clients bounds both queues: a connection has one change at a time, which goes when
 /// it closes, and while this `isBehind`, new connections cannot cause further ends.
 final class TopicChanges {
@@ -8,11 +10,12 @@ final class TopicChanges {
     typealias Job = (_ done: @escaping () -> Void) -> Void
 
     private var changes: [(connection: UInt64, job: Job)] = []
-    private var ends: [Job] = []
+    private var ends = CircularBuffer<Job>()
     private var isRunning = false
 
     /// Whether a client that wants many subscriptions must wait here, even with small commands.
-    var isBehind: Bool { ends.count >= Limits.waitingTopicEndsMax }
+    /// Otherwise the ends of such clients could overtake a change for ever.
+    var isBehind: Bool { ends.count >= (changes.isEmpty ? Limits.waitingTopicEndsMax : 1) }
 
     func change(for connection: UInt64, _ job: @escaping Job) {
         changes.append((connection, job))
@@ -31,7 +34,7 @@ final class TopicChanges {
     }
 
     private func startNext() {
-        let job = ends.popLast() ?? (changes.isEmpty ? nil : changes.removeFirst().job)
+        let job = ends.popFirst() ?? (changes.isEmpty ? nil : changes.removeFirst().job)
         isRunning = job != nil
         job?(startNext)
     }
