@@ -291,9 +291,9 @@ extension ErrorReply {
             + "its rule remembers that"
     )
     fileprivate static let importAfterRestore = ErrorReply(
-        "ERR this cluster is from a backup, so a source that was imported before could bring "
-            + "ended sessions back; nothing was done. For a source that was never imported, add "
-            + "--again"
+        "ERR this cluster is from a backup, and a source whose import has ended, here or in its "
+            + "predecessor, would bring deleted sessions back; nothing was done. For a source that "
+            + "was never imported, add --again"
     )
     package static let importEnded = ErrorReply(
         "ERR the import into this database has ended, and another one could bring "

@@ -211,7 +211,8 @@ extension Keyspace {
         }
         return .error(
             "ERR the transaction has read too much for one reply, which has at most "
-                + "\(KeyspaceLimits.readBytes >> 20) MiB; split it"
+                + "\(KeyspaceLimits.readBytes >> 20) MiB, or has visited too many elements; "
+                + "split it"
         )
     }
 

@@ -63,6 +63,11 @@ struct RebalanceCommand: AsyncParsableCommand {
 }
 
 extension Rebalance {
+    /// A node on a new disk may have the name of the one that it replaces.
+    private func label(_ node: NodeConfiguration) -> String {
+        nodes.count { $0.name == node.name } > 1 ? "\(node.name) id:\(node.number) " : node.name
+    }
+
     private func names(_ ids: [NodeID]) -> [String] {
         ids.map { id in nodes.first { $0.id == id }?.name ?? "node \(id.rawValue)" }
     }
@@ -80,7 +85,7 @@ extension Rebalance {
         for node in nodes {
             let held = held(by: node.id)
             lines.append(
-                node.name.padded(12) + (node.zone ?? "-").padded(12) + "\(held.count)".padded(8)
+                label(node).padded(12) + (node.zone ?? "-").padded(12) + "\(held.count)".padded(8)
                     + "\(plans.count { $0.leader == node.id })".padded(8)
                     + "\(held.reduce(0) { $0 + bytes[$1] } >> 20)"
             )

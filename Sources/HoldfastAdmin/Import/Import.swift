@@ -132,7 +132,8 @@ package final class Import {
         // Without a rule, any restore undoes logouts, and earlier releases allow this import.
         report.warnings.append(
             "this cluster is from a backup. If its predecessor imported this source after that "
-                + "backup, sessions that ended there are valid again: send FLUSHDB to end all"
+                + "backup, sessions that ended there are valid again: to end all, send FLUSHDB in "
+                + "database \(target.database)"
         )
     }
 

@@ -11,7 +11,7 @@ final class ImportTarget {
     /// False below cluster level 4. Then each key counts as a copy, until a step on it returns 0.
     private(set) var hasReceipts = true
     private let cluster: KnownCluster
-    private let database: Int
+    let database: Int
 
     /// With a majority, one of these attempts comes after any election.
     private static let attempts = 5
