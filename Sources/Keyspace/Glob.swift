@@ -21,7 +21,7 @@ package struct GlobPattern: Hashable, Sendable {
 
     package init(_ pattern: some Sequence<UInt8>, ignoringCase: Bool = false) {
         ignoresCase = ignoringCase
-        let bytes = pattern.map { Self.fold($0, ignoringCase) }
+        let bytes = Array(pattern).map { Self.fold($0, ignoringCase) }
         words = bytes.count / 64 + 1
         reached = Array(repeating: 0, count: 256 * words)
         stars = Array(repeating: 0, count: words)
@@ -46,7 +46,9 @@ package struct GlobPattern: Hashable, Sendable {
             default: append([byte...byte])
             }
         }
-        for index in reached.indices { reached[index] ^= negated[index % words] }
+        for row in stride(from: 0, to: reached.count, by: words) {
+            for word in 0..<words { reached[row + word] ^= negated[word] }
+        }
     }
 
     private static func mark(_ position: Int, in positions: inout [UInt64]) {

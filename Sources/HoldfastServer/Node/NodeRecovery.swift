@@ -512,8 +512,9 @@ struct NodeRecovery {
         )
         tuning.snapshotEntries = configuration.snapshot.entries
         tuning.snapshotBytes = configuration.snapshot.bytes
-        // A turn may have used its own steps before such a command starts.
-        tuning.stepsPerCommandMax = Steps.inTurn - tuning.stepsPerTurnMax
+        // A turn may have used its own steps before such a command starts, and a write takes
+        // longer than its price says if it gets new pages, or shares its pages with a snapshot.
+        tuning.stepsPerCommandMax = Steps.inTurn / 3
         return tuning
     }
 }
