@@ -64,6 +64,8 @@ struct RedisSurfaceTests {
             other.send(command: ["PUBLISH", "c7", "hello"])
             #expect(other.line() == ":1")
             #expect(lastLine(of: 7) == "hello")
+            other.send(command: ["PUBSUB", "NUMSUB"] + names)
+            #expect((0...3 * names.count).count { _ in other.line() == ":1" } == names.count)
             client.send(command: ["UNSUBSCRIBE"] + names)
             #expect(lastLine(of: 6 * names.count) == ":0")
             other.send(command: ["PUBSUB", "CHANNELS"])

@@ -103,21 +103,32 @@ struct Subscriber {
                 }
             }
         case .channels(let pattern):
-            reactor.readLater(for: connection.dispatcher.target(of: request)) { [subscribers] in
-                let all = subscribers.withLockedValue { $0 }
-                return { .array(all.channels(matching: pattern).map { .bulk($0[...]) }) }
-            }
+            readLater(request) { .array($0.channels(matching: pattern).map { .bulk($0[...]) }) }
         case .countSubscribers(let names):
-            return subscribers.withLockedValue { all in
+            let counts: @Sendable (Subscribers) -> RESPValue = { all in
                 .array(
                     names.flatMap {
                         [.bulk($0[...]), .number(all[Topic(name: $0, isPattern: false)].count)]
                     }
                 )
             }
+            guard names.count > Limits.namedTopicsPerStep else {
+                return subscribers.withLockedValue { counts($0) }
+            }
+            readLater(request, counts)
         case .countPatterns: return .number(subscribers.withLockedValue(\.patterns.count))
         }
         return nil
+    }
+
+    private func readLater(
+        _ request: ClientRequest,
+        _ read: @escaping @Sendable (Subscribers) -> RESPValue
+    ) {
+        reactor.readLater(for: connection.dispatcher.target(of: request)) { [subscribers] in
+            let all = subscribers.withLockedValue { $0 }
+            return { read(all) }
+        }
     }
 
     /// Refuses a subscription to key events that would never arrive.
