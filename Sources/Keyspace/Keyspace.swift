@@ -24,6 +24,11 @@ package struct DatabaseKey: Hashable, Sendable {
         hasher.combine(database)
         name.withUnsafeBytes { hasher.combine(bytes: $0) }
     }
+
+    /// Compares whole words, for the same reason.
+    package static func == (left: Self, right: Self) -> Bool {
+        left.database == right.database && left.name.span.bytes.isEqual(to: right.name.span.bytes)
+    }
 }
 
 /// The Redis keys of one shard group.

@@ -27,6 +27,24 @@ struct ListsTests {
         #expect(run("RPUSH k e").contains("limits.value-bytes") && run("LLEN k") == "4095")
     }
 
+    @Test("transactions and scripts run as many commands on a long list as the manual says")
+    mutating func budget() throws {
+        let all = call("RPUSH k" + String(repeating: " e", count: 4_096), valueBytesMax: 1 << 20)
+        _ = run.keyspace.apply(all)
+        let (read, write) = (call("LLEN k"), call("LSET k 0 f", valueBytesMax: 1 << 20))
+        for (command, count, fits) in [
+            (read, 490, true), (read, 550, false), (write, 450, true), (write, 500, false),
+        ] {
+            var transaction = Transaction()
+            for _ in 0..<count { try transaction.add(command) }
+            let quote = Forecast.price(of: transaction, in: run.keyspace)
+            #expect((quote.writes + quote.reads).fits(.budget) == fits, "\(count)")
+        }
+        var sandbox = Sandbox(run.keyspace, now: run.keyspace.time)
+        let served = (0..<100).count { _ in (try? sandbox.run(read)) != nil }
+        #expect((45..<50).contains(served))
+    }
+
     @Test("bytes are refused, or are exactly the encoding of their elements")
     func damaged() throws {
         var random = SeededRandom(1)

@@ -10,6 +10,11 @@ package struct TopicNames: RandomAccessCollection, Sendable {
     package var endIndex: Int { frame.count }
 
     package subscript(index: Int) -> [UInt8] { frame.bytes(index) }
+
+    /// Copies no name.
+    package func hasName(startingWith prefix: [UInt8]) -> Bool {
+        indices.contains { index in frame.withBytes(index) { $0.starts(with: prefix) } }
+    }
 }
 
 package enum SubscriptionCommand: Sendable {

@@ -72,7 +72,7 @@ struct Subscriber {
     {
         switch command {
         case .add(let arePatterns, let names):
-            if reactor.isPlaced { try requireFirstGroup(Array(names)) }
+            if reactor.isPlaced { try requireFirstGroup(names) }
             change(names, arePatterns) { [subscribers, clientID] own, topics in
                 guard subscribers.add(clientID, to: topics.filter { !own.contains($0) }) else {
                     return [
@@ -132,11 +132,11 @@ struct Subscriber {
     }
 
     /// Refuses a subscription to key events that would never arrive.
-    private func requireFirstGroup(_ names: [[UInt8]]) throws(ErrorReply) {
+    private func requireFirstGroup(_ names: TopicNames) throws(ErrorReply) {
         for database in 0..<UInt8(Database.selectable)
         where !reactor.view.hasKeyEvents(in: database) {
-            let prefix = "__keyevent@\(database)__".utf8
-            guard names.contains(where: { $0.starts(with: prefix) }) else { continue }
+            let prefix = Array("__keyevent@\(database)__".utf8)
+            guard names.hasName(startingWith: prefix) else { continue }
             throw ErrorReply(
                 "ERR a cluster with 'replicas' has key events only for database 0, if that is "
                     + "together"

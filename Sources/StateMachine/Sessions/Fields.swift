@@ -196,9 +196,8 @@ extension [SessionField] {
         var fields = self
         var positions: [DatabaseKey: Int]?
         if new.count * (count + new.count) > Self.comparisonsMax {
-            positions = Dictionary(indices.map { (DatabaseKey(self[$0].name), $0) }) { first, _ in
-                first
-            }
+            positions = Dictionary(minimumCapacity: count + new.count)
+            for index in indices.reversed() { positions?[DatabaseKey(self[index].name)] = index }
         }
         for field in new {
             let name = DatabaseKey(field.name)
