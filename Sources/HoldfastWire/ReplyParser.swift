@@ -78,6 +78,22 @@ package struct ReplyParser: Sendable {
     /// Received bytes that are not parsed yet.
     package var bufferedBytes: Int { input.count }
 
+    /// What has arrived of the current reply, and the number of elements that it has announced.
+    package var partialReply: (bytes: Int, elements: Int) {
+        (replyBytes + input.count, replyElements)
+    }
+
+    /// Removes the elements that have arrived, if the current reply is no longer wanted. `next`
+    /// still finds its end, and returns a part of it.
+    package mutating func takePartialReply() -> [[RESPValue]] {
+        let taken = stack.map(\.elements)
+        // A map needs whole pairs.
+        for level in stack.indices {
+            stack[level].elements = taken[level].count.isMultiple(of: 2) ? [] : [.null]
+        }
+        return taken
+    }
+
     /// Number of bytes copied because they remained after parsing; a test compares it with the
     /// bytes fed.
     var movedBytes: Int { input.movedBytes }

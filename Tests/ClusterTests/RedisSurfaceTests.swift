@@ -48,6 +48,26 @@ struct RedisSurfaceTests {
         }
     }
 
+    @Test("a large forwarded reply is whole behind an abandoned one, and then counts no longer")
+    func abandonedReply() async throws {
+        try await TestCluster.with { cluster in
+            let value = String(repeating: "v", count: 60_000)
+            let read = "MULTI\r\nDEL k\r\nMGET\(String(repeating: " big", count: 20))\r\nEXEC\r\n"
+            for name in ["n1", "n2", "n3"] {
+                let client = try await connect(cluster, name, database: 1)
+                try await cluster.wait { ask(client, "SET", "big", value) == "+OK" }
+                for _ in 0..<4 { try await connect(cluster, name, database: 1).send(read) }
+                client.send(read)
+                try #require((0..<6).map { _ in client.line() }.last == "*20")
+                #expect((0..<40).count { _ in client.line() == value } == 20)
+                try await cluster.wait {
+                    client.send(command: ["INFO", "memory"])
+                    return client.text()?.contains("mem_clients_normal:0") == true
+                }
+            }
+        }
+    }
+
     @Test("thousands of subscriptions in one command are confirmed in order, and get messages")
     func manySubscriptions() async throws {
         try await TestCluster.with(nodeCount: 1) { cluster in

@@ -122,6 +122,25 @@ import Testing
         }
     }
 
+    @Test func `a reply that is dropped at any byte leaves the next one whole`() throws {
+        let first = "*2\r\n%2\r\n+a\r\n$2\r\nbc\r\n+d\r\n*2\r\n:1\r\n:2\r\n$1\r\ne\r\n".utf8
+        var droppedCount = 0
+        for cut in 1..<first.count {
+            var parser = ReplyParser()
+            var bytes = ByteBuffer(bytes: first.prefix(cut))
+            parser.feed(&bytes)
+            #expect(try parser.next() == nil && parser.partialReply.bytes == cut)
+            droppedCount += parser.takePartialReply().joined().count
+            #expect(parser.takePartialReply().joined().allSatisfy { $0 == .null })
+            bytes = ByteBuffer(bytes: Array(first.dropFirst(cut)) + Array("*1\r\n:7\r\n".utf8))
+            parser.feed(&bytes)
+            #expect(try parser.next() != nil)
+            #expect(try parser.next() == .array([.integer(7)]))
+            #expect(parser.partialReply.bytes == 0)
+        }
+        #expect(droppedCount > 0)
+    }
+
     @Test func `random replies`() {
         var chance = Chance(seed: 0x5eed)
         let limits = ReplyLimits(

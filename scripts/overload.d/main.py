@@ -124,6 +124,13 @@ def try_crowds(nodes: Nodes) -> None:
     numbers = [b"%d" % number for number in range(10000)]
     crowd(nodes, "many large subscriptions", 300, encode(b"SUBSCRIBE", *numbers) + encode(b"UNSUBSCRIBE", *numbers))
     crowd(nodes, "large replies that are not read", 40, encode(b"HGETALL", b"hash") * 4)
+    # Reads and writes are forwarded on different connections, so their replies arrive side by side.
+    reads = encode(b"GET", b"big") * 23 + encode(b"EXEC")
+    kinds = [DATABASE + encode(b"MULTI") + write + reads for write in (b"", encode(b"DEL", b"k")) for _ in range(4)]
+    for port in PORTS:
+        with concurrent.futures.ThreadPoolExecutor(len(kinds)) as pool:
+            list(pool.map(ask, [port] * len(kinds), kinds))
+    nodes.check("the largest replies, side by side")
     crowd(nodes, "old values that are not read", 40, encode(b"GETSET", b"big", value) + encode(b"MGET", *[b"big"] * 16))
     slices = (encode(b"SETRANGE", b"big", b"0", b"y") + encode(b"GETRANGE", b"big", b"0", b"0")) * 15
     crowd(nodes, "small parts of old values", 12, encode(b"MULTI") + slices + encode(b"EXEC"))

@@ -48,6 +48,8 @@ final class ClientConnection: DispatchClient, TurnTaker {
     let output: ReplyOutput
     var login = LoginProgress()
     var subscriptions = Subscriptions() { didSet { state.isSubscriber = subscriptions.count > 0 } }
+    /// The memory of its replies that are still arriving from other nodes.
+    var arrivingBytes = 0 { didSet { countMemory() } }
 
     private var phase = Phase.open
     private var hold: Hold?
@@ -383,7 +385,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
         parser.bufferedBytes + (state.isFromNode ? 2 : 3) * pipeline.requestBytes + pipeline.count
             * Limits.requestBytes
             + state.transactionBytes + subscriptions.memoryBytes + dispatcher.planBytes
-            + pipeline.replyBytes + output.heldBytes
+            + pipeline.replyBytes + output.heldBytes + arrivingBytes
     }
 
     /// Reports what the connection holds, if that has changed much. May close it, or others.

@@ -10,6 +10,7 @@
 // data is not acknowledged (`ackTimeout`), and `tick` closes it if replies take too long.
 
 import ClusterConfig
+import Commands
 import Glibc
 import HoldfastWire
 import NIOCore
@@ -39,6 +40,8 @@ final class Forwarder {
     private var parser = ReplyParser()
     /// The tick at which the peer last sent something, or requests began to wait for it.
     private var lastProgress = 0
+    /// The client that pays for the incomplete reply in `parser`.
+    private var charged: (connection: UInt64, bytes: Int)?
 
     init(to peer: NodeConfiguration, reactor: Reactor) {
         self.peer = peer
@@ -218,6 +221,7 @@ final class Forwarder {
                 if case .handshaking(let channel, let step) = state {
                     continueHandshake(value, step, channel)
                 } else if let target = queue.takeReplyTarget() {
+                    refund()
                     complete([target], .reply(value))
                 }
             }
@@ -225,12 +229,38 @@ final class Forwarder {
             // Later replies could no longer be matched to their requests.
             channel?.close(promise: nil)
         }
+        chargePartialReply()
         if queue.isDrained {
             state = .idle
             source.close(promise: nil)
             complete(queue.removeAll().unsent, .busy)
         }
         if queue.hasWaiting { reactor.scheduleTurn() }
+    }
+
+    /// Counts an incomplete reply as its client's memory, or drops it if the client is gone. A node
+    /// has dozens of forwarders, and each may be receiving the largest reply.
+    private func chargePartialReply() {
+        let (length, elements) = parser.partialReply
+        guard length >= Limits.uncountedBytes, let id = queue.replyTarget?.connection else {
+            return
+        }
+        guard reactor.view.clients[id] != nil else { return dropPartialReply() }
+        // The place of an element in its array costs about as much as the header of its copy.
+        let bytes = ReplyFootprint.memory(length, inCopies: 2 * elements)
+        reactor.connections[id]?.arrivingBytes += bytes - (charged?.bytes ?? 0)
+        charged = (id, bytes)
+    }
+
+    private func refund() {
+        guard let (id, bytes) = charged.take() else { return }
+        reactor.connections[id]?.arrivingBytes -= bytes
+    }
+
+    private func dropPartialReply() {
+        var elements = parser.takePartialReply()
+        if charged != nil { Background.release(&elements, leaving: []) }
+        refund()
     }
 
     fileprivate func disconnected(_ source: any Channel) {
@@ -240,6 +270,7 @@ final class Forwarder {
     }
 
     private func failAll() {
+        dropPartialReply()
         let targets = queue.removeAll()
         complete(targets.sent, .lost)
         complete(targets.unsent, .notDone)

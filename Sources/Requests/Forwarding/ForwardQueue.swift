@@ -60,6 +60,8 @@ package struct ForwardQueue {
 
     package var isEmpty: Bool { clients.isEmpty }
     package var hasWaiting: Bool { !turnOrder.isEmpty }
+    /// Where the next reply goes.
+    package var replyTarget: ReplyTarget? { inFlight.first?.target }
     /// Whether a recalled connection has got all replies. Close it, and call `removeAll`.
     package var isDrained: Bool { isRecalled && inFlight.isEmpty }
 
