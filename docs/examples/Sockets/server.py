@@ -16,6 +16,7 @@ import json
 import os
 import random
 import re
+import time
 import urllib.error
 import urllib.request
 from dataclasses import dataclass
@@ -42,11 +43,13 @@ class Watch:
 
 
 watches: set[Watch] = set()
+failed_at = dict.fromkeys(URLS, 0.0)
 
 
 def holdfast(operation: str, **members: Any) -> dict[str, Any]:
     """Returns the reply, or the problem of an invalid session; nothing if no node answers."""
-    for url in random.sample(URLS, len(URLS)):
+    # A node that hangs should delay only one check.
+    for url in sorted(random.sample(URLS, len(URLS)), key=lambda url: failed_at[url]):
         request = urllib.request.Request(f"{url}/v1/sessions/{operation}", json.dumps(members).encode(), HEADERS)
         try:
             try:
@@ -59,6 +62,7 @@ def holdfast(operation: str, **members: Any) -> dict[str, Any]:
                     return problem
                 print("holdfast:", problem["detail"], flush=True)
         except (OSError, ValueError, http.client.HTTPException) as error:
+            failed_at[url] = time.monotonic()
             print("holdfast:", error, flush=True)
     return {}
 
