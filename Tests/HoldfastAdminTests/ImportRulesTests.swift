@@ -81,7 +81,7 @@ struct ImportRulesTests {
         let origins = [
             "run_id:a", "run_id:b", "run_id:a cmdstat_swapdb:calls=1", "run_id:a evicted_keys:1",
             "run_id:a cmdstat_flushdb:calls=1", replica + " master_replid:1",
-            replica + " master_replid:2",
+            replica + " master_replid:2", "run_id:a cmdstat_config|resetstat:calls=1,usec=40",
         ].map { Origin([server($0)], database: 0) }
         #expect(origins.allSatisfy { origin in origins.count { $0 == origin } == 1 })
     }

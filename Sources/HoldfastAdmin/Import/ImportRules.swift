@@ -26,7 +26,7 @@ extension Origin {
         }
         let identities = all.compactMap(\.identity)
         servers = identities.count == all.count ? hash(identities) : 0
-        losses = hash(all.map { "\($0.flushes) \($0.evictions)" })
+        losses = hash(all.map { "\($0.flushes) \($0.evictions)\($0.reset)" })
         self.database = UInt64(database)
     }
 }
@@ -81,7 +81,7 @@ struct ImportRules {
     enum Doubt: String {
         case otherSource = "copied from another source, or before a restart or failover"
         case otherValue = "copied from the previous source, and different at this one"
-        case lost = "missing at a source that has flushed or evicted keys"
+        case lost = "missing at a source that has flushed or evicted keys, or reset its statistics"
         case expired = "in use here; expired at the source, or deleted there before that"
         case conflict = "changed both here and at the source"
         case deleted = "deleted at the previous source, but present at this one"

@@ -74,10 +74,11 @@ final class ImportSource {
         let (reader, old) = (shards[index].reader, shards[index].server)
         let new = SourceServer(try await reader.send(SourceServer.requests))
         if let problem = new.problem { throw ProbeError(description: "\(reader.name) \(problem)") }
-        guard new.identity == old.identity, new.flushes == old.flushes else {
+        guard new.identity == old.identity, new.flushes == old.flushes, new.reset == old.reset
+        else {
             throw ProbeError(
                 description: "\(reader.name) was restarted, replaced or flushed during this "
-                    + "run; check that it still has its keys"
+                    + "run, or has reset its statistics; check that it still has its keys"
             )
         }
         shards[index].server = new

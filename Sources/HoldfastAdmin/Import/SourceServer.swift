@@ -8,6 +8,8 @@ struct SourceServer {
     private(set) var identity: String?
     private(set) var flushes: UInt64 = 0
     private(set) var evictions: UInt64 = 0
+    /// The statistics of the last CONFIG RESETSTAT, which clears those two counts.
+    private(set) var reset = ""
     /// The server's clock; 0 if it does not report one.
     private(set) var milliseconds: Int64 = 0
     private(set) var isCluster = false
@@ -31,6 +33,7 @@ struct SourceServer {
         isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
         flushes = calls("flushall") &+ calls("flushdb")
         evictions = UInt64(clamping: info.number("evicted_keys"))
+        reset = info["cmdstat_config|resetstat"] ?? ""
         milliseconds = Int64(info.number("server_time_usec") / 1_000)
         // A replica keeps its run id when its master restarts and empties it.
         let history = isReplica ? info["master_replid"] ?? "" : ""
