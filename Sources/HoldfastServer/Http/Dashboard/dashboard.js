@@ -224,7 +224,7 @@ async function update() {
   if (!isDue || (document.hidden && listsUpdatedAt > 0)) return;
   listsUpdatedAt = at;
   refreshPolicies();
-  if (viewer.isOperator) refreshEvents(cluster.sessions !== null);
+  if (viewer.isOperator) refreshEvents(cluster);
 }
 
 async function refresh() {

@@ -109,16 +109,19 @@ const eventTable = new PagedTable("events", eventHeads, (event) => [
 byId("events-kind").addEventListener("change", ({ target }) =>
   eventTable.show(events?.[target.value] ?? [], 0));
 
-/** Updates the events. `isCurrent` is whether the node that serves the page follows all groups. */
-async function refreshEvents(isCurrent) {
+/** Updates the events, which come from the copies of the node that serves the page. */
+async function refreshEvents(cluster) {
+  const members = cluster.nodes.filter((node) => node.member).length;
+  const isPartial = cluster.groups.some((group) => group.voters.length + group.learners.length < members);
   try {
     events = await ask("dashboard/events");
     const list = events[byId("events-kind").value];
     // Rows must not move while somebody reads older pages.
     if (eventTable.page === 0) eventTable.show(list);
     let note = list.length === 0 ? "None among the events that the cluster keeps." : "";
+    if (isPartial) note = "Only those of this node's groups. 'holdfast session events' shows all.";
     if (!events.complete) note = "The node is still reading the events; newer ones are missing.";
-    if (!isCurrent) note = "The node may not have all events now.";
+    if (cluster.sessions === null) note = "The node may not have all events now.";
     setText("events-note", note);
   } catch (error) {
     setText("events-note", `Not up to date: ${error.message}.`);
