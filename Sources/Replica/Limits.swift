@@ -1,5 +1,7 @@
 // The limits of one group's queues, digest comparisons and snapshots, each with its reason.
 
+import Keyspace
+
 package enum Limits {
     // MARK: Waiting requests
 
@@ -20,6 +22,15 @@ package enum Limits {
     /// Maximum size of the writes that wait for a leader, and again of those that wait to be
     /// proposed. Their clients may be gone, so no limit of a connection bounds them.
     static let waitingBytesMax = 64 * 1024 * 1024
+
+    /// Further writes wait while those in the log need so many steps: about a quarter of a second.
+    static let unappliedStepsMax = 256 * 1024 * 1024
+    /// A command that never needs more does not count, so that pacing a login takes no lookup.
+    static let unpacedStepsMax = Steps.inTurn / 3
+    /// A write that has waited too long is refused if it needs more: about a millisecond.
+    static let overdueStepsMax = 1024 * 1024
+    /// It gets this much more for each of its bytes, which `waitingBytesMax` bounds already.
+    static let overdueStepsPerByte = 32
 
     // MARK: Memory
 

@@ -24,6 +24,8 @@ struct Waiters: Sendable {
     var writes: [RequestToken?] = []
     /// The memory that the writes may add.
     var reservedBytes = 0
+    /// The work of applying them.
+    var steps = 0
     /// Validations that can be answered once the entry is applied.
     var validationsToAnswer: [(proof: ValidateSession, token: RequestToken)] = []
     /// Validations to repeat once the entry is applied, because its timestamp may end the session
@@ -60,10 +62,11 @@ struct ProposalQueue: Sendable {
         var command: Command
         var token: RequestToken?
         var reservedBytes = 0
+        var steps = 0
     }
 
     /// Client writes, in order of arrival. The first `takenCount` have been taken.
-    private var waiting: [(command: Command, token: RequestToken)] = []
+    private var waiting: [(command: Command, token: RequestToken, tick: Int)] = []
     private var takenCount = 0
     private var waitingBytes = 0
     /// The part of that before the last write that is not large.
@@ -91,6 +94,7 @@ struct ProposalQueue: Sendable {
     private var lastToken: UInt64 = 0
 
     var hasWaiting: Bool { takenCount < waiting.count }
+    func hasWaiting(since tick: Int) -> Bool { hasWaiting && waiting[takenCount].tick <= tick }
     var firstWaiting: Command? { hasWaiting ? waiting[takenCount].command : nil }
     /// Whether a turn could propose something.
     var hasQueued: Bool { hasWaiting && !isPaused || hasProposal }
@@ -111,14 +115,14 @@ struct ProposalQueue: Sendable {
     }
 
     /// Adds a write. Returns `false` if too many are waiting. Large ones leave room for others.
-    mutating func enqueue(_ command: Command, _ token: RequestToken) -> Bool {
+    mutating func enqueue(_ command: Command, _ token: RequestToken, at tick: Int) -> Bool {
         let bytes = command.byteCount
         let isLarge = bytes > Limits.largeWriteBytes
         guard pendingWrites + waiting.count < Limits.pendingWritesMax,
             waitingBytes < Limits.waitingBytesMax * (isLarge ? 4 : 5) / 4
         else { return false }
         if !isLarge { bytesBeforeSmallWrite = waitingBytes }
-        waiting.append((command, token))
+        waiting.append((command, token, tick))
         waitingBytes += bytes
         return true
     }
@@ -129,7 +133,7 @@ struct ProposalQueue: Sendable {
         let bytes = waiting[takenCount].command.byteCount
         waitingBytes -= bytes
         bytesBeforeSmallWrite = max(0, bytesBeforeSmallWrite - bytes)
-        return waiting[takenCount]
+        return (waiting[takenCount].command, waiting[takenCount].token)
     }
 
     mutating func removeTaken() {
@@ -138,8 +142,11 @@ struct ProposalQueue: Sendable {
     }
 
     /// Adds a write that has been priced to the next entry.
-    mutating func queue(_ command: Command, _ token: RequestToken, reserving bytes: Int) {
-        queued.append(QueuedWrite(command: command, token: token, reservedBytes: bytes))
+    mutating func queue(_ command: Command, _ token: RequestToken, reserving bytes: Int, steps: Int)
+    {
+        queued.append(
+            QueuedWrite(command: command, token: token, reservedBytes: bytes, steps: steps)
+        )
     }
 
     /// Adds a write of the leader itself. Returns `false` if the next entry has it already.
@@ -154,6 +161,10 @@ struct ProposalQueue: Sendable {
     /// The memory that the proposals of `term` may add. Those of earlier terms may be lost.
     func reservedBytes(in term: Term) -> Int {
         pending.reduce(0) { $0 + ($1.position.term == term ? $1.waiters.reservedBytes : 0) }
+    }
+
+    func steps(in term: Term) -> Int {
+        pending.reduce(0) { $0 + ($1.position.term == term ? $1.waiters.steps : 0) }
     }
 
     /// Adds a validation that needs a log entry, such as a touch that restarts the idle timeout.
@@ -214,6 +225,7 @@ struct ProposalQueue: Sendable {
             next.command.encode(into: &commands)
             waiters.writes.append(next.token)
             waiters.reservedBytes += next.reservedBytes
+            waiters.steps += next.steps
         }
         queued.removeFirst(waiters.writes.count)
         var count = waiters.writes.count
@@ -352,7 +364,8 @@ struct ProposalQueue: Sendable {
         for index in pending.indices where pending[index].tick < start {
             expired.append(contentsOf: pending[index].waiters.tokens)
             pendingWrites -= pending[index].waiters.writes.count
-            pending[index].waiters = Waiters(reservedBytes: pending[index].waiters.reservedBytes)
+            let old = pending[index].waiters
+            pending[index].waiters = Waiters(reservedBytes: old.reservedBytes, steps: old.steps)
         }
         return expired
     }

@@ -54,7 +54,8 @@ extension Replica {
             }
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
-            if isApplyLagging || isCommitBacklogged || !proposals.enqueue(command, token) {
+            if isApplyLagging || isCommitBacklogged || !proposals.enqueue(command, token, at: ticks)
+            {
                 effects.answer(token, .overloaded)
             }
         case .read, .validate:
@@ -71,10 +72,11 @@ extension Replica {
     /// this check, client retries would keep the queue full and no write would be answered in time.
     /// Proposals from earlier terms are ignored.
     mutating func checkBacklog() {
-        let limit = max(1, tuning.pendingTicks / Limits.backlogTimeoutDivisor)
         let oldest = raft.isLeader ? proposals.oldestTick(in: raft.term) : nil
-        isCommitBacklogged = oldest.map { $0 < ticks - limit } ?? false
+        isCommitBacklogged = oldest.map { $0 < ticks - backlogTicks } ?? false
     }
+
+    var backlogTicks: Int { max(1, tuning.pendingTicks / Limits.backlogTimeoutDivisor) }
 
     /// The error for requests that need a log entry; `nil` if entries can be proposed.
     var proposalRefusal: Answer? {

@@ -75,9 +75,12 @@ extension Replica {
         let room = freeBytes
         if let room, room <= 0 { endImportIfLarge(&effects) }
         if let room { trimIfShort(room) }
-        guard proposals.hasWaiting else { return }
+        if proposals.hasWaiting { priceWaitingWrites(room: room, &effects) }
+    }
+
+    private mutating func priceWaitingWrites(room: Int?, _ effects: inout ReplicaEffects) {
         var reserved = room == nil ? 0 : reservedBytes
-        var (bytes, weight) = (0, 0)
+        var (bytes, weight, unapplied) = (0, 0, unappliedSteps)
         let isThrottled = isThrottled
         if !isThrottled { throttledBytes = 0 }
         defer { proposals.removeTaken() }
@@ -89,9 +92,9 @@ extension Replica {
             if let room, room > 0, reserved >= min(room, Limits.reservedBytesMax) {
                 return proposals.isPaused = true
             }
-            guard throttledBytes < Limits.throttledBytesPerTick else {
-                return proposals.isPaused = true
-            }
+            let isBehind = unapplied >= Limits.unappliedStepsMax
+            guard throttledBytes < Limits.throttledBytesPerTick, !isBehind || isFirstWriteOverdue
+            else { return proposals.isPaused = true }
             let worst = room == nil ? 0 : worstGrowth(of: first)
             var isWorstReserved = false
             // The applied state gives no price for a write that depends on an unapplied one.
@@ -102,19 +105,20 @@ extension Replica {
                 guard isWorstReserved else { return proposals.isPaused = true }
             }
             guard advanceQuote(of: first) else { return }
+            let steps = steps(of: first, &weight)
+            let overdueSteps = isFirstWriteOverdue ? steps : 0
             let quoted = proposals.quote.take()?.writes
             var (command, token) = proposals.takeWaiting()
             let byteCount = command.byteCount
             bytes += byteCount
             weight += command.transaction?.pricingWeight ?? 0
-            if let refusal = quoted.map(\.refusal)
-                ?? command.transaction.flatMap({ machine.keyspace.refusal(of: $0) })
-            {
-                effects.answer(token, .refused(refusal))
+            if let refusal = refusal(of: command, quoted: quoted, overdueSteps: overdueSteps) {
+                effects.answer(token, refusal)
                 continue
             }
             guard let room else {
-                proposals.queue(command, token, reserving: 0)
+                unapplied += steps
+                proposals.queue(command, token, reserving: 0, steps: steps)
                 continue
             }
             let added =
@@ -137,8 +141,20 @@ extension Replica {
             }
             reserved += added + marks
             if isThrottled { throttledBytes += size }
-            proposals.queue(command, token, reserving: added + marks)
+            unapplied += steps
+            proposals.queue(command, token, reserving: added + marks, steps: steps)
         }
+    }
+
+    /// Returns the answer to a write that exceeds the budget, or that the group has no time for.
+    private func refusal(of command: Command, quoted: Price?, overdueSteps: Int) -> Answer? {
+        let error =
+            quoted.map(\.refusal)
+            ?? command.transaction.flatMap { machine.keyspace.refusal(of: $0) }
+        if let error { return .refused(error) }
+        let excess = overdueSteps - Limits.overdueStepsMax
+        return excess > 0 && excess > command.byteCount * Limits.overdueStepsPerByte
+            ? .overloaded : nil
     }
 
     /// Refuses the first waiting write if it is large, and a login or logout waits far behind it.

@@ -51,6 +51,7 @@ extension StateMachine {
             let least = sessions.count + weight(comparing: change.fields, with: nil)
             guard sessions.count <= Self.comparedSessionsMax else { return least }
             return sessions.reduce(least) { $0 + weight(comparing: change.fields, with: $1) }
+        case .revokeAll(let revoke): return 1 + list(revoke.subject).count
         default: return command.transaction?.pricingWeight ?? 1
         }
     }

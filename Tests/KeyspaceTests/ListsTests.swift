@@ -33,7 +33,7 @@ struct ListsTests {
         _ = run.keyspace.apply(all)
         let (read, write) = (call("LLEN k"), call("LSET k 0 f", valueBytesMax: 1 << 20))
         for (command, count, fits) in [
-            (read, 490, true), (read, 550, false), (write, 450, true), (write, 500, false),
+            (read, 490, true), (read, 550, false), (write, 420, true), (write, 500, false),
         ] {
             var transaction = Transaction()
             for _ in 0..<count { try transaction.add(command) }

@@ -14,8 +14,10 @@ struct MemoryTests {
     private var group: Group
     private let leader: NodeID
 
-    init() {
-        var tuning = Tuning(parkingTicks: 30, pendingTicks: 60)
+    init() { self.init(pendingTicks: 60) }
+
+    private init(pendingTicks: Int) {
+        var tuning = Tuning(parkingTicks: 30, pendingTicks: pendingTicks)
         tuning.stepsPerTurnMax = 1_000_000
         tuning.stepsPerCommandMax = 4_000_000
         group = Group(tuning: tuning)
@@ -71,6 +73,21 @@ struct MemoryTests {
         group.settle()
         #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
         #expect(group[leader].memoryUse == used)
+    }
+
+    @Test("expensive writes are logged a few at a time, or refused", arguments: [false, true])
+    mutating func pacing(isOverdue: Bool) {
+        self = Self(pendingTicks: 12)
+        group.write(redis("SETRANGE", "big", "999999", "x"), at: leader)
+        let writes = (0..<100).map { redis("SETRANGE", "big", "\($0)", "y") } + [redis("DEL", "a")]
+        let tokens = group.submit(writes.map { .write($0) }, at: leader)
+        group.tick(leader, count: isOverdue ? 3 : 2)
+        group.settle()
+        let answers = group.answers.words(tokens)
+        let refused = answers.count { $0 == .overloaded }
+        #expect(isOverdue ? (50..<100).contains(refused) : refused == 0)
+        #expect(answers.last == .applied && answers.count { $0 == .applied } == 101 - refused)
+        expectEqualMachines(&group)
     }
 
     @Test("writes slow down while snapshots hold much memory")
