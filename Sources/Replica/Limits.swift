@@ -40,8 +40,8 @@ package enum Limits {
 
     /// A pass of a turn takes no further write once it has priced writes of this size.
     static let pricedBytesPerPass = 512 * 1024
-    /// The same for their `pricingWeight`: 3 ms. A larger transaction takes several passes.
-    static let pricedWeightPerPass = 8_192
+    /// The same for their `pricingWeight`, in a whole turn. A larger transaction takes several.
+    static let pricedWeightPerTurn = 8_192
     /// With a limit on memory, further writes wait once a group has reserved this much.
     static let reservedBytesMax = 8 * 1024 * 1024
     /// A write may reserve this part of the free memory beyond its expected price.

@@ -71,7 +71,7 @@ struct ProposalQueue: Sendable {
     private var waitingBytes = 0
     /// The part of that before the last write that is not large.
     private(set) var bytesBeforeSmallWrite = 0
-    /// The price of the first waiting write, if that is a transaction that takes several passes.
+    /// The price of the first waiting write, if that is a transaction that takes several turns.
     var quote: Quote?
     /// Whether the waiting writes need an entry to be applied first.
     var isPaused = false
@@ -216,7 +216,8 @@ struct ProposalQueue: Sendable {
         tick: Int
     ) -> (payload: ArraySlice<UInt8>, token: ProposalToken)? {
         guard hasProposal else { return nil }
-        var commands = ByteWriter(capacity: 4_096)
+        // Growing would copy a large command several times.
+        var commands = ByteWriter(capacity: 4_096 + (queued.first?.command.byteCount ?? 0) * 9 / 8)
         var waiters = Waiters()
         while waiters.writes.count < min(queued.count, Limits.entryCommandsMax),
             commands.count < Limits.entryBytesMax

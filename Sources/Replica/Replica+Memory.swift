@@ -80,11 +80,14 @@ extension Replica {
 
     private mutating func priceWaitingWrites(room: Int?, _ effects: inout ReplicaEffects) {
         var reserved = room == nil ? 0 : reservedBytes
-        var (bytes, weight, unapplied) = (0, 0, unappliedSteps)
+        var (bytes, weight, unapplied) = (0, pricedWeight, unappliedSteps)
         let isThrottled = isThrottled
         if !isThrottled { throttledBytes = 0 }
-        defer { proposals.removeTaken() }
-        while bytes < Limits.pricedBytesPerPass, weight < Limits.pricedWeightPerPass,
+        defer {
+            proposals.removeTaken()
+            pricedWeight = weight
+        }
+        while bytes < Limits.pricedBytesPerPass, weight < Limits.pricedWeightPerTurn,
             let first = proposals.firstWaiting
         {
             if isThrottled, refuseIfInTheWay(first, &effects) { continue }
@@ -104,14 +107,12 @@ extension Replica {
                 isWorstReserved = worst <= room / Limits.worstShareDivisor - reserved
                 guard isWorstReserved else { return proposals.isPaused = true }
             }
-            guard advanceQuote(of: first) else { return }
-            let steps = steps(of: first, &weight)
+            guard advanceQuote(of: first) else { return weight = Limits.pricedWeightPerTurn }
+            let (steps, quoted) = estimate(first, &weight)
             let overdueSteps = isFirstWriteOverdue ? steps : 0
-            let quoted = proposals.quote.take()?.writes
             var (command, token) = proposals.takeWaiting()
             let byteCount = command.byteCount
             bytes += byteCount
-            weight += command.transaction?.pricingWeight ?? 0
             if let refusal = refusal(of: command, quoted: quoted, overdueSteps: overdueSteps) {
                 effects.answer(token, refusal)
                 continue
@@ -148,10 +149,11 @@ extension Replica {
 
     /// Returns the answer to a write that exceeds the budget, or that the group has no time for.
     private func refusal(of command: Command, quoted: Price?, overdueSteps: Int) -> Answer? {
-        let error =
-            quoted.map(\.refusal)
-            ?? command.transaction.flatMap { machine.keyspace.refusal(of: $0) }
-        if let error { return .refused(error) }
+        if let transaction = command.transaction,
+            let error = quoted.map(\.refusal) ?? machine.keyspace.refusal(of: transaction)
+        {
+            return .refused(error)
+        }
         let excess = overdueSteps - Limits.overdueStepsMax
         return excess > 0 && excess > command.byteCount * Limits.overdueStepsPerByte
             ? .overloaded : nil
@@ -178,19 +180,19 @@ extension Replica {
 
     /// Returns the most that a command adds in any state; `max` if that takes too long to find.
     private func worstGrowth(of command: Command) -> Int {
-        let isLarge = command.transaction?.pricingWeight ?? 0 > Limits.pricedWeightPerPass
+        let isLarge = command.transaction?.pricingWeight ?? 0 > Limits.pricedWeightPerTurn
         return isLarge ? .max : max(0, StateMachine.worstPrice(of: command).added)
     }
 
-    /// Prices the next part of a large transaction. Returns `false` if more remains.
+    /// Prices the next part of a large transaction. Returns `true` if none was left.
     private mutating func advanceQuote(of command: Command) -> Bool {
-        guard let transaction = command.transaction,
-            proposals.quote != nil || transaction.pricingWeight > Limits.pricedWeightPerPass
+        guard let transaction = command.transaction, proposals.quote?.isSettled != true,
+            proposals.quote != nil || transaction.pricingWeight > Limits.pricedWeightPerTurn
         else { return true }
         var quote = proposals.quote.take() ?? Quote(transaction, in: machine.keyspace)
-        quote.advance(weight: Limits.pricedWeightPerPass)
+        quote.advance(weight: Limits.pricedWeightPerTurn)
         proposals.quote = quote
-        return quote.isSettled
+        return false
     }
 
     /// Returns the bytes to reserve for a command, and limits it to them if it could take more.
@@ -204,7 +206,7 @@ extension Replica {
     ) -> Int? {
         let share = max(0, room) / Limits.roomShareDivisor
         guard worst > share else { return worst }
-        weight += machine.pricingWeight(of: command)
+        if quoted == nil { weight += machine.pricingWeight(of: command) }
         let expected = max(0, (quoted ?? machine.price(of: command)).added)
         // Clients load a script at its first use, which may be a logout or the release of a lock.
         let mayOverdraw =

@@ -14,17 +14,29 @@ extension Replica {
     /// Whether the first waiting write has waited so long that it must be logged or refused.
     var isFirstWriteOverdue: Bool { proposals.hasWaiting(since: ticks - backlogTicks) }
 
-    /// Returns about the steps of the first waiting write; 0 if it is short in any state. Adds the
-    /// work of finding that to `weight`.
-    func steps(of command: Command, _ weight: inout Int) -> Int {
-        if let quote = proposals.quote { return quote.writes.steps + quote.reads.steps }
-        if command.transaction != nil {
-            return machine.charge(for: command, limit: Limits.unpacedStepsMax)
+    /// Returns about the steps of the first waiting write, and its price in this state if that was
+    /// needed for them. Adds the work of finding them to `weight`.
+    mutating func estimate(_ command: Command, _ weight: inout Int) -> (steps: Int, price: Price?) {
+        if let transaction = command.transaction {
+            let pricing = transaction.pricingWeight
+            weight += pricing
+            if let quote = proposals.quote.take() { return (quote.steps, quote.writes) }
+            guard Forecast.price(of: transaction, in: nil).steps > Limits.unpacedStepsMax else {
+                return (pricing * Steps.record, nil)
+            }
+            let quote = Forecast.price(of: transaction, in: machine.keyspace)
+            return (quote.steps, quote.writes)
         }
         let worst = StateMachine.worstPrice(of: command).steps
-        guard worst > Limits.unpacedStepsMax else { return 0 }
+        guard worst > Limits.unpacedStepsMax else { return (0, nil) }
         let pricing = machine.pricingWeight(of: command)
         weight += pricing
-        return pricing > Limits.pricedWeightPerPass ? worst : machine.price(of: command).steps
+        guard pricing <= Limits.pricedWeightPerTurn else { return (worst, nil) }
+        let price = machine.price(of: command)
+        return (price.steps, price)
     }
+}
+
+extension Quote {
+    fileprivate var steps: Int { writes.steps + reads.steps }
 }

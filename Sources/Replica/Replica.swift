@@ -48,6 +48,8 @@ package struct Replica: Sendable {
     var stepsBeforeTurn = 0
     /// The size of the recent writes, if they are being slowed down. Each tick takes some off.
     var throttledBytes = 0
+    /// The `pricingWeight` of the writes that this turn has priced.
+    var pricedWeight = 0
     /// The tick from which a full memory may end another import.
     var nextImportEndTick = 0
     /// The last entry of the log when a `Command.trim` was queued.
@@ -250,6 +252,7 @@ package struct Replica: Sendable {
         followerReads.ownTime = wallTime
         applyBudget = tuning.appliedPerTurnMax
         stepsBeforeTurn = machine.steps
+        pricedWeight = 0
         // This comes first, so that no further command is applied while much of it remains.
         if !machine.keyspace.isSettled { machine.settle(steps: tuning.stepsPerTurnMax) }
         if stopReason == nil { runTurn(at: wallTime, &effects) }
