@@ -51,6 +51,8 @@ enum Limits {
     /// What all clients may hold without `limits.max-memory`, and at least with it.
     static let clientBytesDefault = 1024 * 1024 * 1024
     static let clientBytesMin = 128 * 1024 * 1024
+    /// The smallest machine of docs/operations/sizing.md.
+    static let machineBytesMin = 512 * 1024 * 1024
     /// What a connection holds is counted in these units, so that ordinary ones take no lock.
     static let uncountedBytes = 16 * 1024
     /// The memory of a request, and of a subscription, besides its arguments.

@@ -16,6 +16,21 @@ struct ClientMemoryTests {
 
     private func client(_ number: UInt64) -> ClientID { ClientID(reactor: 0, connection: number) }
 
+    @Test(
+        "clients give way when the process nears the size of its machine, in MiB",
+        arguments: [(256, 448, 100), (256, 468, 80), (256, 600, 32), (400, 700, 100)]
+    )
+    func nearMachineSize(data: Int, resident: Int, kept: Int) {
+        var limits = ServerLimits()
+        limits.memoryBytesMax = 256 << 20
+        let limit = limits.clientBytesMax(
+            held: 100 << 20,
+            dataBytes: data << 20,
+            residentBytes: resident << 20
+        )
+        #expect(limit == kept << 20)
+    }
+
     @Test("above the limit the largest client is closed, once")
     func eviction() {
         var memory = ClientMemory()

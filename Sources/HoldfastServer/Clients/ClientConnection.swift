@@ -397,8 +397,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
         reactor.record(bytes, heldBy: clientID)
     }
 
-    func evict() {
-        let limit = reactor.limits.clientBytesMax
+    func evict(limit: Int) {
         reactor.node.logger.warning(
             "closed the client that holds the most memory, because all together hold too much",
             metadata: [

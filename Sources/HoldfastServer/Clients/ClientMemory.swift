@@ -13,6 +13,7 @@ import HoldfastWire
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import Synchronization
 
 /// A connection among those of all reactors.
 struct ClientID: Hashable, Sendable {
@@ -33,6 +34,11 @@ struct ClientMemory: Sendable {
         guard !closing.contains(client) else { return [] }
         bytes += count - (held[client] ?? 0)
         held[client] = count > 0 ? count : nil
+        return shrink(to: limit)
+    }
+
+    /// Returns the clients to close, so that the rest fit `limit`.
+    mutating func shrink(to limit: Int) -> [ClientID] {
         var evicted: [ClientID] = []
         while bytes > limit, let largest = held.max(by: { $0.value < $1.value })?.key {
             evict(largest)
@@ -111,6 +117,16 @@ extension ServerLimits {
         memoryBytesMax == 0
             ? Limits.clientBytesDefault : max(Limits.clientBytesMin, memoryBytesMax / 4)
     }
+
+    /// The part of that which they keep when the process nears the size of its machine.
+    var clientBytesKept: Int { clientBytesMax / 4 }
+
+    /// Returns how much of `held` the clients may keep. The manual asks for a machine with twice
+    /// the limit on data; snapshots, the allocator and clients do not fit if all peak at once.
+    func clientBytesMax(held: Int, dataBytes: Int, residentBytes: Int) -> Int {
+        let machine = max(Limits.machineBytesMin, 2 * max(memoryBytesMax, dataBytes))
+        return max(clientBytesKept, held + machine / 8 * 7 - residentBytes)
+    }
 }
 
 extension Reactor {
@@ -119,6 +135,12 @@ extension Reactor {
         let total = node.clientMemory.withLockedValue(\.bytes)
         areClientsShortOfMemory = total > limits.clientBytesMax / 2
         serve(largeRequests.takeWaiting())
+        guard index == 0, limits.memoryBytesMax > 0, total > limits.clientBytesKept,
+            let resident = ProcessStatistics.residentBytes
+        else { return }
+        let data = node.memoryUse.load(ordering: .relaxed)
+        let limit = limits.clientBytesMax(held: total, dataBytes: data, residentBytes: resident)
+        evict(node.clientMemory.withLockedValue { $0.shrink(to: limit) }, limit: limit)
     }
 
     /// Records what a client holds, and closes the largest clients if all hold too much.
@@ -128,9 +150,13 @@ extension Reactor {
             ($0.record(bytes, of: client, limit: limit), $0.bytes)
         }
         areClientsShortOfMemory = total > limit / 2
-        for client in evicted {
+        evict(evicted, limit: limit)
+    }
+
+    private func evict(_ clients: [ClientID], limit: Int) {
+        for client in clients {
             let owner = reactors[client.reactor]
-            owner.loop.execute { owner.connections[client.connection]?.evict() }
+            owner.loop.execute { owner.connections[client.connection]?.evict(limit: limit) }
         }
     }
 

@@ -245,6 +245,8 @@ final class Forwarder {
         guard length >= Limits.uncountedBytes, let id = queue.replyTarget?.connection else {
             return
         }
+        // `TurnWatch` would otherwise take all reads until the next tick for one turn.
+        reactor.scheduleTurn()
         guard reactor.view.clients[id] != nil else { return dropPartialReply() }
         // The place of an element in its array costs about as much as the header of its copy.
         let bytes = ReplyFootprint.memory(length, inCopies: 2 * elements)
