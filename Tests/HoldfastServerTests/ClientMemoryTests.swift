@@ -1,4 +1,3 @@
-import ClusterConfig
 import HoldfastWire
 import Keyspace
 import NIOConcurrencyHelpers
@@ -7,6 +6,7 @@ import NIOEmbedded
 import RaftCore
 import Testing
 
+@testable import ClusterConfig
 @testable import HoldfastServer
 @testable import Requests
 
