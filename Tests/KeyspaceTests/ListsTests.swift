@@ -32,8 +32,10 @@ struct ListsTests {
         let all = call("RPUSH k" + String(repeating: " e", count: 4_096), valueBytesMax: 1 << 20)
         _ = run.keyspace.apply(all)
         let (read, write) = (call("LLEN k"), call("LSET k 0 f", valueBytesMax: 1 << 20))
+        let push = call("RPUSH k f", valueBytesMax: 1 << 20)
         for (command, count, fits) in [
-            (read, 490, true), (read, 550, false), (write, 420, true), (write, 500, false),
+            (read, 490, true), (read, 550, false), (push, 450, true), (push, 500, false),
+            (write, 200, true), (write, 250, false),
         ] {
             var transaction = Transaction()
             for _ in 0..<count { try transaction.add(command) }
