@@ -48,7 +48,7 @@ extension KnownCluster {
             }
             problems.append("\(node.name): \(error.text)")
         }
-        throw .unavailable("no node answers: \(problems.joined(separator: "; "))")
+        throw .unavailable("no node can serve this: \(problems.joined(separator: "; "))")
     }
 
     /// Does the same for a command that releases below a cluster level do not know.

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("The decisions of an import")
 struct ImportRulesTests {
-    private static let origin = Origin(servers: 1, losses: 2, database: 3)
+    private static let origin = Origin(servers: 1, losses: 2, database: 3, connection: 50)
     private var rules = ImportRules(origin: origin, milliseconds: 10_000)
 
     private func key(_ state: ImportState, deadline: Int64 = 60_000, isSet: Bool = false)
@@ -56,6 +56,26 @@ struct ImportRulesTests {
         #expect(rules.step(for: key(.dropped), digest: 7, here: nil) == .undecided(.deleted))
     }
 
+    @Test(
+        "only a reset of the statistics after the copy hides losses",
+        arguments: ["config", "config|resetstat"]
+    )
+    mutating func resets(command: String) {
+        func source(_ count: Int) -> SourceServer {
+            server("cmdstat_\(command):calls=1 total_connections_received:\(count)")
+        }
+        rules.lastReset = source(950).lastReset(before: 1_000)
+        #expect(rules.step(forMissing: key(.copy)) == .drop)
+        for later: UInt64 in [1_000, 0] {
+            rules.lastReset = source(949).lastReset(before: later)
+            #expect(rules.step(forMissing: key(.copy)) == .undecided(.lost))
+        }
+        #expect(server("cmdstat_config|get:calls=1").lastReset(before: 0) == nil)
+        #expect(source(2).continues(source(2)) && !source(1).continues(source(2)))
+        let hello = RESPValue.array([.text("proto"), .integer(2), .text("id"), .integer(7)])
+        #expect([hello, .integer(8), .null].map(SourceServer.connectionID) == [7, 8, nil])
+    }
+
     @Test("a source that lacks most keys counts as emptied")
     mutating func emptied() {
         func isEmptied(_ missing: Int, of count: Int) -> Bool {
@@ -81,7 +101,7 @@ struct ImportRulesTests {
         let origins = [
             "run_id:a", "run_id:b", "run_id:a cmdstat_swapdb:calls=1", "run_id:a evicted_keys:1",
             "run_id:a cmdstat_flushdb:calls=1", replica + " master_replid:1",
-            replica + " master_replid:2", "run_id:a cmdstat_config|resetstat:calls=1,usec=40",
+            replica + " master_replid:2",
         ].map { Origin([server($0)], database: 0) }
         #expect(origins.allSatisfy { origin in origins.count { $0 == origin } == 1 })
     }

@@ -158,10 +158,11 @@ package final class Import {
             let known = zip(keys, try await target.histories(of: keys)).filter {
                 $0.1.state != .own
             }
-            let (missing, rules) = (try await source.missing(known.map(\.0)), rules(source))
+            let missing = try await source.missing(known.map(\.0))
+            let rules = source.rules(preferring: preference)
             let own = try await target.own(among: Array(missing))
             for (key, history) in known where !own.contains(key) {
-                survey.add(history, isMissing: missing.contains(key), by: rules)
+                survey.add(history, isMissing: missing.contains(key), by: rules(key))
             }
             found += missing.filter { !own.contains($0) }
         }
@@ -185,17 +186,9 @@ package final class Import {
         return []
     }
 
-    private func rules(_ source: ImportSource) -> ImportRules {
-        ImportRules(
-            origin: source.origin,
-            milliseconds: source.milliseconds,
-            preference: preference
-        )
-    }
-
     /// Takes a step for each key, and decides again for keys whose state has changed meanwhile.
     private func update(_ all: [Key], from source: ImportSource) async throws(ProbeError) {
-        let rules = rules(source)
+        let rules = source.rules(preferring: preference)
         var keys = all.filter { $0.name.count <= RequestBounds.keyBytesMax }
         for key in all where key.name.count > RequestBounds.keyBytesMax {
             count(.skipped, key.name, "a name of more than \(RequestBounds.keyBytesMax) bytes")
@@ -214,7 +207,7 @@ package final class Import {
                         keys[$0].name,
                         keys[$0].value,
                         histories[$0].state,
-                        from: rules.origin
+                        from: rules(keys[$0].name).origin
                     )
                 }
             )
@@ -223,13 +216,14 @@ package final class Import {
         for key in keys { count(.undecided, key.name, "written by another run at the same time") }
     }
 
-    private func steps(_ keys: [Key], _ histories: [KeyHistory], _ rules: ImportRules)
+    private func steps(_ keys: [Key], _ histories: [KeyHistory], _ rules: ([UInt8]) -> ImportRules)
         async throws(ProbeError) -> [ImportRules.Step]
     {
         let written = keys.indices.filter { [.changed, .earlier].contains(histories[$0].state) }
         let values = try await target.reader.read(written.map { keys[$0].name })
         let here = Dictionary(uniqueKeysWithValues: zip(written, values))
         return histories.enumerated().map { index, history in
+            let rules = rules(keys[index].name)
             if let digest = keys[index].value.digest {
                 return rules.step(for: history, digest: digest, here: here[index]?.digest)
             }

@@ -10,6 +10,8 @@ struct Origin: Equatable {
     /// A hash of their counts of flushes and evictions.
     var losses: UInt64
     var database: UInt64
+    /// The id of the run's connection to the key's server, which dates the copy; 0 if unknown.
+    var connection: UInt64 = 0
 
     func differs(from other: Origin) -> Bool {
         database != other.database || servers != other.servers && servers != 0 && other.servers != 0
@@ -26,7 +28,7 @@ extension Origin {
         }
         let identities = all.compactMap(\.identity)
         servers = identities.count == all.count ? hash(identities) : 0
-        losses = hash(all.map { "\($0.flushes) \($0.evictions)\($0.reset)" })
+        losses = hash(all.map { "\($0.flushes) \($0.evictions)" })
         self.database = UInt64(database)
     }
 }
@@ -38,7 +40,8 @@ struct CopyNote: Equatable {
     var isSet: Bool
 
     var bytes: [UInt8] {
-        [origin.servers, origin.losses, origin.database << 1 | (isSet ? 1 : 0), digest].flatMap {
+        let kind = origin.database << 1 | (isSet ? 1 : 0)
+        return [origin.servers, origin.losses, kind, digest, origin.connection].flatMap {
             withUnsafeBytes(of: $0.bigEndian) { Array($0) }
         }
     }
@@ -46,11 +49,12 @@ struct CopyNote: Equatable {
 
 extension CopyNote {
     init?(_ bytes: ArraySlice<UInt8>) {
-        guard bytes.count == 32 else { return nil }
+        guard bytes.count == 40 else { return nil }
         func word(_ index: Int) -> UInt64 {
             bytes.dropFirst(8 * index).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
         }
         origin = Origin(servers: word(0), losses: word(1), database: word(2) >> 1)
+        origin.connection = word(4)
         (digest, isSet) = (word(3), word(2) & 1 == 1)
     }
 }
@@ -90,6 +94,8 @@ struct ImportRules {
     var origin: Origin
     var milliseconds: Int64
     var preference: ImportPreference?
+    /// See `SourceServer.lastReset`.
+    var lastReset: UInt64?
 
     /// Decides for a key that the source has. `here` is the digest of the cluster's value, which
     /// only the states `changed` and `earlier` need.
@@ -127,6 +133,7 @@ struct ImportRules {
         guard let note = key.note else { return nil }
         guard !note.origin.differs(from: origin) else { return .otherSource }
         if isVerified(key), note.origin.losses != origin.losses { return .lost }
+        if isVerified(key), let lastReset, lastReset >= note.origin.connection { return .lost }
         guard key.state != .copy else { return nil }
         if key.deadline >= 0,
             key.deadline - Int64(ImportReceipt.toleranceMilliseconds) <= milliseconds

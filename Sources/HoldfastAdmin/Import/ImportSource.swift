@@ -11,6 +11,8 @@ final class ImportSource {
         var server: SourceServer
         /// The node's view of itself; `nil` outside of a cluster.
         let node: SourceNode?
+        var connection: UInt64 = 0
+        var lastReset: UInt64?
     }
 
     private var shards: [Shard] = []
@@ -32,7 +34,23 @@ final class ImportSource {
         } else {
             shards = [Shard(reader: first, server: server, node: nil)]
         }
-        for index in shards.indices { try await verify(index) }
+        for index in shards.indices {
+            let id = try await shards[index].reader.nextConnectionID()
+            shards[index].connection = id
+            shards[index].lastReset = shards[index].server.lastReset(before: id)
+            try await verify(index)
+        }
+    }
+
+    /// Returns the rules for each key, as of the latest read.
+    func rules(preferring preference: ImportPreference?) -> ([UInt8]) -> ImportRules {
+        let common = ImportRules(origin: origin, milliseconds: milliseconds, preference: preference)
+        return { [self] key in
+            var rules = common
+            let shard = shards[owner(of: key)]
+            (rules.origin.connection, rules.lastReset) = (shard.connection, shard.lastReset)
+            return rules
+        }
     }
 
     private func follow(_ first: KeyReader, _ url: RedisURL, _ tls: SourceTLS)
@@ -74,8 +92,7 @@ final class ImportSource {
         let (reader, old) = (shards[index].reader, shards[index].server)
         let new = SourceServer(try await reader.send(SourceServer.requests))
         if let problem = new.problem { throw ProbeError(description: "\(reader.name) \(problem)") }
-        guard new.identity == old.identity, new.flushes == old.flushes, new.reset == old.reset
-        else {
+        guard new.continues(old) else {
             throw ProbeError(
                 description: "\(reader.name) was restarted, replaced or flushed during this "
                     + "run, or has reset its statistics; check that it still has its keys"

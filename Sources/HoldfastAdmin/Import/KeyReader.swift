@@ -102,6 +102,17 @@ final class KeyReader {
         return replies
     }
 
+    /// Opens another connection, and returns its id; 0 if the server reports none.
+    func nextConnectionID() async throws(ProbeError) -> UInt64 {
+        let other = try await KeyReader(connect)
+        // HELLO exists since Redis 6, and there CLIENT ID needs a permission.
+        for request in ["HELLO 2", "CLIENT ID"] {
+            let reply = try await other.send([words(request)])[0]
+            if let id = SourceServer.connectionID(in: reply) { return id }
+        }
+        return 0
+    }
+
     /// Returns those of the keys that do not exist. An error is neither absence nor presence.
     func missing(_ keys: Words) async throws(ProbeError) -> Words {
         let replies = try await send(keys.map { words("TYPE", [$0]) })

@@ -8,8 +8,10 @@ struct SourceServer {
     private(set) var identity: String?
     private(set) var flushes: UInt64 = 0
     private(set) var evictions: UInt64 = 0
-    /// The statistics of the last CONFIG RESETSTAT, which clears those two counts.
-    private(set) var reset = ""
+    private var connections: UInt64 = 0
+    private var commands: UInt64 = 0
+    /// Whether CONFIG RESETSTAT may have cleared these counts at some time.
+    private var canBeReset = false
     /// The server's clock; 0 if it does not report one.
     private(set) var milliseconds: Int64 = 0
     private(set) var isCluster = false
@@ -33,7 +35,10 @@ struct SourceServer {
         isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
         flushes = calls("flushall") &+ calls("flushdb")
         evictions = UInt64(clamping: info.number("evicted_keys"))
-        reset = info["cmdstat_config|resetstat"] ?? ""
+        connections = UInt64(clamping: info.number("total_connections_received"))
+        commands = UInt64(clamping: info.number("total_commands_processed"))
+        // Before Redis 7, all subcommands share one line.
+        canBeReset = calls("config|resetstat") > 0 || calls("config") > 0
         milliseconds = Int64(info.number("server_time_usec") / 1_000)
         // A replica keeps its run id when its master restarts and empties it.
         let history = isReplica ? info["master_replid"] ?? "" : ""
@@ -49,6 +54,30 @@ struct SourceServer {
             problem =
                 "is a replica without a link to its master, and may lack logouts; name the master"
         }
+    }
+
+    /// Whether the server was neither replaced, flushed nor reset since `old`, a moment ago.
+    func continues(_ old: SourceServer) -> Bool {
+        identity == old.identity && flushes == old.flushes && connections >= old.connections
+            && commands >= old.commands
+    }
+
+    /// Returns an upper bound for the id of the last connection before CONFIG RESETSTAT; `nil` if
+    /// there was no reset. A reset clears the count of connections, but their ids keep rising.
+    /// `later` is the id of a connection that was opened after this description; 0 if unknown.
+    func lastReset(before later: UInt64) -> UInt64? {
+        guard canBeReset else { return nil }
+        return later > connections ? later - 1 - connections : .max
+    }
+
+    /// Reads the reply to HELLO or to CLIENT ID.
+    static func connectionID(in reply: RESPValue) -> UInt64? {
+        var value: RESPValue? = reply
+        if case .array(let items) = reply {
+            value = items.drop { $0.bulkText != "id" }.dropFirst().first
+        }
+        guard case .integer(let id)? = value else { return nil }
+        return UInt64(exactly: id)
     }
 }
 
