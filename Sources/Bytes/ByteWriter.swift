@@ -50,6 +50,10 @@ package struct ByteWriter: Sendable {
         bytes.append(contentsOf: array)
     }
 
+    package mutating func write(raw buffer: UnsafeRawBufferPointer) {
+        bytes.append(contentsOf: buffer)
+    }
+
     package mutating func writeLengthPrefixed(_ slice: ArraySlice<UInt8>) {
         writeCount(slice.count)
         if !slice.isEmpty { bytes.append(contentsOf: slice) }
@@ -59,8 +63,8 @@ package struct ByteWriter: Sendable {
     package mutating func overwrite(_ value: UInt32, at offset: Int) {
         precondition(offset >= 0)
         precondition(offset + 4 <= bytes.count)
-        for index in 0..<4 {
-            bytes[offset + index] = UInt8(truncatingIfNeeded: value >> UInt32(index * 8))
+        bytes.withUnsafeMutableBytes {
+            $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: UInt32.self)
         }
     }
 

@@ -105,12 +105,14 @@ extension SessionInfo {
     /// A map that describes the session. It includes the id and the refresh token, if given.
     func reply(id: SessionID?, token: RefreshSecret? = nil) -> RESPValue {
         var pairs: [RESPPair] = []
+        pairs.reserveCapacity(9)
         if let id { pairs.append(.init("id", .bulk(id.ascii[...]))) }
-        pairs += [
-            .init("handle", .handle(handle)), .init("subject", .bulk(subject)),
-            .init("version", .number(version)), .init("created-at", .time(createdAt)),
-            .init("idle-expires-at", .time(idleExpiresAt)), .init("expires-at", .time(expiresAt)),
-        ]
+        pairs.append(.init("handle", .handle(handle)))
+        pairs.append(.init("subject", .bulk(subject)))
+        pairs.append(.init("version", .number(version)))
+        pairs.append(.init("created-at", .time(createdAt)))
+        pairs.append(.init("idle-expires-at", .time(idleExpiresAt)))
+        pairs.append(.init("expires-at", .time(expiresAt)))
         if let token {
             pairs += [
                 .init("refresh-token", .bulk(token.ascii[...])),

@@ -32,10 +32,10 @@ package final class RecordWriter: ChannelOutboundHandler {
     package func flush(context: ChannelHandlerContext) { perform(.flush, context) }
 
     private func perform(_ action: Action, _ context: ChannelHandlerContext) {
-        waiting.append(action)
-        guard !isWriting else { return }
+        guard !isWriting else { return waiting.append(action) }
         isWriting = true
-        while let next = waiting.popFirst() {
+        var first: Action? = action
+        while let next = first.take() ?? waiting.popFirst() {
             switch next {
             case .flush: flushNow(context)
             case .write(var bytes, let promise):

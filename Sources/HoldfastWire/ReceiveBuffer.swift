@@ -44,7 +44,7 @@ struct ReceiveBuffer: Sendable {
 
     /// Returns a copy of the bytes in `range`, which must be in bounds.
     func copy(_ range: Range<Int>) -> [UInt8] {
-        bytes.withUnsafeReadableBytes { Array($0[range]) }
+        bytes.withUnsafeReadableBytes { Array(UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
     /// Decodes `range`, which must be in bounds, as text. Invalid UTF-8 is repaired.

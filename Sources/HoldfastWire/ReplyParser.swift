@@ -157,10 +157,9 @@ package struct ReplyParser: Sendable {
     ///
     /// A `nil` value stands for a complete attribute, RESP3's metadata for the next value. It is
     /// discarded and does not count as an element.
-    private mutating func add(_ value: RESPValue?) -> RESPValue? {
-        var value = value
+    private mutating func add(_ value: consuming RESPValue?) -> RESPValue? {
         while let top = stack.indices.last {
-            guard let element = value else { return nil }
+            guard let element = value.take() else { return nil }
             stack[top].elements.append(element)
             stack[top].remaining -= 1
             guard stack[top].remaining == 0 else { return nil }

@@ -40,18 +40,27 @@ enum RoutingCharacters {
         )
     }
 
-    /// Appends the suffix that makes `text` hash to `slot`.
+    /// Sets the last characters of `text` to the suffix that makes it hash to `slot`.
+    static func finish(_ text: UnsafeMutableRawBufferPointer, for slot: UInt16) {
+        let end = text.count - count
+        let crc = CRC16.update(0, UnsafeRawBufferPointer(rebasing: text[..<end]))
+        (text[end], text[end + 1], text[end + 2]) = characters(after: crc, for: slot)
+    }
+
+    /// Appends that suffix.
     static func append(to text: inout [UInt8], for slot: UInt16) {
-        let suffix = characters(after: CRC16.update(0, text), for: slot)
-        text.append(suffix.0)
-        text.append(suffix.1)
-        text.append(suffix.2)
+        text += repeatElement(0, count: count)
+        text.withUnsafeMutableBytes { finish($0, for: slot) }
     }
 
     /// Appends one character for the low six bits of each byte.
     static func append(digits: ArraySlice<UInt8>, to text: inout [UInt8]) {
         let alphabet = alphabet
-        for digit in digits { text.append(alphabet[Int(digit & 63)]) }
+        let start = text.count
+        text += digits
+        text.withUnsafeMutableBufferPointer {
+            for index in start..<$0.count { $0[index] = alphabet[Int($0[index] & 63)] }
+        }
     }
 
     /// Returns the slot of `text`; `nil` unless it ends in the canonical suffix that `append` adds.

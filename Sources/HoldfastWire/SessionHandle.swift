@@ -71,17 +71,22 @@ extension SessionHandle {
 
     /// The text form.
     package var ascii: [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(Self.byteCount)
+        var bytes = [UInt8](repeatElement(0, count: Self.byteCount))
+        bytes.withUnsafeMutableBytes(write)
+        return bytes
+    }
+
+    /// Writes the text form at the start of `text`.
+    func write(to text: UnsafeMutableRawBufferPointer) {
+        precondition(text.count >= Self.byteCount)
         let alphabet = RoutingCharacters.alphabet
         var rest = UInt128(high) << 64 | UInt128(low)
-        for _ in 0..<Self.randomCount {
+        for index in 0..<Self.randomCount {
             // The top six of the 128 bits are the next character.
-            bytes.append(alphabet[Int(rest >> 122)])
+            text[index] = alphabet[Int(rest >> 122)]
             rest <<= 6
         }
-        RoutingCharacters.append(to: &bytes, for: slot)
-        return bytes
+        RoutingCharacters.finish(.init(rebasing: text[..<Self.byteCount]), for: slot)
     }
 
     /// The text form.

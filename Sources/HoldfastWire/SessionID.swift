@@ -47,9 +47,7 @@ package struct SessionID: Sendable {
     /// Creates an id with this handle from the first 43 unpredictable bytes.
     package init(handle: SessionHandle, digits: ArraySlice<UInt8>) {
         precondition(digits.count >= Self.secretRandomCount)
-        var text = handle.ascii
-        text.reserveCapacity(Self.byteCount)
-        text.append(UInt8(ascii: "."))
+        var text = Self.start(with: handle)
         RoutingCharacters.append(digits: digits.prefix(Self.secretRandomCount), to: &text)
         RoutingCharacters.append(to: &text, for: handle.slot)
         self.init(handle: handle, secret: Array(text[Self.secretStart...]))
@@ -89,7 +87,20 @@ package struct SessionID: Sendable {
     }
 
     /// The same as bytes.
-    package var ascii: [UInt8] { handle.ascii + CollectionOfOne(UInt8(ascii: ".")) + secret }
+    package var ascii: [UInt8] {
+        var text = Self.start(with: handle)
+        text += secret
+        return text
+    }
+
+    /// Returns the handle and the dot, with capacity for the secret.
+    private static func start(with handle: SessionHandle) -> [UInt8] {
+        var text: [UInt8] = []
+        text.reserveCapacity(byteCount)
+        text += repeatElement(UInt8(ascii: "."), count: secretStart)
+        text.withUnsafeMutableBytes(handle.write)
+        return text
+    }
 }
 
 extension SessionID: Equatable {

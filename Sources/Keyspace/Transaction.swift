@@ -148,8 +148,7 @@ extension Keyspace {
     /// a look at its keys, which would take long too.
     package func charge(for transaction: Transaction, limit: Int) -> Int {
         func steps(in keyspace: Keyspace?) -> Int {
-            let quote = Forecast.price(of: transaction, in: keyspace)
-            return quote.writes.steps + quote.reads.steps
+            Forecast.price(of: transaction, in: keyspace).steps
         }
         let least = transaction.calls.reduce(0) { $0 + $1.steps + $1.count * Steps.record }
         guard least <= limit, steps(in: nil) > limit else { return least }

@@ -244,7 +244,10 @@ package final class LogStore {
         _ call: String
     ) throws(LogStoreError) {
         precondition(isRecovered, "call recover first")
-        let pieces = parts.flatMap(Self.split)
+        let isSmall = parts.allSatisfy {
+            $0.weight <= Limits.rowBytesTarget && $0.entries.count <= Limits.rowEntriesMax
+        }
+        let pieces = isSmall ? parts : parts.flatMap(Self.split)
         var rows: [[UInt8]] = []
         let first = last.sequence + 1
         // The length of a compressed row would reveal something about its encrypted content.

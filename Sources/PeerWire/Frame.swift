@@ -29,10 +29,10 @@ package import RaftCore
 
 /// The content of a frame.
 package enum Frame: Hashable, Sendable {
-    case hello(Hello)
+    indirect case hello(Hello)
     case message(GroupID, Message)
     case heartbeats(Heartbeats)
-    case notice(Notice)
+    indirect case notice(Notice)
 }
 
 /// A node's status report to a peer. The peer uses it to decide which node should lead and, at

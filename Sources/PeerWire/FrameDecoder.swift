@@ -146,7 +146,7 @@ package struct FrameDecoder: Sendable {
         // Do not trust the counts when reserving memory: a beat takes at least four bytes of the
         // frame, an answer three.
         let beatCount = try reader.readCount(limit: Limits.heartbeatsMax)
-        heartbeats.beats.reserveCapacity(min(beatCount, reader.remaining / 4))
+        if beatCount > 0 { heartbeats.beats.reserveCapacity(min(beatCount, reader.remaining / 4)) }
         for _ in 0..<beatCount {
             let group = try reader.readGroupID()
             let term = try reader.readTerm()
@@ -156,7 +156,9 @@ package struct FrameDecoder: Sendable {
             heartbeats.beats.append(.init(group: group, term: term, heartbeat: heartbeat))
         }
         let answerCount = try reader.readCount(limit: Limits.heartbeatsMax)
-        heartbeats.answers.reserveCapacity(min(answerCount, reader.remaining / 3))
+        if answerCount > 0 {
+            heartbeats.answers.reserveCapacity(min(answerCount, reader.remaining / 3))
+        }
         for _ in 0..<answerCount {
             let group = try reader.readGroupID()
             let term = try reader.readTerm()

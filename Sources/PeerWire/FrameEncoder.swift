@@ -174,8 +174,7 @@ package struct FrameEncoder: Sendable {
     /// Starts a frame in `scratch`, with placeholders for its length and checksum.
     private mutating func begin(_ kind: FrameKind, _ version: CodecVersion) {
         scratch.removeAll()
-        scratch.write(UInt32(0))
-        scratch.write(UInt32(0))
+        scratch.write(UInt64(0))
         scratch.write(version.rawValue)
         scratch.write(kind.rawValue)
     }

@@ -118,7 +118,7 @@ extension RaftNode {
 
     /// Whether there are changes to write before the next vote or acknowledgement. A new commit
     /// index or a compaction alone does not count: both are written with the next batch.
-    private var isDirty: Bool {
+    var isDirty: Bool {
         let submitted = durability.submittedHardState
         return term != submitted.term || vote != submitted.vote || log.submitted < log.last.index
             || durability.mustPersistBase || isRepairing != submitted.isRepairing

@@ -197,10 +197,10 @@ package struct Effects: Sendable {
 }
 
 extension Array {
-    /// Removes all elements and keeps the storage. Faster than `removeAll` for an empty array,
-    /// where that still calls the Swift runtime; most arrays in `Effects` are usually empty.
+    /// Removes all elements and keeps the storage. Faster than `removeAll` for an array of at most
+    /// one element, where that calls the Swift runtime; most arrays in `Effects` are such.
     @inlinable
     package mutating func clear() {
-        if !isEmpty { removeAll(keepingCapacity: true) }
+        if count == 1 { removeLast() } else if !isEmpty { removeAll(keepingCapacity: true) }
     }
 }

@@ -141,7 +141,8 @@ extension RaftNode {
     }
 
     private var learnerToPromote: NodeID? {
-        membership.members.first { $0.role == .joining && isCaughtUp($0.id) }?.id
+        guard !quorum.hasOnlyVoters else { return nil }
+        return membership.members.first { $0.role == .joining && isCaughtUp($0.id) }?.id
     }
 
     /// Whether a learner would keep up as a voter. Under load the newest entries are always in

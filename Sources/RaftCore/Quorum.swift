@@ -7,14 +7,23 @@
 
 /// The majorities of a membership.
 package struct Quorum: Hashable, Sendable {
-    private let members: [Member]
+    /// A member without its address, whose strings are costly to copy.
+    private struct Seat: Hashable {
+        var id: NodeID
+        var role: MemberRole
+    }
+
+    private let members: [Seat]
+    /// Whether no change of the members is under way or can become due.
+    let hasOnlyVoters: Bool
     /// The size of a majority of the old voters; `nil` if the membership is not joint.
     private let oldSize: Int?
     /// The size of a majority of the new voters. If the membership is not joint, it decides alone.
     private let newSize: Int
 
     package init(_ membership: Membership) {
-        members = membership.members
+        members = membership.members.map { Seat(id: $0.id, role: $0.role) }
+        hasOnlyVoters = members.allSatisfy { $0.role == .voter }
         newSize = Self.majority(members.count { $0.role.votes(in: .new) })
         let isJoint = membership.isJoint
         oldSize = isJoint ? Self.majority(members.count { $0.role.votes(in: .old) }) : nil

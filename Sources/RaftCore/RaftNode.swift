@@ -22,6 +22,7 @@
 //     FollowerReads                       reads at a follower       dissertation 6.4
 //     LeadershipTransfer                  TimeoutNow                dissertation 3.10
 //     Durability                          waiting for the disk
+//     Settled                             turns without `flush`
 //     LogRepair                           recovering lost entries
 //
 // The node must never: read a clock, use randomness other than its configured seed, trap on any

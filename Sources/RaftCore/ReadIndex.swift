@@ -100,7 +100,7 @@ extension RaftNode {
         for waiting in leaderState.reads.inRound {
             effects.readable.append(Readable(token: waiting.token, index: waiting.index))
         }
-        leaderState.reads.inRound.removeAll(keepingCapacity: true)
+        leaderState.reads.inRound.clear()
     }
 }
 

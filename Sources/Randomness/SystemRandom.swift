@@ -8,7 +8,7 @@ import Glibc
 package enum SystemRandom {
     /// Returns `count` bytes, at most 256, from the kernel's secure random source.
     package static func bytes(_ count: Int) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
+        var bytes = [UInt8](repeatElement(0, count: count))
         #if canImport(Glibc)
         if getentropy(&bytes, count) == 0 { return bytes }
         #endif

@@ -58,7 +58,7 @@ struct Checkpoints: Sendable {
     }
 
     mutating func takeUnreported() -> [Fingerprint] {
-        defer { unreported.removeAll(keepingCapacity: true) }
+        defer { unreported.clear() }
         return unreported
     }
 

@@ -91,10 +91,9 @@ struct ReadBarriers: Sendable {
 
     /// Removes and returns the oldest confirmed barrier whose index is applied, with its reads.
     mutating func takeServable(applied: LogIndex) -> (reads: [WaitingRequest], barrier: Readable)? {
-        for (index, round) in rounds.enumerated() {
-            guard let barrier = round.barrier, barrier.index <= applied else { continue }
-            rounds.remove(at: index)
-            return (round.reads, barrier)
+        for index in rounds.indices {
+            guard let barrier = rounds[index].barrier, barrier.index <= applied else { continue }
+            return (rounds.remove(at: index).reads, barrier)
         }
         return nil
     }

@@ -137,7 +137,7 @@ extension Replica {
     ) -> Bool {
         guard !entry.isWaiting else { return false }
         if entry.publishes, machine.publications == nil { machine.publications = [] }
-        defer { effects.publications += machine.publications.take() ?? [] }
+        defer { if let new = machine.publications.take() { effects.publications += new } }
         while entry.next < entry.commands.count {
             let command = entry.commands[entry.next]
             guard entry.longOutcome != nil || hasStepsLeft else {

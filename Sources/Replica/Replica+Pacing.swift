@@ -36,7 +36,3 @@ extension Replica {
         return (price.steps, price)
     }
 }
-
-extension Quote {
-    fileprivate var steps: Int { writes.steps + reads.steps }
-}

@@ -2,6 +2,7 @@
 // does not reach back far enough. The driver (the caller, which does all I/O) stores them; the Raft
 // core decides when to use them.
 
+import Keyspace
 package import RaftCore
 package import StateMachine
 
@@ -10,7 +11,7 @@ extension Replica {
     /// would compact entries that a follower still needs.
     mutating func startSnapshotIfDue(_ effects: inout ReplicaEffects) {
         let stored = raft.snapshot.position.index
-        let stateBytes = machine.gauges.payloadBytes
+        let stateBytes = machine.keyspace.records.payloadBytes
         guard !isStopped,
             snapshots.isDue(at: applied, storedIndex: stored, stateBytes: stateBytes, tick: ticks)
         else { return }

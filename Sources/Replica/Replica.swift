@@ -33,6 +33,13 @@ package import Keyspace
 package import RaftCore
 package import StateMachine
 
+/// The turn that an input needs. An input that returns none needs a whole one.
+package enum TurnLength: Sendable {
+    case whole
+    /// `endShortTurn` is enough, unless another input or unfinished work needs a whole turn.
+    case short
+}
+
 /// A group's replica on this node.
 package struct Replica: Sendable {
     package let group: GroupID
@@ -170,18 +177,28 @@ package struct Replica: Sendable {
     }
 
     /// Processes a message that arrived at monotonic time `now`.
-    package mutating func receive(_ message: Message, at now: Instant) {
-        if message.from == suspectedLeader {
+    @discardableResult
+    package mutating func receive(_ message: Message, at now: Instant) -> TurnLength {
+        let wasSuspected = message.from == suspectedLeader
+        if wasSuspected {
             suspectedLeader = nil
             raft.drawElectionTimeout()
         }
         setClock(now)
         raft.step(.received(message), into: &raftEffects)
+        return message.isRoutine && !wasSuspected ? turnAfterRoutine : .whole
     }
 
     /// Records that the latest disk write is durable.
-    package mutating func persisted(_ mark: PersistMark) {
+    @discardableResult
+    package mutating func persisted(_ mark: PersistMark) -> TurnLength {
         raft.step(.persisted(mark), into: &raftEffects)
+        return turnAfterRoutine
+    }
+
+    private var turnAfterRoutine: TurnLength {
+        raftEffects.readable.isEmpty && raftEffects.violation == nil && !isStopped && raft.isSettled
+            ? .short : .whole
     }
 
     package mutating func transferLeadership(to target: NodeID) {
@@ -239,6 +256,12 @@ package struct Replica: Sendable {
     }
 
     // MARK: The end of a turn
+
+    /// Ends a turn whose inputs were all `TurnLength.short`. Its only effects are messages.
+    package mutating func endShortTurn(send: (Message) -> Void) {
+        for message in raftEffects.send { send(message) }
+        raftEffects.send.clear()
+    }
 
     /// Ends a turn: proposes queued writes, applies committed entries, and answers requests. The
     /// driver must execute `effects`, and call `persisted` when their disk write is durable.
@@ -347,8 +370,8 @@ package struct Replica: Sendable {
                 effects.answer(request, Self.answer(to: reason))
             }
         }
-        raftEffects.accepted.removeAll(keepingCapacity: true)
-        raftEffects.refused.removeAll(keepingCapacity: true)
+        raftEffects.accepted.clear()
+        raftEffects.refused.clear()
     }
 
     private static func answer(to refusal: RaftCore.Refusal) -> Answer {
@@ -390,7 +413,11 @@ package struct Replica: Sendable {
 
     /// Passes on the effects that only concern the driver.
     private mutating func forwardRaftEffects(_ effects: inout ReplicaEffects) {
-        if !raftEffects.send.isEmpty { effects.send += raftEffects.send }
+        if effects.send.isEmpty {
+            swap(&effects.send, &raftEffects.send)
+        } else {
+            effects.send += raftEffects.send
+        }
         if !raftEffects.changes.isEmpty { effects.changes += raftEffects.changes }
         if !raftEffects.fetch.isEmpty { effects.fetch += raftEffects.fetch }
         if !raftEffects.chunks.isEmpty { effects.chunks += raftEffects.chunks }

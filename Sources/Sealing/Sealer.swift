@@ -21,7 +21,9 @@
 //
 // Opened data is returned as a whole, and only if it is authentic. Lengths are not hidden.
 
+package import Bytes
 import Crypto
+import FoundationEssentials
 import Randomness
 
 /// Creates contexts for new objects, and restores those of existing objects.
@@ -51,6 +53,8 @@ package enum Sealer {
 package struct SealingContext: Sendable {
     /// The size of the authentication tag that sealing appends.
     package static let tagByteCount = 16
+    private static let nonceBytes = 12
+    private static let firstNonce = nonce(0)
 
     private let secret: SecretKey
 
@@ -70,19 +74,28 @@ package struct SealingContext: Sendable {
         number: UInt64,
         associated: ArraySlice<UInt8>
     ) -> [UInt8] {
+        var box = ByteWriter(capacity: plaintext.count + Self.tagByteCount)
+        associated.withUnsafeBytes { seal(plaintext, number: number, associated: $0, into: &box) }
+        return box.bytes
+    }
+
+    /// Does the same, and appends the result to `writer`.
+    package func seal(
+        _ plaintext: ArraySlice<UInt8>,
+        number: UInt64,
+        associated: UnsafeRawBufferPointer,
+        into writer: inout ByteWriter
+    ) {
         precondition(plaintext.count <= Limits.plaintextBytesMax)
         do {
             let sealed = try AES.GCM.seal(
                 plaintext,
                 using: secret.key,
-                nonce: Self.nonce(number),
+                nonce: number == 0 ? Self.firstNonce : Self.nonce(number),
                 authenticating: associated
             )
-            var box: [UInt8] = []
-            box.reserveCapacity(plaintext.count + Self.tagByteCount)
-            box.append(contentsOf: sealed.ciphertext)
-            box.append(contentsOf: sealed.tag)
-            return box
+            guard let combined = sealed.combined else { preconditionFailure("a nonce of 96 bits") }
+            combined.withUnsafeBytes { writer.write(raw: .init(rebasing: $0[Self.nonceBytes...])) }
         } catch {
             // AES-GCM only rejects a wrong key size or an oversized plaintext; both are ruled out.
             preconditionFailure("a key of 32 bytes seals: \(error)")
@@ -110,7 +123,7 @@ package struct SealingContext: Sendable {
     }
 
     private static func nonce(_ number: UInt64) -> AES.GCM.Nonce {
-        var bytes = [UInt8](repeating: 0, count: 12)
+        var bytes = [UInt8](repeating: 0, count: nonceBytes)
         for index in 0..<8 {
             bytes[4 + index] = UInt8(truncatingIfNeeded: number >> UInt64(56 - 8 * index))
         }

@@ -44,14 +44,7 @@ struct SecretKey: Equatable, Sendable {
 
     /// Derives a key of 32 bytes with HKDF-SHA256 (RFC 5869).
     func derived(salt: [UInt8], info: [UInt8]) -> SecretKey {
-        SecretKey(
-            HKDF<SHA256>.deriveKey(
-                inputKeyMaterial: key,
-                salt: salt,
-                info: info,
-                outputByteCount: Self.byteCount
-            )
-        )
+        SecretKey(KeyDerivation.key(from: key, salt: salt, info: info))
     }
 }
 

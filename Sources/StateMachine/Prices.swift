@@ -19,7 +19,7 @@ extension StateMachine {
     /// Returns the price of a command in any state, without a lookup.
     package static func worstPrice(of command: Command) -> Price {
         // Even an absent state takes hundreds of instructions to copy.
-        if case .call(let call) = command { return Forecast.price(of: call, in: nil) }
+        if case .call(let call) = command { return Forecast.worstPrice(of: call) }
         return price(of: command, in: nil)
     }
 

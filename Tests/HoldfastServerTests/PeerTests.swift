@@ -201,7 +201,7 @@ struct PeerTests {
         second.run()
         #expect(bench.reactors[1].peers.members == bench.node.members.byID)
         #expect(bench.reactors[1].peers.members.count == 3)
-        #expect(bench.reactors[1].peers.links.keys.sorted() == [NodeID(2), NodeID(3)])
+        #expect(bench.reactors[1].peers.links.map(\.id).sorted() == [NodeID(2), NodeID(3)])
     }
 
     @Test("all reactors learn that a peer's disk is full, and only from the peer itself")

@@ -31,6 +31,21 @@ struct KnownAnswerTests {
         }
     }
 
+    @Test("of HKDF-SHA256 are those of swift-crypto, around the size of a block")
+    func derivationOfLibrary() {
+        for length in UInt8(0)...130 {
+            let master = SymmetricKey(data: Array(length..<length + 32))
+            let (salt, info) = (Array(0..<length), Array(length..<130))
+            let expected = HKDF<SHA256>.deriveKey(
+                inputKeyMaterial: master,
+                salt: salt,
+                info: info,
+                outputByteCount: 32
+            )
+            #expect(KeyDerivation.key(from: master, salt: salt, info: info) == expected)
+        }
+    }
+
     /// The GCM specification (McGrew and Viega), test cases 13 and 14: its cases for AES-256 whose
     /// nonce has the form that this module uses, here for number 0.
     @Test("of AES-256-GCM are those of the specification")

@@ -23,6 +23,8 @@ SERVERS = {
     "get": ["memory", "redisraft", "one-group", "follower", "cluster", "standalone"],
     "page": ["redis", "redisraft", "one-group", "slack"],
 }
+# The servers with which a rate is compared, round by round.
+BASES = {"ratio": ("redis", "memory"), "redisraft-ratio": ("redisraft",), "earlier-ratio": ("earlier",)}
 
 
 class Row(NamedTuple):
@@ -94,6 +96,9 @@ def start_targets(options: argparse.Namespace, names: set[str], stack: contextli
         targets |= spread_targets(start_cluster("spread", options.configuration, 10))
     if "slack" in names and knows_slack(options):
         targets["slack"] = sentinel_target("the same with expire-slack", start_cluster("slack", options.together + SLACK, 20))
+    if "earlier" in names:
+        clusters.append(keep(Cluster(options.earlier, work, "earlier", options.together, 10)).start())
+        targets["earlier"] = sentinel_target("the earlier programs", clusters[-1])
     if options.redisraft:
         targets["redisraft"] = raft_target(keep(redis_raft(work, options.redisraft, (6392, 6393, 6394))))
     for name, text, start in (
@@ -131,9 +136,10 @@ def measure_rows(options: argparse.Namespace, rows: list[Row], rounds: int) -> t
         for row, found in results.items()
     }
     for row, found in medians.items():
-        for key, names in (("ratio", ("redis", "memory")), ("redisraft-ratio", ("redisraft",))):
+        for key, names in BASES.items():
             for base in medians.keys() & {row._replace(server=name) for name in names}:
-                found[key] = round(found["rate"] / medians[base]["rate"], 2)
+                ratios = (own["rate"] / other["rate"] for own, other in zip(results[row], results[base], strict=True))
+                found[key] = round(statistics.median(ratios), 2)
     return medians, {name: target.text for name, target in targets.items()}
 
 

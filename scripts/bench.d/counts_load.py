@@ -42,6 +42,7 @@ CASES = [
     Case("VALIDATE 1", "validate", 1), Case("VALIDATE 50", "validate", 50),
     Case("VALIDATE 50 follower", "validate", 50, node=1), Case("HTTP validate 1", "http", 1),
     Case("HTTP validate 50", "http", 50), Case("CREATE 1", "create", 1), Case("CREATE 50", "create", 50),
+    Case("SET 50 follower", "set", 50, node=1), Case("CREATE 50 follower", "create", 50, node=1),
 ]
 
 

@@ -199,12 +199,12 @@ final class DiskThread: @unchecked Sendable {
 
     /// Notifies each reactor once that its batches are durable.
     private func report(_ batches: [DiskBatch]) {
-        var rest = batches[...]
-        while let reactor = rest.first?.reactor {
-            let reactorBatches = rest.filter { $0.reactor === reactor }
-            rest = rest.filter { $0.reactor !== reactor }[...]
-            reactor.stored(reactorBatches.map { (group: $0.group, mark: $0.batch.mark) })
+        guard let reactor = batches.first?.reactor else { return }
+        let marks = batches.compactMap {
+            $0.reactor === reactor ? (group: $0.group, mark: $0.batch.mark) : nil
         }
+        reactor.stored(marks)
+        if marks.count < batches.count { report(batches.filter { $0.reactor !== reactor }) }
     }
 
     /// Waits for submitted batches, closes the store and ends the thread. Batches that wait for

@@ -42,6 +42,8 @@ final class PeerHandler: ChannelInboundHandler {
         case peer, node
     }
 
+    private static let helloRule = "a hello must come first, and once"
+
     private let reactor: Reactor
     private let opener: Opener
     private var decoder: FrameDecoder
@@ -83,8 +85,9 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     private func readFrames(_ context: ChannelHandlerContext) {
+        defer { reactor.flushShortTurns() }
         do {
-            while mayRead, let frame = try decoder.next(from: &buffer) {
+            while buffer.readableBytes > 0, mayRead, let frame = try decoder.next(from: &buffer) {
                 process(frame, context)
             }
             if buffer.readableBytes == 0 {
@@ -128,10 +131,12 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     private func process(_ frame: Frame, _ context: ChannelHandlerContext) {
-        switch (frame, state) {
-        case (.hello(let hello), .awaitingHello):
-            handleHello(hello, context)
-        case (.message(let group, let message), .open(let peer)):
+        guard case .open(let peer) = state else {
+            guard case .hello(let hello) = frame else { return refuse(Self.helloRule, context) }
+            return handleHello(hello, context)
+        }
+        switch frame {
+        case .message(let group, let message):
             // Without a link to the peer, the answer is sent on this connection.
             if let path = returnPath, reactor.peers[peer] == nil {
                 reactor.node.returnPaths.recordRequest(on: path)
@@ -142,23 +147,23 @@ final class PeerHandler: ChannelInboundHandler {
                 return refuse("a message with a wrong sender, recipient or group", context)
             }
             reactor.received(message, for: group, at: MonotonicClock.now())
-        case (.heartbeats(let heartbeats), .open(let peer)):
+        case .heartbeats(let heartbeats):
             guard isAddressedCorrectly(peer, from: heartbeats.from, to: heartbeats.to),
                 heartbeats.allGroups(satisfy: isValidGroup)
             else { return refuse("heartbeats with a wrong sender, recipient or group", context) }
             let now = MonotonicClock.now()
-            for (group, message) in heartbeats {
+            for index in heartbeats.indices {
+                let (group, message) = heartbeats[index]
                 reactor.received(message, for: group, at: now)
             }
-        case (.notice(let notice), .open(let peer)):
+        case .notice(let notice):
             guard isAddressedCorrectly(peer, from: notice.from, to: notice.to),
                 notice.leads.allSatisfy({ isValidGroup($0.group) })
             else {
                 return refuse("a notice with a wrong sender, recipient or group", context)
             }
             reactor.receivedNotice(notice)
-        case (.hello, _), (.message, _), (.heartbeats, _), (.notice, _):
-            refuse("a hello must come first, and once", context)
+        case .hello: refuse(Self.helloRule, context)
         }
     }
 
@@ -167,7 +172,7 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     private func isValidGroup(_ group: GroupID) -> Bool {
-        Int(group.rawValue) < reactor.node.configuration.groupCount
+        Int(group.rawValue) < reactor.groups.count
     }
 
     // MARK: Admission

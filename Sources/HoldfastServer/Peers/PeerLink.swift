@@ -40,6 +40,7 @@ final class PeerLink {
     /// Attempts without a wait after a connection broke. A dying process may accept the first.
     private static let promptAttempts = 2
 
+    let id: NodeID
     /// The peer, at the address that this link tries or has reached.
     private(set) var peer: NodeConfiguration
     private unowned let reactor: Reactor
@@ -79,6 +80,7 @@ final class PeerLink {
     private var hasSent = false
 
     init(to peer: NodeConfiguration, reactor: Reactor) {
+        id = peer.id
         self.peer = peer
         self.reactor = reactor
         lastUsed = reactor.ticks
@@ -179,17 +181,18 @@ final class PeerLink {
 
     /// Writes the queued frames with a single flush.
     func flush() {
-        guard case .open(let channel) = state else { return }
         encoder.finishTurn(into: &urgent)
-        guard urgent.readableBytes > 0 || buffer.readableBytes > 0 else { return }
+        guard urgent.readableBytes > 0 || buffer.readableBytes > 0, case .open(let channel) = state
+        else { return }
+        let socket = channel.pipeline.syncOperations
         // Merge the buffers if that copies little: with TLS each write becomes a record, which
         // costs more than copying a few kilobytes.
-        if urgent.readableBytes > 0, buffer.readableBytes <= Limits.peerBytesKept / 4 {
+        if urgent.readableBytes > 0, 1...Limits.peerBytesKept / 4 ~= buffer.readableBytes {
             urgent.writeBuffer(&buffer)
         }
-        if urgent.readableBytes > 0 { channel.write(urgent, promise: nil) }
-        if buffer.readableBytes > 0 { channel.write(buffer, promise: nil) }
-        channel.flush()
+        if urgent.readableBytes > 0 { socket.write(NIOAny(urgent), promise: nil) }
+        if buffer.readableBytes > 0 { socket.write(NIOAny(buffer), promise: nil) }
+        socket.flush()
         Self.empty(&urgent)
         Self.empty(&buffer)
     }

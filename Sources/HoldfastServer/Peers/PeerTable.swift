@@ -17,14 +17,15 @@ final class PeerTable {
     private let reactor: Reactor
     private var node: NodeContext { reactor.node }
     private var ticks: Int { reactor.ticks }
-    private(set) var links: [NodeID: PeerLink] = [:]
+    /// Searching so few is faster than hashing an id.
+    private(set) var links: [PeerLink] = []
     private(set) var forwarders: [Forward.Lane: Forwarder] = [:]
     /// The members of all groups of the node, as far as this reactor knows.
     var members: [NodeID: NodeConfiguration] = [:]
 
     init(_ reactor: Reactor) { self.reactor = reactor }
 
-    subscript(id: NodeID) -> PeerLink? { links[id] }
+    subscript(id: NodeID) -> PeerLink? { links.first { $0.id == id } }
 
     var writeForwarders: [Forwarder] { forwarders.filter(\.key.isForWrites).map(\.value) }
 
@@ -36,19 +37,23 @@ final class PeerTable {
         for forwarder in forwarders.values { forwarder.tick() }
     }
 
+    func flush() {
+        for link in links { link.flush() }
+    }
+
     func close() {
-        for link in links.values { link.close() }
+        for link in links { link.close() }
         for forwarder in forwarders.values { forwarder.close() }
     }
 
     /// Returns the link to a peer. Creates it if necessary and if the peer's address is known.
     func link(to id: NodeID) -> PeerLink? {
-        if let link = links[id] { return link }
+        if let link = self[id] { return link }
         guard id != node.id, let address = address(of: id) else { return nil }
         let link = PeerLink(to: address, reactor: reactor)
         link.isMember = members[id] != nil
         link.isNeeded = reactor.index == 0 || !node.board.isPlaced
-        links[id] = link
+        links.append(link)
         return link
     }
 
@@ -90,25 +95,27 @@ final class PeerTable {
         let noticeTicks =
             reactor.index == 0 && reactor.isPlaced
             ? max(1, node.configuration.timing.electionTicks / 3) : Limits.noticeTicks
-        for peer in links.values {
+        for peer in links {
             peer.tick()
             if reactor.index == 0, reactor.isPlaced, !peer.isAlive(at: ticks) {
-                reactor.record(leads: [], of: peer.peer.id)
+                reactor.record(leads: [], of: peer.id)
             }
             if peer.silentTicks(at: ticks) == node.configuration.timing.electionTicks + 1 {
-                fellSilent(peer.peer.id)
+                fellSilent(peer.id)
             }
             // A late message of a dead leader undoes the evidence.
-            if peer.isUnreachable { checkDeath(of: peer.peer.id) }
+            if peer.isUnreachable { checkDeath(of: peer.id) }
             peer.sendNotice(isLowOnSpace: isLowOnSpace, after: noticeTicks)
         }
         if reactor.index > 0, reactor.isPlaced, ticks.isMultiple(of: LeaderBalance.publishTicks) {
             updateNeededLinks()
         }
-        for (id, peer) in links where !peer.isMember && peer.isUnused {
-            peer.close()
-            links[id] = nil
-        }
+        for peer in links where !peer.isMember && peer.isUnused { remove(peer) }
+    }
+
+    private func remove(_ link: PeerLink) {
+        link.close()
+        links.removeAll { $0 === link }
     }
 
     /// Lets this reactor connect only to the nodes with which its groups exchange messages.
@@ -118,7 +125,7 @@ final class PeerTable {
                 $0.replica.raft.membership.members.map(\.id)
             }
         )
-        for (id, peer) in links { peer.isNeeded = needed.contains(id) }
+        for peer in links { peer.isNeeded = needed.contains(peer.id) }
     }
 
     /// Updates the links to match the current members of all groups. The members are looked up here
@@ -126,12 +133,10 @@ final class PeerTable {
     func membersChanged() {
         let before = members
         members = node.members.byID
-        for (id, peer) in links {
-            peer.isMember = members[id] != nil
+        for peer in links {
+            peer.isMember = members[peer.id] != nil
             // If the member's address has changed, close its link. A new one is created below.
-            guard let member = members[id], member != peer.peer else { continue }
-            peer.close()
-            links[id] = nil
+            if let member = members[peer.id], member != peer.peer { remove(peer) }
         }
         for (lane, forwarder) in forwarders where members[lane.peer] != before[lane.peer] {
             forwarder.close()
@@ -143,7 +148,7 @@ final class PeerTable {
     /// Notifies the other reactors of the peers that sent messages to this reactor. Otherwise a
     /// reactor that happens to receive nothing from a live peer would consider it offline.
     private func shareLiveness() {
-        let alive = links.values.filter { $0.takeHasNewMessage() }.map(\.peer.id)
+        let alive = links.filter { $0.takeHasNewMessage() }.map(\.id)
         guard !alive.isEmpty, reactor.reactors.count > 1 else { return }
         for other in reactor.reactors where other !== reactor {
             other.loop.execute {
@@ -166,7 +171,7 @@ final class PeerTable {
     /// Lets the groups of a peer elect another leader if its process has died: this node cannot
     /// connect to it, and none of its connections is open. Either alone can be a firewall's doing.
     func checkDeath(of peer: NodeID) {
-        guard links[peer]?.isUnreachable == true, node.admissions.level(of: peer) == nil else {
+        guard self[peer]?.isUnreachable == true, node.admissions.level(of: peer) == nil else {
             return
         }
         replaceLeader(peer)

@@ -23,7 +23,7 @@ extension Reactor {
     /// Tells all nodes at once which groups this one leads. The first reactor has a link to each.
     func announceLeads() {
         guard index == 0, node.board.isPlaced else { return }
-        for peer in peers.links.values {
+        for peer in peers.links {
             peer.sendNotice(isLowOnSpace: node.space.level != .ample, after: 0)
         }
     }

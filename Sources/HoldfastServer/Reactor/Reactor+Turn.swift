@@ -6,6 +6,8 @@
 //     4. The groups' answers are rendered as replies, and their messages for subscribers.
 //     5. Replies go to clients and to other reactors.
 //
+// Input that causes at most a reply to a peer needs no such turn (`TurnLength`).
+//
 // All but step 3 have time limits, and leftover work waits for the next turn. Between turns the
 // loop polls its sockets and runs the Raft timer, so busy clients do not hold back heartbeats.
 //
@@ -195,7 +197,7 @@ extension Reactor {
     // MARK: Sockets and disk
 
     private func sendToPeersAndDisk() {
-        for peer in peers.links.values { peer.flush() }
+        peers.flush()
         guard !diskBatches.isEmpty else { return }
         node.disk.submit(diskBatches)
         diskBatches.removeAll(keepingCapacity: true)

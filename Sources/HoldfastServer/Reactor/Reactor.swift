@@ -232,8 +232,18 @@ final class Reactor: @unchecked Sendable {
         guard !isBootstrapping, let local = groups[Int(group.rawValue)], !local.isDropping else {
             return
         }
-        local.replica.receive(message, at: now)
-        markDirty(local)
+        take(local.replica.receive(message, at: now), for: local)
+    }
+
+    /// Schedules a whole turn, or ends a short one. Call `flushShortTurns` after the last input.
+    private func take(_ turn: TurnLength, for group: LocalGroup) {
+        guard turn == .short, !group.isDirty, !isStopped else { return markDirty(group) }
+        group.replica.endShortTurn { peers.post($0, group.id) }
+    }
+
+    /// Sends the messages of short turns, unless they can share a write with those of a whole one.
+    func flushShortTurns() {
+        if !isTurnScheduled { peers.flush() }
     }
 
     /// Passes write completions to the groups. May be called on any thread.
@@ -245,9 +255,9 @@ final class Reactor: @unchecked Sendable {
                     self.node.snapshots.empty(group, of: self.node.configuration.cluster, for: self)
                     continue
                 }
-                local.replica.persisted(mark)
-                self.markDirty(local)
+                self.take(local.replica.persisted(mark), for: local)
             }
+            self.flushShortTurns()
         }
     }
 
@@ -299,6 +309,7 @@ final class Reactor: @unchecked Sendable {
             }
         }
         for delivery in outbox.deliveries { queue(delivery) }
+        flushShortTurns()
     }
 }
 

@@ -39,7 +39,15 @@ package struct Forecast: Sendable {
         }
     }
 
-    let keyspace: Keyspace?
+    /// Keeps the forecast small: even an absent keyspace would take long to copy.
+    private final class State: Sendable {
+        let keyspace: Keyspace
+
+        init(_ keyspace: Keyspace) { self.keyspace = keyspace }
+    }
+
+    private let state: State?
+    var keyspace: Keyspace? { state?.keyspace }
     /// Both grow a little at a time. A large dictionary takes 100 ms for that.
     private var changed = PagedArray<(name: DatabaseKey, key: Key)>()
     /// `nil` until the first change.
@@ -47,9 +55,15 @@ package struct Forecast: Sendable {
     /// Whether another command follows, which needs to know the changes.
     private let remembers: Bool
 
+    @inline(__always)
     fileprivate init(_ keyspace: Keyspace?, remembers: Bool) {
-        self.keyspace = keyspace
-        self.remembers = remembers && keyspace != nil
+        state = keyspace.map(State.init)
+        self.remembers = remembers && state != nil
+    }
+
+    package static func worstPrice(of call: Call) -> Price {
+        var forecast = Forecast(nil, remembers: false)
+        return forecast.price(of: call)
     }
 
     /// Returns the price of a command in a state, or in the worst one.
@@ -72,7 +86,7 @@ package struct Forecast: Sendable {
 
     subscript(key: DatabaseKey) -> Key {
         get {
-            guard let keyspace else { return .largest }
+            guard let keyspace = state?.keyspace else { return .largest }
             if changed.count > 0, let known = position(of: key, hash: keyspace.hash(key.name)) {
                 return changed[known].key
             }
@@ -184,6 +198,8 @@ package struct Quote: Sendable {
 
         rest = transaction.calls[...]
     }
+
+    package var steps: Int { writes.steps + reads.steps }
 
     /// Whether further commands cannot change the decision to run the transaction.
     package var isSettled: Bool { rest.isEmpty || !writes.fits(.budget) }

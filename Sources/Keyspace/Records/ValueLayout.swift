@@ -30,9 +30,9 @@ package enum ValueLayout {
         _ value: ArraySlice<UInt8>
     ) -> [UInt8] {
         let header = headerBytes(kind.rawValue)
-        return [UInt8](unsafeUninitializedCapacity: header + name.count + value.count) {
-            payload,
-            count in
+        // The other initializers of `Array` look its type up at run time.
+        var bytes = [UInt8](repeatElement(0, count: header + name.count + value.count))
+        bytes.withUnsafeMutableBufferPointer { payload in
             payload[0] = kind.rawValue
             payload[1] = UInt8(truncatingIfNeeded: name.count)
             payload[2] = UInt8(truncatingIfNeeded: name.count >> 8)
@@ -40,8 +40,9 @@ package enum ValueLayout {
                 payload[index] = UInt8(truncatingIfNeeded: middle >> (8 * (index - stampOffset)))
             }
             let start = payload[header...].initialize(fromContentsOf: name)
-            count = payload[start...].initialize(fromContentsOf: value)
+            _ = payload[start...].initialize(fromContentsOf: value)
         }
+        return bytes
     }
 
     static func stamp(database: UInt8, version: UInt64) -> UInt64 {

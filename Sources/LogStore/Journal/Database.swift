@@ -31,6 +31,8 @@ final class Database {
         case integer(Int64)
         case text(String)
         case blob([UInt8])
+        /// Not copied, so it must be valid until the statement has run.
+        case borrowedBlob(UnsafeRawBufferPointer)
     }
 
     /// A row of a result. It is valid only in the closure that receives it.
@@ -174,6 +176,14 @@ final class Database {
         case .text(let text): sqlite3_bind_text(statement, index, text, -1, copy)
         case .blob(let bytes):
             sqlite3_bind_blob64(statement, index, bytes, sqlite3_uint64(bytes.count), copy)
+        case .borrowedBlob(let bytes):
+            sqlite3_bind_blob64(
+                statement,
+                index,
+                bytes.baseAddress,
+                sqlite3_uint64(bytes.count),
+                nil
+            )
         }
     }
 

@@ -199,10 +199,12 @@ struct Journal {
 
     private func insert(_ rows: [[UInt8]], from sequence: UInt64) throws {
         for (offset, row) in rows.enumerated() {
-            try database.execute(
-                "INSERT INTO journal (sequence, row) VALUES (?, ?)",
-                [.integer(Int64(sequence) + Int64(offset)), .blob(row)]
-            )
+            try row.withUnsafeBytes {
+                try database.execute(
+                    "INSERT INTO journal (sequence, row) VALUES (?, ?)",
+                    [.integer(Int64(sequence) + Int64(offset)), .borrowedBlob($0)]
+                )
+            }
         }
     }
 

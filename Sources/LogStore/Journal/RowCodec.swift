@@ -88,27 +88,32 @@ enum RowCodec {
         after chain: ChainValue,
         compressing compression: Compression
     ) -> [UInt8] {
-        let payloadBytes = parts.lazy.flatMap(\.entries).reduce(0) { $0 + $1.payloadBytes }
-        var body = ByteWriter(capacity: payloadBytes + 1_024)
-        body.writeCount(parts.count)
-        for part in parts { write(part, into: &body) }
-        var storedBody = body.bytes[...]
-        var flags: UInt8 = 0
-        if compression == .lz4, storedBody.count >= compressionBytesMin,
-            let compressed = LZ4Block.compress(storedBody), compressed.count < storedBody.count
+        var row = header(flags: 0, chain, capacity: parts.reduce(1_024) { $0 + $1.weight })
+        let bodyStart = row.count
+        row.writeCount(parts.count)
+        for part in parts { write(part, into: &row) }
+        let bodyBytes = row.count - bodyStart
+        if compression == .lz4, bodyBytes >= compressionBytesMin,
+            let compressed = LZ4Block.compress(row.bytes[bodyStart...]),
+            compressed.count < bodyBytes
         {
-            storedBody = compressed[...]
-            flags = compressedFlag
+            row = header(flags: compressedFlag, chain, capacity: compressed.count + overheadBytes)
+            row.write(compressed)
         }
-        var row = ByteWriter(capacity: storedBody.count + overheadBytes)
+        row.overwrite(UInt32(bodyBytes), at: bodyLengthRange.lowerBound)
+        row.write(CRC32C.checksum(row.bytes))
+        return row.bytes
+    }
+
+    /// Starts a row, with a placeholder for the length of its body.
+    private static func header(flags: UInt8, _ chain: ChainValue, capacity: Int) -> ByteWriter {
+        var row = ByteWriter(capacity: capacity)
         row.write(version)
         row.write(flags)
         row.write(chain.high)
         row.write(chain.low)
-        row.write(UInt32(body.count))
-        row.write(storedBody)
-        row.write(CRC32C.checksum(row.bytes))
-        return row.bytes
+        row.write(UInt32(0))
+        return row
     }
 
     private static func write(_ part: RowPart, into body: inout ByteWriter) {

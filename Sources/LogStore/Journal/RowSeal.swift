@@ -27,16 +27,13 @@ enum RowSeal {
         _ keys: SealingKeys
     ) -> (blob: [UInt8], key: Key) {
         guard let (head, context) = keys.begin(purpose: purpose) else { return (row, nil) }
-        let ciphertext = context.seal(
-            row[...],
-            number: 0,
-            associated: associatedData(sequence)[...]
-        )
-        var blob = ByteWriter(capacity: headBytes + ciphertext.count)
+        var blob = ByteWriter(capacity: headBytes + row.count + SealingContext.tagByteCount)
         blob.write(sealedMarker)
         head.write(to: &blob)
         blob.write(CRC32C.checksum(blob.bytes))
-        blob.write(ciphertext)
+        withUnsafeBytes(of: sequence.littleEndian) {
+            context.seal(row[...], number: 0, associated: $0, into: &blob)
+        }
         return (blob.bytes, head.key)
     }
 
@@ -62,7 +59,7 @@ enum RowSeal {
             let row = try context.open(
                 blob[headBytes...],
                 number: 0,
-                associated: associatedData(sequence)[...]
+                associated: withUnsafeBytes(of: sequence.littleEndian) { ArraySlice($0) }
             )
             return (row, head.key)
         } catch {
@@ -73,12 +70,6 @@ enum RowSeal {
                 throw .damage(.row(sequence: sequence, .checksumMismatch))
             }
         }
-    }
-
-    private static func associatedData(_ sequence: UInt64) -> [UInt8] {
-        var writer = ByteWriter(capacity: 8)
-        writer.write(sequence)
-        return writer.bytes
     }
 }
 

@@ -70,6 +70,8 @@ final class Process {
     var applied = LogIndex.zero
     /// The Raft node at the start of the turn, for the checkers.
     var raftBeforeTurn: RaftNode?
+    /// Whether an input since the last turn was not `TurnLength.short`.
+    var needsWholeTurn = true
     /// The free disk space at the start of the turn, as far as the process knew.
     var spaceBefore = SpaceLevel.ample
     /// The term in which the last turn's reads were confirmed; the leadership may have ended in the

@@ -156,8 +156,11 @@ final class ClusterNode {
     func silentTicks(of peer: NodeID) -> Int { view.ticks - lastContact[peer, default: 0] }
 
     func receive(_ message: Message, in group: Int) {
-        groups[group].replica.receive(message, at: now)
-        markDirty(groups[group])
+        let turn = groups[group].replica.receive(message, at: now)
+        guard turn == .short, !groups[group].isDirty else { return markDirty(groups[group]) }
+        var replies: [Message] = []
+        groups[group].replica.endShortTurn { replies.append($0) }
+        for reply in replies { cluster.send(reply, in: group) }
     }
 
     func replaceLeader(_ peer: NodeID) {

@@ -125,6 +125,10 @@ extension Simulator {
     private func feed(_ input: NodeInput, _ node: SimNode, _ process: Process) {
         let clock = node.clock.instant(at: now)
         switch input {
+        case .frame, .persisted: break
+        default: process.needsWholeTurn = true
+        }
+        switch input {
         case .tick:
             process.replica.space = node.diskFaults.space(at: now)
             process.replica.tick(at: clock, into: &process.effects)
@@ -147,7 +151,8 @@ extension Simulator {
                 process.replica.submitAtFollower(step, token, into: &process.effects)
                 if process.replica.readsAtFollower { aimAtFollowerRead(node, process) }
             }
-        case .persisted(let mark): process.replica.persisted(mark)
+        case .persisted(let mark):
+            if process.replica.persisted(mark) == .whole { process.needsWholeTurn = true }
         case .snapshotStored(let mark): process.replica.snapshotStored(mark)
         case .snapshotAbandoned: process.replica.snapshotAbandoned()
         case .snapshotReceived(let mark, let machine):
@@ -176,10 +181,14 @@ extension Simulator {
     }
 
     private func feed(_ frame: Frame, from peer: NodeID, at clock: Instant, _ process: Process) {
+        func receive(_ message: Message) {
+            if process.replica.receive(message, at: clock) == .whole {
+                process.needsWholeTurn = true
+            }
+        }
         switch frame {
-        case .message(_, let message): process.replica.receive(message, at: clock)
-        case .heartbeats(let heartbeats):
-            for (_, message) in heartbeats { process.replica.receive(message, at: clock) }
+        case .message(_, let message): receive(message)
+        case .heartbeats(let heartbeats): for (_, message) in heartbeats { receive(message) }
         case .hello, .notice: break
         }
     }
@@ -201,7 +210,12 @@ extension Simulator {
         _ node: SimNode,
         _ process: Process
     ) {
-        process.replica.endTurn(wallTime: time, monotonicTime: clock, into: &process.effects)
+        if process.needsWholeTurn {
+            process.replica.endTurn(wallTime: time, monotonicTime: clock, into: &process.effects)
+        } else {
+            endShortTurn(node, process)
+        }
+        process.needsWholeTurn = false
         process.clock.catchUp(to: process.replica.machine.time)
         if process.replica.machine.level > process.knownPeers.level {
             counts[.levelsRaised] += 1
@@ -243,6 +257,18 @@ extension Simulator {
             aimAtLeader(node)
         }
         if effects.membership != nil, process.replica.isLeader { aimAtMembers(node) }
+    }
+
+    /// The next tick would make up for skipped work, so only a trial on a copy can show it.
+    private func endShortTurn(_ node: SimNode, _ process: Process) {
+        counts[.shortTurns] += 1
+        process.replica.endShortTurn { process.effects.send.append($0) }
+        var (raft, skipped) = (process.replica.raft, Effects())
+        raft.flush(into: &skipped)
+        guard skipped.send.isEmpty, skipped.persist == nil, skipped.applyThrough == nil,
+            skipped.readable.isEmpty, skipped.unreadable.isEmpty, skipped.fetch.isEmpty,
+            skipped.leadership == nil, skipped.membership == nil
+        else { return fail("\(node.number) skips work in a short turn") }
     }
 
     private func report(_ leadership: Leadership, _ node: SimNode) {

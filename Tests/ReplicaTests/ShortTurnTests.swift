@@ -1,0 +1,58 @@
+// Tests which inputs need no whole turn. The simulator checks that a short turn skips no work.
+
+import RaftCore
+import Replica
+import Testing
+
+@Suite
+struct ShortTurnTests {
+    private var group = Group()
+    private let leader: NodeID
+
+    init() {
+        leader = group.elect()
+        group.write(login(1), at: leader)
+        group.rest()
+    }
+
+    /// Passes a message to a copy of its receiver. Returns `nil` if that needs a whole turn.
+    private func replies(to message: Message, after prepare: (inout Replica) -> Void = { _ in })
+        -> [Message]?
+    {
+        var (replica, sent) = (group[message.to], [Message]())
+        prepare(&replica)
+        guard replica.receive(message, at: group.clock(of: message.to)) == .short else {
+            return nil
+        }
+        replica.endShortTurn { sent.append($0) }
+        return sent
+    }
+
+    @Test
+    mutating func aFollowerConfirmsReadsInAShortTurnAndTheLeaderServesThemInAWholeOne() throws {
+        group.submit(.read, at: leader)
+        let response = try #require(replies(to: group.network[0])?.first)
+        #expect(replies(to: response) == nil)
+        group.deliver(at: 0)
+        #expect(group.network.last == response)
+        group.settle()
+        #expect(replies(to: response) == [])
+    }
+
+    @Test
+    mutating func aHeartbeatThatCommitsNeedsAWholeTurn() {
+        group.write(logout(1), at: leader)
+        group.submit(.read, at: leader)
+        #expect(replies(to: group.network[0]) == nil)
+    }
+
+    @Test
+    mutating func aSuspectedOrSecondLeaderNeedsAWholeTurn() throws {
+        group.submit(.read, at: leader)
+        var beat = group.network[0]
+        #expect(replies(to: beat) { [leader] in $0.lostContact(with: leader) } == nil)
+        let other = group.followers(of: leader).first { $0 != beat.to }
+        beat.from = try #require(other)
+        #expect(replies(to: beat) == nil)
+    }
+}
