@@ -68,15 +68,21 @@ package struct ByteReader: Sendable {
     }
 
     /// Reads an unsigned LEB128 varint of at most ten bytes.
+    @inline(__always)
     package mutating func readVarint() throws(DecodeError) -> UInt64 {
-        var value: UInt64 = 0
-        var shift: UInt64 = 0
+        let first = try readUInt8()
+        return first < 0x80 ? UInt64(first) : try readVarint(after: first)
+    }
+
+    private mutating func readVarint(after first: UInt8) throws(DecodeError) -> UInt64 {
+        var value = UInt64(first & 0x7f)
+        var shift: UInt64 = 7
         while true {
             let byte = try readUInt8()
             let bits = UInt64(byte & 0x7f)
             // The first nine bytes carry 63 bits, so the tenth may carry only one.
             guard shift < 63 || (shift == 63 && bits <= 1) else { throw .varintOverflow }
-            value |= bits << shift
+            value |= bits &<< shift
             if byte & 0x80 == 0 { return value }
             shift += 7
         }

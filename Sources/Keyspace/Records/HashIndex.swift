@@ -87,8 +87,12 @@ package struct HashIndex: Sendable {
         let added = buckets.count
         let source = parentBucket(of: added)
         let bit = UInt32(1) << UInt32(Int.bitWidth - 1 - added.leadingZeroBitCount)
-        let remaining = buckets[source].filter { $0.hash & bit == 0 }
-        let moved = buckets[source].filter { $0.hash & bit != 0 }
+        var (remaining, moved): ([Entry], [Entry]) = ([], [])
+        remaining.reserveCapacity(Self.loadToSplit)
+        moved.reserveCapacity(Self.loadToSplit)
+        for entry in buckets[source] {
+            if entry.hash & bit == 0 { remaining.append(entry) } else { moved.append(entry) }
+        }
         buckets[source] = remaining
         buckets.append(moved)
     }

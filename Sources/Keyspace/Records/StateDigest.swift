@@ -27,6 +27,11 @@ package enum DigestFunction {
         contribution(hash: hash(payload), deadline: deadline)
     }
 
+    /// Returns the same for bytes that are in no array and do not expire.
+    package static func contribution(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
+        contribution(hash: hash(bytes.bytes), deadline: nil)
+    }
+
     static func contribution(hash: UInt64, deadline: MachineTime?) -> UInt64 {
         mix(hash, deadline?.millisecondsSince1970 ?? UInt64.max)
     }
