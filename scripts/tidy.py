@@ -22,7 +22,12 @@ FUNCTION_LINES_MAX = 70
 # A module may import its dependencies in Package.swift and, unless it is pure, these modules of the platform.
 PLATFORM = {"Darwin", "FoundationEssentials", "Glibc", "Musl", "Synchronization"}
 # Apple's platforms have no FoundationEssentials, and Hummingbird's interface uses HTTPTypes.
-MORE_IMPORTS = {"HoldfastClient": {"Foundation"}, "HoldfastHummingbird": {"Foundation", "HTTPTypes"}}
+# A startup loads snapshots on the threads of Dispatch, which Swift's concurrency links in any case.
+MORE_IMPORTS = {
+    "HoldfastClient": {"Foundation"},
+    "HoldfastHummingbird": {"Foundation", "HTTPTypes"},
+    "LogStore": {"Dispatch"},
+}
 WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire", "Secrets"}
 PURE = {"Bytes", "RaftCore", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "Checkers", "Simulation"}
 # word -> what to use instead, in pure modules

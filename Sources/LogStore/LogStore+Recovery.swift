@@ -2,7 +2,7 @@
 //
 //     1. Read the journal, and check that it reaches the last durable row (`Sidecar`).
 //     2. Reconcile the journal's votes with the vote file.
-//     3. Load each group's newest usable snapshot.
+//     3. Load each group's newest usable snapshot, on all cores.
 //     4. Append the changes of steps 2 and 3 to the journal.
 //
 // A snapshot is usable if it can be loaded and is not before the group's base, the position after
@@ -12,8 +12,10 @@
 // vote, drops its log, and repairs the log from those nodes. The other groups are not affected. If
 // the node crashes before step 4 stores the reset, the next startup resets the group again.
 
+import Dispatch
 import RaftCore
 import Sealing
+import Synchronization
 
 /// The handling of groups without a usable snapshot when the journal is valid.
 package enum LostGroups: Sendable {
@@ -28,38 +30,28 @@ extension LogStore {
     /// `store`.
     ///
     /// `progress` receives the number of rows read and their total from time to time. `load`
-    /// receives each group's newest snapshot, and the next older one if it throws.
+    /// receives each group's newest snapshot, and the next older one if it throws. It runs on
+    /// several threads at once, for different groups.
     package func recover(
         lostGroups: LostGroups,
         progress: ((_ rows: Int, _ of: Int) -> Void)? = nil,
-        load: SnapshotLoader
+        load: @Sendable (SnapshotReader) throws(LogStoreError) -> Void
     ) throws(LogStoreError) -> [RecoveredGroup] {
         try checkUsable()
         precondition(!isRecovered)
         do {
             let durable = try sidecar.read()
-            var journalReader = try JournalReader(
-                journal,
-                durable: durable.row,
-                identity: directory.identity,
-                keys: keys
-            )
-            map = JournalMap(groupCount: groupCount, firstRow: journalReader.start.sequence + 1)
-            try journalReader.readRows(progress: progress) { row in
-                map.record(row.parts, bytes: row.bytes)
-                keyUsage.record(row.key, row: row.sequence)
-            }
-            last = journalReader.last
-            var groups = try journalReader.groups()
+            var groups = try readJournal(upTo: durable.row, progress)
             // Recovery did not need the unreadable pages. Truncate the write-ahead log before new
             // writes reach them.
             if hasUnreadablePages { try journal.checkpoint(truncatingWAL: true) }
             let names = try snapshots.names(groupCount: groupCount)
             let hadVoteFile = votes != nil
             let changed = try reconcileVotes(of: &groups, durable)
-            for index in groups.indices {
+            for (index, found) in loadSnapshots(of: groups, names, load).enumerated() {
                 let names = names[index]
                 try chooseSnapshot(
+                    found.get(),
                     for: &groups[index],
                     names,
                     hadVoteFile: hadVoteFile,
@@ -68,8 +60,6 @@ extension LogStore {
                 )
             }
             hardStates = groups.map(\.hardState)
-            // If the start has moved, the cleaner may not have deleted all rows before it.
-            hasObsoleteRows = journalReader.start.sequence > 0
             isRecovered = true
             // Unencrypted rows will follow, so `sealUnencrypted` must run if encryption is enabled.
             if keys.current == nil { try journal.setFullySealed(false) }
@@ -91,6 +81,44 @@ extension LogStore {
             let reason = Self.failure(call, error)
             throw fail(call, DataDirectory.diagnose(reason, in: directory.path))
         }
+    }
+
+    /// Returns the groups as the journal has them. The rows are freed on return, so that the
+    /// snapshots can use their memory.
+    private func readJournal(
+        upTo durable: ChainMark,
+        _ progress: ((_ rows: Int, _ of: Int) -> Void)?
+    ) throws -> [RecoveredGroup] {
+        var journalReader = try JournalReader(
+            journal,
+            durable: durable,
+            identity: directory.identity,
+            keys: keys
+        )
+        map = JournalMap(groupCount: groupCount, firstRow: journalReader.start.sequence + 1)
+        try journalReader.readRows(progress: progress) { row in
+            map.record(row.parts, bytes: row.bytes)
+            keyUsage.record(row.key, row: row.sequence)
+        }
+        last = journalReader.last
+        // If the start has moved, the cleaner may not have deleted all rows before it.
+        hasObsoleteRows = journalReader.start.sequence > 0
+        return try journalReader.groups()
+    }
+
+    /// Loads the groups side by side, and returns the results in their order. Changes no file.
+    private func loadSnapshots(
+        of groups: [RecoveredGroup],
+        _ names: [[SnapshotName]],
+        _ load: @Sendable (SnapshotReader) throws(LogStoreError) -> Void
+    ) -> [Result<SnapshotChoice, any Error>] {
+        let results = Mutex<[Int: Result<SnapshotChoice, any Error>]>([:])
+        DispatchQueue.concurrentPerform(iterations: groups.count) { [snapshots] index in
+            let base = groups[index].base.index
+            let result = Result { try snapshots.firstUsable(of: names[index], from: base, load) }
+            results.withLock { $0[index] = result }
+        }
+        return results.withLock { $0.sorted { $0.key < $1.key }.map(\.value) }
     }
 
     /// Reconciles the vote file with the journal. Returns the numbers of the groups whose hard
@@ -143,17 +171,17 @@ extension LogStore {
         try append(parts, "storing the recovered state")
     }
 
-    /// Loads the group's newest usable snapshot, and renames unusable ones. If there is none,
+    /// Gives the group the snapshot that was found, and renames unusable ones. If there is none,
     /// resets the group or throws, according to `lostGroups`. `hadVoteFile` is whether the vote
     /// file was readable at startup.
     private func chooseSnapshot(
+        _ found: SnapshotChoice,
         for group: inout RecoveredGroup,
         _ names: [SnapshotName],
         hadVoteFile: Bool,
         _ lostGroups: LostGroups,
         _ load: SnapshotLoader
     ) throws(LogStoreError) {
-        let found = try snapshots.firstUsable(of: names, from: group.base.index, load)
         guard let mark = found.mark else {
             // A repairing group fetches a snapshot from the other nodes.
             if group.hardState.isRepairing, group.base == .origin {
@@ -171,6 +199,7 @@ extension LogStore {
             group.reset(because: damage)
             // After the reset, any older snapshot is usable.
             return try chooseSnapshot(
+                snapshots.firstUsable(of: names, from: group.base.index, load),
                 for: &group,
                 names,
                 hadVoteFile: hadVoteFile,

@@ -4,6 +4,7 @@
 import Bytes
 import Foundation
 import RaftCore
+import Synchronization
 import TestKit
 import Testing
 
@@ -268,12 +269,13 @@ struct FirstStartTests {
         }
         let directory = try written(base: 4)
         let store = try open(directory, groups: 1)
-        var tries: [UInt64] = []
+        let tries = Mutex<[UInt64]>([])
         let found = try store.recover(lostGroups: .fail) { (reader) throws(LogStoreError) in
-            tries.append(reader.mark.position.index.rawValue)
-            if tries.count == 1 { throw reader.invalid(.invalid("no machine")) }
+            let index = reader.mark.position.index.rawValue
+            tries.withLock { $0.append(index) }
+            if index == 8 { throw reader.invalid(.invalid("no machine")) }
         }
-        #expect(tries == [8, 4])
+        #expect(tries.withLock { $0 } == [8, 4])
         #expect(found[0].snapshot == mark(1, 4))
         #expect(found[0].skipped.first?.reason.contains("no machine") == true)
         try store.close()

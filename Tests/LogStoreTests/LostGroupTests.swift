@@ -290,6 +290,19 @@ struct LostGroupTests {
         }
     }
 
+    @Test("if several groups fail to load, the error is that of the first")
+    func firstError() throws {
+        let directory = try written()
+        let store = try open(directory)
+        let error = #expect(throws: LogStoreError.self) {
+            _ = try store.recover(lostGroups: .fail) { (reader) throws(LogStoreError) in
+                if reader.group != GroupID(0) { throw reader.invalid(.truncated) }
+            }
+        }
+        #expect(error.map { "\($0)".contains("/00001-") } == true)
+        store.abandon()
+    }
+
     @Test(
         "a group whose snapshot is invalid or lacks its key is not reset: nothing is lost"
     )

@@ -33,6 +33,7 @@ import RaftCore
 import Replica
 import Routing
 import StateMachine
+import Synchronization
 
 /// How a node with a new directory starts.
 package enum FirstStart: Hashable, Sendable {
@@ -160,7 +161,7 @@ struct NodeRecovery {
             keys: keys.keys,
             isUsed: InitialMembersFile(directory: directory).exists
         )
-        var machines: [GroupID: StateMachine] = [:]
+        let machines = Mutex<[GroupID: StateMachine]>([:])
         do throws(LogStoreError) {
             // `open` has verified that the directory belongs to this node, so `DiskSpace` may now
             // remove the ballast (a file that reserves space) if the disk is full.
@@ -171,10 +172,11 @@ struct NodeRecovery {
                     logger.info("recovering", metadata: ["rows": "\(rows)", "of": "\(total)"])
                     manager.starting("reading the log")
                 },
-                load: { (reader) throws(LogStoreError) in
-                    machines[reader.group] = try StateMachine.load(reader) {
+                load: { [manager] (reader) throws(LogStoreError) in
+                    let machine = try StateMachine.load(reader) {
                         manager.starting("reading the snapshots")
                     }
+                    machines.withLock { $0[reader.group] = machine }
                 }
             )
             try requireLatestLog(of: groups)
@@ -183,7 +185,11 @@ struct NodeRecovery {
                 progress: { manager.starting("encrypting the data") },
                 { report($0, logger) }
             )
-            return DirectoryContents(store: store, groups: groups, machines: machines)
+            return DirectoryContents(
+                store: store,
+                groups: groups,
+                machines: machines.withLock { $0 }
+            )
         } catch {
             store.abandon()
             throw error

@@ -126,9 +126,7 @@ package struct SnapshotFiles: Sendable {
         of names: [SnapshotName],
         from base: LogIndex,
         _ load: SnapshotLoader
-    ) throws(LogStoreError) -> (
-        mark: SnapshotMark?, unusable: [(name: SnapshotName, error: LogStoreError)]
-    ) {
+    ) throws(LogStoreError) -> SnapshotChoice {
         var unusable: [(SnapshotName, LogStoreError)] = []
         for name in names where name.position.index >= base {
             do throws(LogStoreError) {
@@ -207,6 +205,11 @@ package struct SnapshotFiles: Sendable {
         }
     }
 }
+
+/// A group's newest usable snapshot, and the errors of the newer ones.
+typealias SnapshotChoice = (
+    mark: SnapshotMark?, unusable: [(name: SnapshotName, error: LogStoreError)]
+)
 
 /// Loads a snapshot at startup. Throws if it cannot be used.
 package typealias SnapshotLoader = (SnapshotReader) throws(LogStoreError) -> Void
