@@ -1,6 +1,7 @@
 // Checks the invariants that must hold between commands. A check reads the whole state, so only
 // tests run it, after every step.
 
+import Bytes
 import Keyspace
 
 extension StateMachine {
@@ -14,6 +15,7 @@ extension StateMachine {
         violations += keyspace.checkInvariants()
         checkIndexes(&violations)
         checkSubjects(&violations)
+        checkAgents(&violations)
         violations.append(contentsOf: records.wheel.checkInvariants())
         if records.wheel.current > time { violations.append("the wheel is ahead of machine time") }
         return violations
@@ -59,6 +61,9 @@ extension StateMachine {
             case .tombstone:
                 let isIntact = SessionLayout.isWellFormedTombstone(payload)
                 if !isIntact { violations.append("tombstone \(id) malformed") }
+            case .agent:
+                let isIntact = SharedAgents.isWellFormed(payload, deadline: records.deadline(id))
+                if !isIntact || level < .fourth { violations.append("agent \(id) malformed") }
             case let kind?:
                 let isIntact = keyspace.isWellFormed(payload, kind, deadline: records.deadline(id))
                 if !isIntact { violations.append("value \(id) malformed") }
@@ -75,7 +80,7 @@ extension StateMachine {
             let payload = records.payload(id)
             let sequence: UInt64
             switch records.kind(id) {
-            case .value, .string, .hash, .set, .list, .member, .remains: continue
+            case .value, .string, .hash, .set, .list, .member, .remains, .agent: continue
             case .session:
                 let view = SessionView(payload: payload)
                 sequence = view.sequence
@@ -99,7 +104,7 @@ extension StateMachine {
             let payload = records.payload(id)
             bytes += payload.count
             switch records.kind(id) {
-            case .value, .string, .hash, .set, .list, .member, .remains: break
+            case .value, .string, .hash, .set, .list, .member, .remains, .agent: break
             case .session:
                 let deadline = SessionView(payload: payload).timer
                 if records.deadline(id) != deadline { violations.append("session \(id): deadline") }
@@ -137,6 +142,23 @@ extension StateMachine {
             violations.append("tombstones are miscounted")
         }
         violations += sessions.checkInvariants()
+    }
+
+    /// Checks that each shared agent is indexed, and counts exactly the sessions that refer to it.
+    private func checkAgents(_ violations: inout [String]) {
+        var uses: [RecordID: Int] = [:]
+        for id in usedRecords {
+            if isSession(id), let agent = SessionView(payload: records.payload(id)).sharedAgent {
+                if !records.has(agent) { violations.append("session \(id) has lost its agent") }
+                uses[agent.record, default: 0] += 1
+            } else if records.kind(id) == .agent {
+                let text = records.agent(id)
+                if agents.record(of: text, hash: hash(text), in: records) != id {
+                    violations.append("agent \(id) is not found by its text")
+                }
+            }
+        }
+        if uses != agents.uses || !agents.areAllUsed { violations.append("agents are miscounted") }
     }
 
     /// Checks that the subject lists hold all sessions and nothing else, in order of sequence

@@ -134,6 +134,14 @@ package enum Limits {
     /// The smallest array, which a subject with several sessions needs in addition.
     static let subjectArrayBytes = 48
 
+    /// Maximum number of user agents that a group shares. If each has only one session, they take
+    /// half a MiB more than the texts would. Part of the rules of cluster level 4.
+    static let sharedAgents = 4_096
+    /// The lengths of agents that are shared; a reference to a shorter one would save too little.
+    static let sharedAgentLengths = 16...agentBytes
+    /// Memory of a shared agent besides its record: its count of uses, in a half-full table.
+    static let sharedAgentOverheadBytes = 24
+
     /// Size at which a snapshot section is closed. A section holds at least one record.
     package static let snapshotSectionBytes = 256 * 1024
     /// Maximum section size that the decoder accepts: the target above plus the largest record and

@@ -9,7 +9,8 @@ import HoldfastWire
 package import Keyspace
 
 extension StateMachine {
-    /// What a session needs besides its strings: header, optional parts, indexes, and its event.
+    /// What a session needs besides its strings: header, optional parts, indexes, its event, and
+    /// the record of a new shared agent.
     private static let sessionOverheadBytes = 1_024
     /// Ending a session creates a tombstone and an event.
     private static let stepsPerSession = 12 * Steps.record
@@ -79,8 +80,9 @@ extension StateMachine {
             return oneSession
                 + Price(added: command.byteCount + sessionOverheadBytes, steps: evictions)
         case .rotate(let rotate):
+            // Its event has the subject.
             return oneSession + Price(added: command.byteCount + sessionOverheadBytes)
-                + Price(added: rotate.sealedSecret.count)
+                + Price(added: rotate.sealedSecret.count + Limits.subjectBytes)
         case .setFields(let set):
             return oneSession + Price(added: growth(by: set.fields, of: state?.session(set.handle)))
         case .changeSubject(let change): return request + price(of: change, in: state)

@@ -62,7 +62,14 @@ extension StateMachine {
             guard kind == .session || kind == .tombstone else { continue }
             let handle = SessionLayout.handle(of: payload)
             guard slots.contains(handle.slot) else { continue }
-            let record = records.insert(payload, deadline: parent.records.deadline(source))
+            var copy = payload
+            if kind == .session {
+                // The parent's record numbers mean nothing here.
+                let session = SessionView(payload: payload)
+                let agent = parent.agent(of: session)
+                copy = session.with(agent: agent, retainAgent(agent)).payload
+            }
+            let record = records.insert(copy, deadline: parent.records.deadline(source))
             sessions.insert(record, hash: hash(handle))
             if kind == .session {
                 live.append((SessionView(payload: payload).sequence, record))

@@ -31,6 +31,7 @@ package struct StateMachine: Sendable {
     /// Sessions and tombstones, by handle.
     var sessions = HashIndex()
     var subjects = SubjectIndex()
+    var agents = SharedAgents()
     /// The number of tombstones in `sessions`.
     var tombstones = 0
     /// The sequence number of the next session id, issued by a login or a rotation.
@@ -225,7 +226,9 @@ package struct StateMachine: Sendable {
     }
 
     package var eventBytes: Int { events.byteCount }
-    package var memoryBytes: Int { keyspace.memoryBytes + events.byteCount + subjects.memoryBytes }
+    package var memoryBytes: Int {
+        keyspace.memoryBytes + events.byteCount + subjects.memoryBytes + agents.memoryBytes
+    }
 
     /// Counts the work of all commands, in `Steps`. It wraps.
     package var steps: Int { records.steps }
@@ -245,7 +248,7 @@ extension StateMachine {
         case .value, .string, .hash, .set, .list:
             keyspace.removeExpired(record)
             settleSessionKeys()
-        case .member, .remains: preconditionFailure("only keys and sessions expire")
+        case .member, .remains, .agent: preconditionFailure("only keys and sessions expire")
         case .session:
             counters.sessionsExpired &+= 1
             end(record, .expired)

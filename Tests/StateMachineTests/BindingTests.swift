@@ -155,7 +155,7 @@ struct BindingTests {
                 == .refused(.bindingValueMissing(.address))
         )
         #expect(machine.session(handle(2))?.ip == home.ip)
-        #expect(machine.session(handle(2))?.agent == home.agent)
+        #expect(machine.session(handle(2)).map(machine.agent) == home.agent)
         #expect(machine.session(handle(2))?.subject == bytes("alice"))
         #expect(rotate(1, to: 3, ClientInfo(ip: bytes("203.0.113.1"))) == .ended(.rotated))
         #expect(machine.checkInvariants() == [])

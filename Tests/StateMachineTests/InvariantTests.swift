@@ -227,7 +227,8 @@ struct InvariantTests {
                 of: create,
                 under: .builtIn,
                 at: machine.time,
-                sequence: sequence
+                sequence: sequence,
+                agent: nil
             ).payload
             let deadline = machine.records.deadline(Self.second)
             machine.records.replace(Self.second, with: payload, deadline: deadline)

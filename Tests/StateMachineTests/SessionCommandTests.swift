@@ -52,7 +52,7 @@ struct SessionCommandTests {
         #expect(view.version == 1)
         #expect(view.assurance == 2)
         #expect(view.ip == create.ip)
-        #expect(view.agent == create.agent)
+        #expect(machine.agent(of: view) == create.agent)
         #expect(view.device == create.device)
         #expect(view.methods == create.methods)
         #expect(view.policy == create.policy)

@@ -14,8 +14,8 @@ CONNECTIONS, BATCH = 4, 250
 PROGRESS_SECONDS = 10
 # For a node with ten million sessions on a slow machine.
 START_SECONDS = 900
-# A login of a web backend. The timeouts outlast the run. User agents of all usual lengths keep one size class of the
-# allocator from deciding the result. Each %08d becomes a number of eight digits, so the placeholder has that length.
+# A login of a web backend. The timeouts outlast the run. There are 128 user agents, one of each usual length, which
+# the sessions share. Each %08d becomes a number of eight digits, so the placeholder has that length.
 LOGINS = [
     Connection.encode(
         ("SESSION", "CREATE", "user########", "IDLE", 43_200, "IP", "203.0.113.7", "AGENT", "a" * length)

@@ -26,7 +26,7 @@ extension RequestReader {
         guard frame.count > 3 else {
             return .keyed(
                 slot: frame.slot(2),
-                action: .read({ .array($0.list(subject[...]).map(\.listed)) }, subject: subject)
+                action: .read({ .array($0.list(subject[...]).map($0.listed)) }, subject: subject)
             )
         }
         var after: UInt64 = 0
@@ -50,7 +50,7 @@ extension RequestReader {
             let last = rest.count > count ? page.last : nil
             return .map([
                 .init("cursor", last.map { .text("\($0.sequence)") } ?? .null),
-                .init("sessions", .array(page.map(\.listed))),
+                .init("sessions", .array(page.map(machine.listed))),
             ])
         }
         return .keyed(slot: frame.slot(2), action: .read(page, subject: subject))
@@ -64,8 +64,14 @@ extension RequestReader {
     }
 }
 
+extension StateMachine {
+    fileprivate func listed(_ session: SessionView) -> RESPValue {
+        session.listed(agent: agent(of: session))
+    }
+}
+
 extension SessionView {
-    fileprivate var listed: RESPValue {
+    fileprivate func listed(agent: ArraySlice<UInt8>) -> RESPValue {
         let pairs: [RESPPair] = [
             .init("handle", .handle(handle)), .init("version", .number(version)),
             .init("created-at", .time(createdAt)), .init("idle-expires-at", .time(idleExpiresAt)),

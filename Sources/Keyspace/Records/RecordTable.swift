@@ -26,6 +26,8 @@ package enum RecordKind: UInt8, Sendable {
     case remains = 8
     /// All elements are in the value (`ListValue`).
     case list = 9
+    /// A user agent that sessions share.
+    case agent = 10
 
     package var isKey: Bool { hasValue || isCollection }
     var hasValue: Bool { isString || self == .list }

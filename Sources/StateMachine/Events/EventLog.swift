@@ -40,26 +40,29 @@ struct EventLog: Sendable {
 
     /// Assigns the next id to `event` and stores it, dropping old chunks if the log is full.
     mutating func append(_ event: SessionEvent) {
-        var event = event
-        event.id = nextID
-        var writer = ByteWriter(capacity: 96)
-        if let chunk = chunks.last, chunk.bytes.count < Limits.eventChunkBytes {
-            event.encode(into: &writer, after: chunk.lastID.index)
-        } else {
-            event.encode(into: &writer, after: 0)
-            chunks.append(Chunk(firstID: nextID, lastID: nextID, bytes: []))
-        }
-        // Reuse the hash function of keys and sessions. An event does not expire: no `deadline`.
-        let contribution = DigestFunction.contribution(writer.bytes, deadline: nil)
+        let hasSpace =
+            !chunks.isEmpty && chunks[chunks.count - 1].bytes.count < Limits.eventChunkBytes
+        if !hasSpace { beginChunk() }
         let newest = chunks.count - 1
-        chunks[newest].bytes.append(contentsOf: writer.bytes)
+        ScratchWriter.with(capacity: event.encodedBytesMax) { writer in
+            event.encode(into: &writer, as: nextID, after: hasSpace ? lastID.index : 0)
+            let contribution = DigestFunction.contribution(writer.bytes)
+            chunks[newest].bytes.append(contentsOf: writer.bytes)
+            chunks[newest].digest &+= contribution
+            digest &+= contribution
+            byteCount += writer.bytes.count
+        }
         chunks[newest].lastID = nextID
-        chunks[newest].digest &+= contribution
-        digest &+= contribution
-        byteCount += writer.count
         lastID = nextID
         nextID = lastID.next
         trim(to: Limits.eventLogBytes)
+    }
+
+    private mutating func beginChunk() {
+        var bytes: [UInt8] = []
+        // With space for a usual last event. An array that doubles could end half empty.
+        bytes.reserveCapacity(Limits.eventChunkBytes + 512)
+        chunks.append(Chunk(firstID: nextID, lastID: nextID, bytes: bytes))
     }
 
     mutating func trim(to bytes: Int) {
@@ -119,8 +122,8 @@ extension EventLog.Chunk {
             let event = try SessionEvent(from: &reader, after: last.index)
             guard first == nil || last < event.id else { throw .invalid("events out of order") }
             first = first ?? event.id
-            let eventBytes = Array(bytes[start..<bytes.endIndex - reader.remaining])
-            digest &+= DigestFunction.contribution(eventBytes, deadline: nil)
+            let eventBytes = bytes[start..<bytes.endIndex - reader.remaining]
+            digest &+= eventBytes.withUnsafeBytes { DigestFunction.contribution($0) }
             last = event.id
         }
         guard let first else { throw .invalid("a chunk without events") }

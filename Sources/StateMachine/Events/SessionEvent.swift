@@ -159,9 +159,12 @@ extension ByteReader {
 }
 
 extension SessionEvent {
-    /// Encodes the event. `index` is the log index of the previous event in the chunk; only the
-    /// difference is written.
-    func encode(into writer: inout ByteWriter, after index: UInt64) {
+    /// At least the encoded size. The numbers, handles and lengths take less than 80 bytes.
+    var encodedBytesMax: Int { 96 + subject.count + reason.count + actor.count + ip.count }
+
+    /// Encodes the event under `id`. `index` is the log index of the previous event in the chunk;
+    /// only the difference is written.
+    func encode(into writer: inout some FieldWriter, as id: EventID, after index: UInt64) {
         writer.writeVarint(id.index - index)
         writer.writeVarint(UInt64(id.ordinal))
         writer.write(kind.rawValue)

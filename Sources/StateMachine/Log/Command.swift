@@ -163,7 +163,7 @@ extension Command {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .create(let fields):
-            writer.write(fields.level == .first ? .create : .create3, fields.encode)
+            writer.write(fields.level == .first ? .create : .create3) { fields.encode(into: &$0) }
         case .renew(let fields): writer.write(.renew, fields.encode)
         case .revoke(let fields):
             writer.write(fields.level == .first ? .revoke : .revoke3, fields.encode)
@@ -199,7 +199,8 @@ extension Command {
         case .touch(let handles): writer.write(.touch, handles) { $0.write($1) }
         case .misuse(let misuses): writer.write(.misuse, misuses) { $1.encode(into: &$0) }
         case .firstUse(let uses): writer.write(.firstUse, uses) { $1.encode(into: &$0) }
-        case .report(let events): writer.write(.report, events) { $1.encode(into: &$0, after: 0) }
+        case .report(let events):
+            writer.write(.report, events) { $1.encode(into: &$0, as: $1.id, after: 0) }
         case .time: writer.write(.time) { _ in }
         case .raiseLevel(let level): writer.write(.raiseLevel) { $0.write(level.rawValue) }
         case .audited(let command, let requester):

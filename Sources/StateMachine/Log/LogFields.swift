@@ -5,7 +5,7 @@
 import Bytes
 import Keyspace
 
-extension ByteWriter {
+extension FieldWriter {
     mutating func write(_ handle: SessionHandle) {
         write(handle.high)
         write(handle.low)
@@ -73,7 +73,7 @@ extension ByteWriter {
     @inline(__always)
     mutating func writeOptional<Value>(
         _ value: Value?,
-        _ write: (inout ByteWriter, Value) -> Void
+        _ write: (inout Self, Value) -> Void
     ) {
         self.write(value != nil)
         if let value { write(&self, value) }

@@ -43,6 +43,7 @@ package struct Binding: Equatable, Sendable {
     /// that the request omits counts as a mismatch, so that the omission cannot go unnoticed.
     func mismatch(
         of session: SessionView,
+        agent known: @autoclosure () -> ArraySlice<UInt8>,
         _ client: ClientInfo,
         at time: MachineTime
     ) -> Mismatch {
@@ -50,9 +51,9 @@ package struct Binding: Equatable, Sendable {
         if bindsAddress, !isSameNetwork(session.ip, client.ip) { mismatch.insert(.address) }
         switch agent {
         case .off: break
-        case .exact: if client.agent != session.agent { mismatch.insert(.agent) }
+        case .exact: if client.agent != known() { mismatch.insert(.agent) }
         case .family:
-            if !Self.isSameFamily(session.agent, client.agent) { mismatch.insert(.agent) }
+            if !Self.isSameFamily(known(), client.agent) { mismatch.insert(.agent) }
         }
         if let proofEnd = proofEnd(of: session), proofEnd <= time { mismatch.insert(.key) }
         return mismatch

@@ -40,7 +40,7 @@ struct PolicyTable: Equatable, Sendable {
     /// Returns the policy with this name; `nil` if there is none. An empty name means `default`,
     /// which exists even if it was never set.
     func policy(named name: ArraySlice<UInt8>) -> SessionPolicy? {
-        if let record = record(named: name) { return record.policy }
+        if !all.isEmpty, let record = record(named: name) { return record.policy }
         return name.isEmpty || name == SessionPolicy.builtIn.name ? .builtIn : nil
     }
 

@@ -71,7 +71,18 @@ package enum SubjectCap: Equatable, Sendable {
 extension CreateSession {
     var level: ClusterLevel { seed == nil && refresh == nil && !awaitsGuest ? .first : .third }
 
+    /// At least the size of the command, and of the session's record without its tail. The numbers,
+    /// digests and lengths of either take about 200 bytes, and the two lengths of a field up to 5.
+    var encodedBytesMax: Int { 256 + SessionLayout.variableBytes(of: self) + 8 * fields.count }
+
     func encode(into writer: inout ByteWriter) {
+        ScratchWriter.with(capacity: encodedBytesMax) { scratch in
+            writeFields(to: &scratch)
+            writer.write(raw: scratch.bytes)
+        }
+    }
+
+    private func writeFields(to writer: inout ScratchWriter) {
         writer.write(handle)
         writer.write(digest)
         writer.writeLengthPrefixed(subject)
@@ -96,18 +107,11 @@ extension CreateSession {
     }
 
     init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
-        let handle = try reader.readHandle()
-        let digest = try reader.readDigest()
-        let subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
-        let idle = try reader.readOptionalDuration()
-        let lifetime = try reader.readOptionalDuration()
-        self.init(
-            handle: handle,
-            digest: digest,
-            subject: subject,
-            idle: idle,
-            lifetime: lifetime
-        )
+        handle = try reader.readHandle()
+        digest = try reader.readDigest()
+        subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
+        idle = try reader.readOptionalDuration()
+        lifetime = try reader.readOptionalDuration()
         ip = try reader.readLengthPrefixed(limit: Limits.labelBytes)
         agent = try reader.readLengthPrefixed(limit: Limits.agentBytes)
         device = try reader.readLengthPrefixed(limit: Limits.labelBytes)
@@ -157,7 +161,8 @@ extension StateMachine {
             of: create,
             under: policy,
             at: time,
-            sequence: nextSequence
+            sequence: nextSequence,
+            agent: retainAgent(create.agent)
         )
         let record = records.insert(view.payload, deadline: view.timer)
         sessions.insert(record, hash: handleHash)

@@ -211,7 +211,7 @@ extension SessionLayout {
         return writer.bytes
     }
 
-    static func write(_ binding: BindingRecord, to writer: inout ByteWriter) {
+    static func write(_ binding: BindingRecord, to writer: inout some FieldWriter) {
         writer.writeVarint(binding.reportedAt.millisecondsSince1970)
         writer.writeOptional(binding.key) { writer, key in
             writer.write(key.hash)
@@ -221,7 +221,7 @@ extension SessionLayout {
         }
     }
 
-    private static func write(_ proof: DeviceKey.Proof, to writer: inout ByteWriter) {
+    private static func write(_ proof: DeviceKey.Proof, to writer: inout some FieldWriter) {
         switch proof {
         case .none: writer.write(ProofTag.none.rawValue)
         case .open(let challenge, let end):
@@ -256,7 +256,7 @@ extension SessionLayout {
     }
 }
 
-extension ByteWriter {
+extension FieldWriter {
     mutating func write(_ challenge: Challenge) {
         write(challenge.high)
         write(challenge.low)

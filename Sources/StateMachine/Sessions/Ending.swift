@@ -25,6 +25,7 @@ extension StateMachine {
         let view = SessionView(payload: payload)
         let subject = view.subject
         subjects.remove(record, subject: subject, hash: hash(subject), in: records)
+        agents.release(of: view, in: &keyspace)
         tombstones += 1
         let endedAt: MachineTime
         let deadline: MachineTime

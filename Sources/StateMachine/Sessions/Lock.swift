@@ -203,7 +203,7 @@ extension SessionLayout {
         return writer.bytes
     }
 
-    static func write(_ lock: SessionLock, to writer: inout ByteWriter) {
+    static func write(_ lock: SessionLock, to writer: inout some FieldWriter) {
         writer.writeVarint(lock.fence)
         // Most sessions are never locked; they need only one byte.
         guard lock.fence > 0 else { return }

@@ -153,10 +153,9 @@ extension StateMachine {
         }
         let next = refreshed(session, tokens, by: refresh, isRepeat: isRepeat)
         // A new address, user agent or list of methods may push the session over its size limit.
-        guard next.payload.count <= Limits.sessionBytes || next.bytes <= Limits.sessionBytes else {
-            return .refused(.tooLarge)
-        }
-        store(next, in: record)
+        guard next.isWithinSizeLimit else { return .refused(.tooLarge) }
+        store(retainingAgent(of: next), in: record)
+        agents.release(of: session, in: &keyspace)
         if refresh.key != nil {
             _ = changeBinding(of: record) { binding, time in
                 if binding.key?.hash == refresh.key { binding.key?.provenAt = time }
@@ -205,7 +204,7 @@ extension StateMachine {
             login.at = time
             client = ClientInfo(
                 ip: refresh.client.ip.isEmpty ? session.ip : refresh.client.ip,
-                agent: refresh.client.agent.isEmpty ? session.agent : refresh.client.agent
+                agent: refresh.client.agent.isEmpty ? agent(of: session) : refresh.client.agent
             )
         }
         tail.tokens = tokens
@@ -219,7 +218,12 @@ extension StateMachine {
     private mutating func checkBinding(of record: RecordID, _ refresh: RefreshSession) -> Outcome? {
         let session = SessionView(payload: records.payload(record))
         let policy = policy(of: session)
-        var mismatch = policy.binding.mismatch(of: session, refresh.client, at: time)
+        var mismatch = policy.binding.mismatch(
+            of: session,
+            agent: agent(of: session),
+            refresh.client,
+            at: time
+        )
         mismatch.remove(.key)
         // A new login moves the session to its client.
         if refresh.isLogin, policy.binding.action != .refuse {

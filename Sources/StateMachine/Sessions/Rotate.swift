@@ -183,6 +183,7 @@ extension StateMachine {
             view = view.with(tail)
         }
         let link = link(from: old, by: rotate)
+        view = retainingAgent(of: view)
         end(record, .rotated(link))
         let new = records.insert(view.payload, deadline: view.timer)
         sessions.insert(new, hash: successorHash)
@@ -230,7 +231,13 @@ extension StateMachine {
         guard missing.isEmpty else { return .bindingValueMissing(missing) }
         // Only the address and the user agent change, so an overdue proof of the key is no
         // obstacle.
-        let mismatch = policy.binding.mismatch(of: session, client, at: time).subtracting(.key)
+        let mismatch = policy.binding.mismatch(
+            of: session,
+            agent: agent(of: session),
+            client,
+            at: time
+        )
+        .subtracting(.key)
         return policy.binding.action == .refuse && !mismatch.isEmpty ? .bindingMismatch : nil
     }
 

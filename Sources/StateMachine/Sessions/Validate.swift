@@ -148,7 +148,7 @@ extension StateMachine {
             validation.followUp = .logTime
             validation.mustBeLogged = true
         }
-        let mismatch = binding.mismatch(of: view, request.client, at: time)
+        let mismatch = binding.mismatch(of: view, agent: agent(of: view), request.client, at: time)
         guard !mismatch.isEmpty else { return validation }
         let report =
             view.isReportDue(at: now)

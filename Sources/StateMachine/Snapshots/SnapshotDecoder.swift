@@ -2,7 +2,7 @@
 // sections come in this order:
 //
 //     header    the cluster level (feature version), time, counters, policies and users
-//     records   each session, tombstone (an ended session), key or member, by record number
+//     records   each session, tombstone (an ended session), user agent, key or member, by number
 //     free      the unused record numbers, in the order of the free list
 //     timers    for each slot of the timer wheel, the numbers of the records that expire in it
 //     events    the event log
@@ -15,6 +15,7 @@
 // - records are well formed, and their keys, handles and sequence numbers are unique
 // - each record number that the header announces is either used or free
 // - each session's deadline is the one that its timeouts imply
+// - each shared user agent has sessions, and each reference leads to one
 // - each timer is in a wheel slot that fits its deadline
 // - the state digest matches
 
@@ -93,7 +94,9 @@ package struct SnapshotDecoder: Sendable {
                 throw .invalid("duplicate or unissued sequence number")
             }
             machine.restoreSubject(of: session.record)
+            try machine.restoreAgentUse(of: session.record)
         }
+        guard machine.agents.areAllUsed else { throw .invalid("a user agent without sessions") }
         try checkRotatedSequencesAreUnique()
         guard machine.keyspace.areMembersOwned else {
             throw .invalid("members do not match their keys")
@@ -291,6 +294,13 @@ extension StateMachine {
         case .value, .string, .hash, .set, .list, .member, .remains:
             try keyspace.restore(payload, kind, deadline: deadline)
             return nil
+        case .agent:
+            guard level >= .fourth, SharedAgents.isWellFormed(payload, deadline: deadline) else {
+                throw .invalid("malformed user agent")
+            }
+            records.restore((payload, nil))
+            try agents.restore(record, in: keyspace)
+            return nil
         case .session:
             guard SessionLayout.isWellFormedSession(payload) else {
                 throw .invalid("malformed session")
@@ -299,10 +309,7 @@ extension StateMachine {
             guard view.timer == deadline else {
                 throw .invalid("deadline does not match the session")
             }
-            // `payload.count` is an upper bound on `view.bytes`, and cheaper to check.
-            guard payload.count <= Limits.sessionBytes || view.bytes <= Limits.sessionBytes else {
-                throw .tooLarge(view.bytes)
-            }
+            guard view.isWithinSizeLimit else { throw .tooLarge(view.bytes) }
             try restoreSessionOrTombstone(of: record, payload, deadline)
             return view.sequence
         case .tombstone:
@@ -326,6 +333,10 @@ extension StateMachine {
         guard storedRecord(handle, hash: hash) == nil else { throw .invalid("duplicate handle") }
         records.restore((payload, deadline))
         sessions.insert(record, hash: hash)
+    }
+
+    fileprivate mutating func restoreAgentUse(of record: RecordID) throws(DecodeError) {
+        try agents.restoreUse(by: SessionView(payload: records.payload(record)), in: records)
     }
 
     /// Adds a session to its subject's list. Must be called in order of sequence number.

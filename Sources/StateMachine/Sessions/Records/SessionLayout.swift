@@ -16,7 +16,7 @@
 //     98  issuedAt         8      when this id was issued: at login, or at the last rotation
 //    106  rotations        2      number of old ids that are linked
 //    108  flags            1      the parts of the `SessionTail`
-//    109  zero             1
+//    109  isAgentShared    1      whether `agent` is an `AgentReference` instead of the text
 //    110  loggedInAt       8      the last login
 //    118  subject | ip | agent | device | methods | policy | number of fields | name | value | ...
 //         | number of remembered requests | id | answer | ... | lock | binding | predecessor
@@ -56,6 +56,7 @@ enum SessionLayout {
     static let issuedAt = 98
     static let rotations = 106
     static let flags = 108
+    static let isAgentShared = 109
     static let loggedInAt = 110
     static let strings = 118
 
@@ -70,40 +71,48 @@ enum SessionLayout {
         of create: CreateSession,
         under policy: SessionPolicy,
         at now: MachineTime,
-        sequence: UInt64
+        sequence: UInt64,
+        agent: AgentReference?
     ) -> SessionView {
         let lifetime = create.lifetime ?? policy.lifetime ?? Limits.defaultLifetime
         let end = policy.end(for: lifetime, from: now, created: now)
-        var writer = ByteWriter(capacity: strings + variableBytes(of: create) + 16)
-        writer.write(RecordKind.session.rawValue)
-        writer.write(create.assurance)
-        writer.write(create.handle)
-        writer.write(create.digest)
-        writer.write(now.millisecondsSince1970)  // createdAt
-        writer.write(now.millisecondsSince1970)  // lastTouch
         let idle = policy.idle(for: create.idle)
-        writer.write(idle.count)
-        writer.write(end.millisecondsSince1970)
-        writer.write(UInt64(1))  // version
-        writer.write(sequence)
-        writer.write(now.millisecondsSince1970)  // issuedAt
-        writer.write(UInt32(0))  // rotations and flags
-        writer.write(now.millisecondsSince1970)  // loggedInAt
-        writer.writeLengthPrefixed(create.subject)
-        writer.writeLengthPrefixed(create.ip)
-        writer.writeLengthPrefixed(create.agent)
-        writer.writeLengthPrefixed(create.device)
-        writer.writeLengthPrefixed(create.methods)
-        writer.writeLengthPrefixed(create.policy)
-        writer.write(create.fields)
-        writer.writeCount(0)  // remembered requests
-        write(SessionLock(), to: &writer)
-        write(
-            BindingRecord(key: create.key.map { DeviceKey(hash: $0, provenAt: now) }),
-            to: &writer
-        )
-        write(nil as SessionHandle?, to: &writer)  // predecessor
-        guard create.level > .first else { return SessionView(payload: writer.bytes) }
+        let head = ScratchWriter.with(capacity: create.encodedBytesMax) { writer in
+            writer.write(RecordKind.session.rawValue)
+            writer.write(create.assurance)
+            writer.write(create.handle)
+            writer.write(create.digest)
+            writer.write(now.millisecondsSince1970)  // createdAt
+            writer.write(now.millisecondsSince1970)  // lastTouch
+            writer.write(idle.count)
+            writer.write(end.millisecondsSince1970)
+            writer.write(UInt64(1))  // version
+            writer.write(sequence)
+            writer.write(now.millisecondsSince1970)  // issuedAt
+            for _ in rotations..<isAgentShared { writer.write(UInt8(0)) }
+            writer.write(agent != nil)
+            writer.write(now.millisecondsSince1970)  // loggedInAt
+            writer.writeLengthPrefixed(create.subject)
+            writer.writeLengthPrefixed(create.ip)
+            if let agent {
+                agent.encode(into: &writer)
+            } else {
+                writer.writeLengthPrefixed(create.agent)
+            }
+            writer.writeLengthPrefixed(create.device)
+            writer.writeLengthPrefixed(create.methods)
+            writer.writeLengthPrefixed(create.policy)
+            writer.write(create.fields)
+            writer.writeCount(0)  // remembered requests
+            write(SessionLock(), to: &writer)
+            write(
+                BindingRecord(key: create.key.map { DeviceKey(hash: $0, provenAt: now) }),
+                to: &writer
+            )
+            write(nil as SessionHandle?, to: &writer)  // predecessor
+            return [UInt8](writer.bytes)
+        }
+        guard create.level > .first else { return SessionView(payload: head) }
         var tail = SessionTail(awaitsGuest: create.awaitsGuest)
         tail.seed = create.seed.map {
             KeptSeed(seed: $0, until: now.advanced(by: Limits.retryWindow))
@@ -118,7 +127,7 @@ enum SessionLayout {
                 previousIDEndsAt: now
             )
         }
-        return SessionView(writer, endingIn: tail)
+        return SessionView(head[...], endingIn: tail)
     }
 
     /// Encodes `session` with its fields replaced.
@@ -158,10 +167,12 @@ enum SessionLayout {
         writer.write(old[idle..<sequence])
         writer.write(id.sequence)
         writer.write(now.millisecondsSince1970)  // issuedAt
-        writer.write(min(session.rotations + (isRotation ? 1 : 0), Limits.rotations))  // and flags
+        writer.write(UInt16(min(session.rotations + (isRotation ? 1 : 0), Limits.rotations)))
+        writer.write(UInt8(0))  // flags
+        writer.write(client == nil ? old[isAgentShared] : 0)
         writer.write(login.at.millisecondsSince1970)
         writer.writeLengthPrefixed(session.subject)
-        writer.write(client ?? ClientInfo(ip: session.ip, agent: session.agent))
+        writer.write(client ?? ClientInfo(ip: session.ip, agent: session.storedAgent))
         writer.writeLengthPrefixed(session.device)
         writer.writeLengthPrefixed(login.methods ?? session.methods)
         writer.writeLengthPrefixed(session.policy)
@@ -234,7 +245,7 @@ enum SessionLayout {
         writer.writeLengthPrefixed(link.sealedSecret)
     }
 
-    private static func write(_ predecessor: SessionHandle?, to writer: inout ByteWriter) {
+    private static func write(_ predecessor: SessionHandle?, to writer: inout some FieldWriter) {
         writer.writeOptional(predecessor) { $0.write($1) }
     }
 
@@ -301,9 +312,9 @@ enum SessionLayout {
         do throws(DecodeError) {
             // Events contain the subject too, and their decoder has this limit.
             _ = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
-            try skipStrings(5, &reader)  // ip, agent, device, methods, policy
+            try reader.skipLengthPrefixed(5)  // ip, agent, device, methods, policy
             let count = try reader.readCount(limit: Limits.fields)
-            try skipStrings(count * 2, &reader)
+            try reader.skipLengthPrefixed(count * 2)
             _ = try readRequests(&reader)
             _ = try readLock(&reader)
             _ = try readBinding(&reader)
@@ -311,9 +322,10 @@ enum SessionLayout {
             let view = SessionView(payload: payload)
             _ = try view.readTail(&reader)
             try reader.expectEnd()
+            let canBeReference = view.storedAgent.count == AgentReference.byteCount
             // Reject counters that no valid record reaches, so that incrementing cannot overflow.
             return 1...UInt64.max / 2 ~= view.version && view.rotations <= Limits.rotations
-                && payload[flags + 1] == 0
+                && payload[isAgentShared] <= (canBeReference ? 1 : 0)
         } catch {
             return false
         }
@@ -326,7 +338,7 @@ enum SessionLayout {
         else { return false }
         var reader = ByteReader(payload[note...])
         do throws(DecodeError) {
-            try skipStrings(2, &reader)  // reason, actor
+            try reader.skipLengthPrefixed(2)  // reason, actor
             if end == .rotated { _ = try readLink(&reader) }
             _ = try TombstoneTail(from: &reader)
             try reader.expectEnd()
@@ -334,13 +346,6 @@ enum SessionLayout {
         } catch {
             return false
         }
-    }
-
-    private static func skipStrings(
-        _ count: Int,
-        _ reader: inout ByteReader
-    ) throws(DecodeError) {
-        for _ in 0..<count { _ = try reader.readLengthPrefixed(limit: reader.remaining) }
     }
 }
 

@@ -96,10 +96,13 @@ extension SessionView {
 
     /// Returns the session with its tail replaced.
     func with(_ tail: SessionTail) -> SessionView {
-        let head = payload[..<tailStart]
+        SessionView(payload[..<tailStart], endingIn: tail)
+    }
+
+    init(_ head: ArraySlice<UInt8>, endingIn tail: SessionTail) {
         var writer = ByteWriter(capacity: head.count + 128)
         writer.write(head)
-        return SessionView(writer, endingIn: tail)
+        self.init(writer, endingIn: tail)
     }
 
     /// Completes a record that is written up to its tail.

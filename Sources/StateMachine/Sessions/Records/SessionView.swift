@@ -12,7 +12,7 @@ package struct SessionView: Equatable, Sendable {
 
     let payload: [UInt8]
 
-    /// At least the length of all its strings and fields.
+    /// At least the length of all its strings and fields, except a shared user agent.
     package var textBytesMax: Int { payload.count - SessionLayout.strings }
     package var handle: SessionHandle { SessionLayout.handle(of: payload) }
     /// The authenticator assurance level (NIST 800-63B) of the last login.
@@ -54,7 +54,8 @@ package struct SessionView: Equatable, Sendable {
 
     package var subject: ArraySlice<UInt8> { string(0) }
     package var ip: ArraySlice<UInt8> { string(1) }
-    package var agent: ArraySlice<UInt8> { string(2) }
+    /// The text or an `AgentReference`; `StateMachine.agent(of:)` resolves it.
+    var storedAgent: ArraySlice<UInt8> { string(2) }
     package var device: ArraySlice<UInt8> { string(3) }
     package var methods: ArraySlice<UInt8> { string(4) }
     package var policy: ArraySlice<UInt8> { string(5) }
@@ -81,13 +82,19 @@ package struct SessionView: Equatable, Sendable {
     /// The total length of all strings before the fields, without length prefixes.
     var stringBytes: Int {
         var reader = reader(after: 0)
-        return (0..<Self.stringCount).reduce(0) { sum, _ in sum + readString(&reader).count }
+        let shared = sharedAgent.map { $0.length - AgentReference.byteCount } ?? 0
+        return (0..<Self.stringCount).reduce(shared) { sum, _ in sum + readString(&reader).count }
     }
 
     /// The size that counts toward `Limits.sessionBytes`.
     var bytes: Int {
         let change = FieldChange(self)
         return stringBytes + change.fieldBytes + change.rememberedBytes
+    }
+
+    var isWithinSizeLimit: Bool {
+        // The first sum is an upper bound on `bytes`, and cheaper.
+        payload.count + Limits.agentBytes <= Limits.sessionBytes || bytes <= Limits.sessionBytes
     }
 
     /// The remembered requests, oldest first.

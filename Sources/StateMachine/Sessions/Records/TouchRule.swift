@@ -16,7 +16,7 @@ package import Keyspace
 package enum TouchRule {
     /// g: min(idle / 16, one minute), at least 1 ms.
     package static func granularity(idle: Milliseconds) -> Milliseconds {
-        max(Milliseconds(1), min(Milliseconds(idle.count / 16), Limits.touchGranularity))
+        Milliseconds(max(1, min(idle.count / 16, Limits.touchGranularity.count)))
     }
 
     /// Returns when a session ends if it is not used after `lastTouch`.
