@@ -22,7 +22,7 @@
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
 // node ids, so a node can detect a misdirected frame. A message frame is for one group, a
 // heartbeats frame for many groups, and a notice for the node itself. After a frame that cannot
-// be decoded, the receiver closes the connection or, if it dialed, ignores all further input.
+// be decoded, the receiver reads nothing more from that connection.
 
 package import Bytes
 package import RaftCore

@@ -1,5 +1,5 @@
 // Tells when a turn can end without `flush`. Most inputs of a quiet group only cause a reply, or
-// nothing: a heartbeat that confirms reads, a finished write, the slower follower's acknowledgement.
+// nothing: a heartbeat that confirms reads, a finished write, a late acknowledgement.
 
 extension RaftNode {
     /// Whether `flush` has nothing to do, provided that the only inputs since the last one were

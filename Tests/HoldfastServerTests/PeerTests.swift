@@ -1,5 +1,6 @@
 // How one reactor passes on what it learns about peers and members, and what is logged about peers.
 
+import Bytes
 import ClusterConfig
 import Foundation
 import Keyspace
@@ -351,6 +352,30 @@ struct PeerTests {
         bench.node.returnPaths.send(back, group: GroupID(0))
         socket.embeddedEventLoop.run()
         #expect(try socket.readOutbound(as: ByteBuffer.self) == nil)
+        // Later answers would be lost if the connection stayed.
+        try bench.send(back, over: socket)
+        #expect(!socket.isActive)
+    }
+
+    @Test(
+        "a current peer's connection takes responses to heartbeats, after one hello",
+        arguments: [ClusterLevel.third, .fourth]
+    )
+    func heartbeatPath(level: ClusterLevel) throws {
+        let bench = try TestNode(peers: [23])
+        var hello = bench.hello(of: peer)
+        hello.level = level
+        bench.node.admissions.opened(by: hello)
+        let socket = try bench.connect(nil)
+        let path = ReturnPath(to: peer, over: socket, node: bench.node)
+        var encoder = FrameEncoder(cluster: hello.cluster, version: .latest)
+        for _ in 0..<2 {
+            #expect((path.channelForHeartbeats(&encoder) != nil) == (level == .fourth))
+        }
+        socket.flush()
+        #expect(
+            try bench.frames(from: socket) == (level == .fourth ? [.hello(bench.node.hello)] : [])
+        )
     }
 
     @Test("a message that the peer's version cannot express is dropped, and that is logged once")

@@ -50,7 +50,8 @@ struct ShortTurnTests {
     mutating func aSuspectedOrSecondLeaderNeedsAWholeTurn() throws {
         group.submit(.read, at: leader)
         var beat = group.network[0]
-        #expect(replies(to: beat) { [leader] in $0.lostContact(with: leader) } == nil)
+        let afterSuspicion = replies(to: beat) { $0.lostContact(with: beat.from) }
+        #expect(afterSuspicion == nil)
         let other = group.followers(of: leader).first { $0 != beat.to }
         beat.from = try #require(other)
         #expect(replies(to: beat) == nil)

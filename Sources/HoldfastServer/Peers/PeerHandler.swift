@@ -1,11 +1,13 @@
 // Receives a peer's frames and passes their messages to the reactors (the node's event loops). The
 // first frame must be a hello from a node that `PeerAdmissions` accepts.
 //
-// There are two kinds of connection, which differ after a refused hello or an invalid frame:
+// There are two kinds of connection, which differ after a refused hello:
 //
 //   - One that the peer has opened carries the peer's messages. It is closed.
-//   - One that this node has opened carries input only if the peer has no link of its own to this
-//     node (`ReturnPaths`). It is needed for sending, so it stays open, and its input is ignored.
+//   - One that this node has opened carries only some answers (`ReturnPaths`). It is needed for
+//     sending, so it stays open, and its input is ignored.
+//
+// Any later failure closes both kinds, because the peer's answers would be lost.
 //
 // States:
 //
@@ -85,7 +87,7 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     private func readFrames(_ context: ChannelHandlerContext) {
-        defer { reactor.flushShortTurns() }
+        defer { reactor.flushShortTurns(askedOn: returnPath) }
         do {
             while buffer.readableBytes > 0, mayRead, let frame = try decoder.next(from: &buffer) {
                 process(frame, context)
@@ -296,6 +298,7 @@ final class PeerHandler: ChannelInboundHandler {
         _ context: ChannelHandlerContext
     ) {
         var peer = peer
+        let staysOpen = if case .awaitingHello = state { opener == .node } else { false }
         if case .open(let known) = state {
             peer = known
             closed(known)
@@ -303,14 +306,14 @@ final class PeerHandler: ChannelInboundHandler {
         state = .refused
         buffer = ByteBuffer()
         let address = context.remoteAddress.map { "\($0)" } ?? "unknown"
-        if case .peer = opener { context.close(promise: nil) }
+        if !staysOpen { context.close(promise: nil) }
         let node = reactor.node
         guard node.admissions.shouldLog(.refusal, of: peer, at: MonotonicClock.now()) else {
             return
         }
         node.logger.warning(
-            opener == .peer
-                ? "peer connection refused" : "ignored what a peer sent on this node's connection",
+            staysOpen
+                ? "ignored what a peer sent on this node's connection" : "peer connection refused",
             metadata: [
                 "peer": "\(peer.map { "\($0.rawValue)" } ?? "unknown")", "from": "\(address)",
                 "reason": "\(reason)",

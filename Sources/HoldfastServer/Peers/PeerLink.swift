@@ -1,5 +1,5 @@
 // Sends the messages of a reactor's groups to one peer, and reconnects whenever the connection
-// breaks. The peer answers on its own link, unless it has no address for this node (`ReturnPaths`).
+// breaks. The peer answers on its own link, except as `ReturnPaths` describes.
 //
 //   idle -> connecting -> open -> idle    after a failed attempt, the next one waits a few ticks
 //   any state -> closed                   final
@@ -179,12 +179,17 @@ final class PeerLink {
         reactor.scheduleTurn()
     }
 
-    /// Writes the queued frames with a single flush.
-    func flush() {
+    /// Writes the queued frames with a single flush. `path` has brought what they answer.
+    func flush(askedOn path: ReturnPath? = nil) {
         encoder.finishTurn(into: &urgent)
         guard urgent.readableBytes > 0 || buffer.readableBytes > 0, case .open(let channel) = state
         else { return }
-        let socket = channel.pipeline.syncOperations
+        // A peer that keeps this link open accepts this node's hello.
+        let canReturn =
+            path?.peer == id && buffer.readableBytes == 0
+            && reactor.ticks - openedAt > Self.refusalTicks
+        let asking = canReturn ? path?.channelForHeartbeats(&encoder) : nil
+        let socket = (asking ?? channel).pipeline.syncOperations
         // Merge the buffers if that copies little: with TLS each write becomes a record, which
         // costs more than copying a few kilobytes.
         if urgent.readableBytes > 0, 1...Limits.peerBytesKept / 4 ~= buffer.readableBytes {

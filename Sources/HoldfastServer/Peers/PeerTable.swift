@@ -37,8 +37,8 @@ final class PeerTable {
         for forwarder in forwarders.values { forwarder.tick() }
     }
 
-    func flush() {
-        for link in links { link.flush() }
+    func flush(askedOn path: ReturnPath? = nil) {
+        for link in links { link.flush(askedOn: path) }
     }
 
     func close() {

@@ -5,9 +5,13 @@
 // If that member has the data that the group needs, the group cannot elect a leader without the
 // answer. So the answer must not depend on knowing the member's address.
 //
+// A heartbeat that is answered at once is answered on its connection too: each direction then
+// carries the TCP acknowledgements of the other, which halves the packets of a read.
+//
 // This node sends its hello on such a connection only with the first answer. Like `PeerLink`, it
 // drops messages that cannot be sent. Any reactor (event loop) may send.
 
+import Bytes
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
@@ -58,11 +62,27 @@ final class ReturnPath {
     private let channel: any Channel
     private let node: NodeContext
     private var hasSentHello = false
+    /// Earlier releases ignore a connection forever after one invalid frame. Any release does so
+    /// after refusing a hello, as it may when `send` sends the first.
+    private var takesHeartbeats: Bool
 
     init(to peer: NodeID, over channel: any Channel, node: NodeContext) {
         self.peer = peer
         self.channel = channel
         self.node = node
+        takesHeartbeats = node.admissions.level(of: peer) ?? .first >= .fourth
+    }
+
+    /// Returns the connection, ready for responses to heartbeats; `nil` if it cannot take them.
+    func channelForHeartbeats(_ encoder: inout FrameEncoder) -> (any Channel)? {
+        guard takesHeartbeats, channel.isWritable else { return nil }
+        if !hasSentHello {
+            hasSentHello = true
+            var bytes = ByteBuffer()
+            encoder.encode(node.hello, to: peer, into: &bytes)
+            channel.write(bytes, promise: nil)
+        }
+        return channel
     }
 
     fileprivate var loop: any EventLoop { channel.eventLoop }
@@ -80,7 +100,7 @@ final class ReturnPath {
             return node.reportInexpressible(to: peer, group, encoder.version, [:])
         }
         encoder.finishTurn(into: &bytes)
-        hasSentHello = true
+        if !hasSentHello { (hasSentHello, takesHeartbeats) = (true, false) }
         channel.writeAndFlush(bytes, promise: nil)
     }
 }

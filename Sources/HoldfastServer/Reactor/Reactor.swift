@@ -242,8 +242,8 @@ final class Reactor: @unchecked Sendable {
     }
 
     /// Sends the messages of short turns, unless they can share a write with those of a whole one.
-    func flushShortTurns() {
-        if !isTurnScheduled { peers.flush() }
+    func flushShortTurns(askedOn path: ReturnPath? = nil) {
+        if !isTurnScheduled, !isInTurn { peers.flush(askedOn: path) }
     }
 
     /// Passes write completions to the groups. May be called on any thread.

@@ -200,6 +200,7 @@ extension Work {
                 lifetime: milliseconds(create.life)
             )
             command.policy = name(ofSubject: subject)
+            command.agent = Array("a shared user agent \(subject % 2)".utf8)[...]
             command.cap =
                 switch create.cap {
                 case .none: .unlimited
