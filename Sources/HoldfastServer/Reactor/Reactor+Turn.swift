@@ -40,9 +40,7 @@ extension Reactor {
         isInTurn = true
         unaskedInput = UnaskedInput()
         let start = MonotonicClock.now()
-        if let used = turnWatch.measure(at: start) {
-            node.longestTurn.withLockedValue { $0 = max($0, used) }
-        }
+        measureTurn(at: start)
         clock.read(wall: WallClock.now(), at: start)
         checkForPause(at: start)
         view.clients.beginTurn(of: self)
@@ -65,6 +63,12 @@ extension Reactor {
         // clients would starve the messages from peers.
         isTurnScheduled = true
         loop.scheduleTask(in: Limits.turnPause) { self.turn() }
+    }
+
+    /// Marks the boundary between two turns, for `longest_turn_cpu_usec`.
+    func measureTurn(at now: Instant) {
+        guard let used = turnWatch.measure(at: now) else { return }
+        node.longestTurn.withLockedValue { $0 = max($0, used) }
     }
 
     /// Serves connections and runs scripts, or encodes a large append. Each of the three can copy

@@ -243,7 +243,9 @@ final class Reactor: @unchecked Sendable {
 
     /// Sends the messages of short turns, unless they can share a write with those of a whole one.
     func flushShortTurns(askedOn path: ReturnPath? = nil) {
-        if !isTurnScheduled, !isInTurn { peers.flush(askedOn: path) }
+        guard !isTurnScheduled, !isInTurn else { return }
+        peers.flush(askedOn: path)
+        measureTurn(at: MonotonicClock.now())
     }
 
     /// Passes write completions to the groups. May be called on any thread.
