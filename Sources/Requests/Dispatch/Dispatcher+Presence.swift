@@ -136,6 +136,6 @@ extension Dispatcher {
 extension ErrorReply {
     fileprivate static let givenUp = notDone(
         "UNAVAILABLE the connection is closing, and the write has waited",
-        advice: ". Keep the connection open until the reply"
+        advice: ". Keep the connection open until the reply; if the node is stopping, use another"
     )
 }
