@@ -60,7 +60,7 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "Continues with a source that has restarted, failed over or moved.")
     var newSource = false
 
-    @Option(help: "The side that wins for undecided keys. 'source' may delete and replace them.")
+    @Option(help: "The side that wins undecided keys. 'source' may delete, replace or revive them.")
     var prefer: ImportPreference?
 
     @Option(

@@ -88,6 +88,20 @@ struct ImportRulesTests {
         #expect(isEmptied(2, of: 3) && !isEmptied(1, of: 3))
     }
 
+    @Test("a copy that remains from the previous source does not make it current again")
+    mutating func previousSource() {
+        var remaining = key(.copy)
+        remaining.note?.origin.servers = 9
+        for servers: UInt64 in [1, 9] {
+            rules.origin.servers = servers
+            var survey = CopySurvey()
+            for copy in [key(.copy), key(.copy), remaining] {
+                survey.add(copy, isMissing: false, by: rules)
+            }
+            #expect(survey.isOtherSource == (servers == 9))
+        }
+    }
+
     @Test("INFO shows whether a server is current, and still the same")
     func servers() {
         let replica = "run_id:a role:slave master_link_status:up"

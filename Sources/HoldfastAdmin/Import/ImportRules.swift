@@ -159,13 +159,14 @@ struct CopySurvey {
     /// The number of copies that would be deleted as logouts.
     private(set) var deletions = 0
     private var hasUnverifiedDeletion = false
-    private var hasSameOrigin = false
-    private var hasOtherOrigin = false
+    private var sameOrigins = 0
+    private var otherOrigins = 0
 
     /// At a source that is known to be the same, fewer deletions are taken for logouts.
     private static let manyDeletions = 100
 
-    var isOtherSource: Bool { hasOtherOrigin && !hasSameOrigin }
+    /// The majority decides, because undecided copies of a previous source may remain.
+    var isOtherSource: Bool { otherOrigins > sameOrigins }
     var isEmptied: Bool {
         2 * deletions > copies && (hasUnverifiedDeletion || deletions >= Self.manyDeletions)
     }
@@ -175,9 +176,9 @@ struct CopySurvey {
         copies += 1
         if let origin = key.note?.origin {
             if origin.differs(from: rules.origin) {
-                hasOtherOrigin = true
+                otherOrigins += 1
             } else {
-                hasSameOrigin = true
+                sameOrigins += 1
             }
         }
         guard isMissing, rules.doubt(aboutMissing: key) == nil else { return }
