@@ -99,7 +99,18 @@ struct ImportRulesTests {
                 survey.add(copy, isMissing: false, by: rules)
             }
             #expect(survey.isOtherSource == (servers == 9))
+            survey.add(remaining, isMissing: false, by: rules)
+            #expect(survey.isOtherSource, "a tie")
         }
+        #expect(!CopySurvey().isOtherSource)
+    }
+
+    @Test("an unreadable note counts as that of another source", arguments: [1, 32, 41])
+    func unreadableNote(length: Int) {
+        let copy = KeyHistory(state: .copy, note: CopyNote(ArraySlice(repeating: 0, count: length)))
+        #expect(rules.step(forMissing: copy) == .undecided(.otherSource))
+        #expect(rules.step(for: copy, digest: 7, here: nil) == .undecided(.otherValue))
+        #expect(CopyNote([]) == nil)
     }
 
     @Test("INFO shows whether a server is current, and still the same")

@@ -48,14 +48,20 @@ struct CopyNote: Equatable {
 }
 
 extension CopyNote {
+    /// Returns `nil` for a copy without a note, as `IMPORT.PUT` makes it.
     init?(_ bytes: ArraySlice<UInt8>) {
-        guard bytes.count == 40 else { return nil }
+        guard !bytes.isEmpty else { return nil }
+        guard bytes.count == 40 else {
+            // Another program has copied the key, so its origin differs from every source.
+            self.init(origin: Origin(servers: 0, losses: 0, database: .max), digest: 0, isSet: true)
+            return
+        }
         func word(_ index: Int) -> UInt64 {
             bytes.dropFirst(8 * index).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
         }
-        origin = Origin(servers: word(0), losses: word(1), database: word(2) >> 1)
+        var origin = Origin(servers: word(0), losses: word(1), database: word(2) >> 1)
         origin.connection = word(4)
-        (digest, isSet) = (word(3), word(2) & 1 == 1)
+        self.init(origin: origin, digest: word(3), isSet: word(2) & 1 == 1)
     }
 }
 
@@ -166,7 +172,7 @@ struct CopySurvey {
     private static let manyDeletions = 100
 
     /// The majority decides, because undecided copies of a previous source may remain.
-    var isOtherSource: Bool { otherOrigins > sameOrigins }
+    var isOtherSource: Bool { otherOrigins > 0 && otherOrigins >= sameOrigins }
     var isEmptied: Bool {
         2 * deletions > copies && (hasUnverifiedDeletion || deletions >= Self.manyDeletions)
     }
