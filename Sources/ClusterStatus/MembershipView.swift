@@ -175,10 +175,15 @@ package struct MembershipView: Sendable {
 
     /// Returns how many entries the node is behind the leaders, summed over all groups.
     package func lag(of id: NodeID) -> UInt64 {
-        groups.reduce(0) { sum, group in
-            guard let group, let match = group[id]?.match else { return sum }
-            return sum &+ (group.last > match ? group.last - match : 0)
-        }
+        groups.compactMap(\.self).reduce(0) { $0 &+ lag(of: id, in: $1) }
+    }
+
+    /// Returns how many entries of a leader the node may lack.
+    package func lag(of id: NodeID, in group: GroupMembers) -> UInt64 {
+        guard var present = group[id]?.match else { return 0 }
+        // A new leader reports 0 until the member has responded.
+        if present == 0 { present = reports[id]?.first { $0.group == group.group }?.commit ?? 0 }
+        return group.last - min(present, group.last)
     }
 }
 

@@ -51,11 +51,13 @@ extension MembershipView {
             let roles = roles(of: node.id)
             let learnerCount = roles.count { $0.isLearner }
             let leads = groups.count { $0?.leader == node.number }
+            let isKnown = isAnswering(node.id) || !groups.contains { $0?[node.id]?.match == 0 }
+            let lacks = isKnown ? "\(lag(of: node.id))" : "?"
             lines.append(
                 "\(node.number)".padded(6) + node.name.padded(12)
                     + "\(node.host):\(node.clusterPort)".padded(24)
                     + "\(roles.count - learnerCount)".padded(8) + "\(learnerCount)".padded(8)
-                    + "\(leads)".padded(8) + "\(lag(of: node.id))".padded(8) + state(of: node.id)
+                    + "\(leads)".padded(8) + lacks.padded(8) + state(of: node.id)
             )
         }
         for (number, group) in groups.enumerated() {
@@ -92,7 +94,8 @@ extension MembershipView {
 
     private func describe(_ member: ListedMember, _ group: GroupMembers) -> String {
         var text = "\(member.role)"
-        if let match = member.match, group.last > match { text += ", lacks \(group.last - match)" }
+        let lacks = lag(of: member.id, in: group)
+        if lacks > 0 { text += ", lacks \(lacks)" }
         if let bytes = member.snapshotBytes { text += ", has \(bytes) bytes of a snapshot" }
         return text
     }
@@ -106,7 +109,7 @@ extension MembershipView {
         let groups = groups.enumerated().map { number, group -> String in
             guard let group else { return "{\"group\":\(number),\"leader\":null}" }
             let members = group.members.map { member in
-                let lacks = member.match.map { group.last > $0 ? group.last - $0 : 0 } ?? 0
+                let lacks = lag(of: member.id, in: group)
                 return "{\"id\":\(member.id.rawValue),\"role\":\("\(member.role)".quoted)"
                     + ",\"lacks\":\(lacks)}"
             }

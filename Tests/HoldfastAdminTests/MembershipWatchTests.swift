@@ -177,6 +177,15 @@ struct MembershipDriverTests {
         return view
     }
 
+    @Test("a member that has yet to answer a new leader does not lack the whole log")
+    func lag() {
+        var (silent, slow) = (voter(2), voter(3))
+        (silent.match, slow.match) = (0, 700)
+        var view = view([group(0, highest: 3, [voter(1), silent, slow])])
+        view.reports[NodeID(2)]?[0].commit = 898
+        #expect([1, 2, 3].map { view.lag(of: NodeID($0)) } == [0, 2, 200])
+    }
+
     private func actions(
         _ goal: MembershipGoal,
         _ groups: [GroupMembers]
