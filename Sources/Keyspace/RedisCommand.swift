@@ -118,7 +118,7 @@ extension Keyspace {
     /// Whether a read may take too long for an event loop.
     package func isLong(reading call: Call) -> Bool {
         guard call.command.tariff.hasSteps else { return call.steps > Steps.readInTurn }
-        return Forecast.price(of: call, in: nil).steps > Steps.readInTurn
+        return Forecast.worstPrice(of: call).steps > Steps.readInTurn
             && Forecast.price(of: call, in: self).steps > Steps.readInTurn
     }
 

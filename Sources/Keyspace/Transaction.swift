@@ -216,7 +216,7 @@ extension Keyspace {
     }
 
     private func steps(reading call: Call) -> Int {
-        let worst = Forecast.price(of: call, in: nil).steps
+        let worst = Forecast.worstPrice(of: call).steps
         return worst == call.steps ? worst : Forecast.price(of: call, in: self).steps
     }
 }

@@ -30,9 +30,8 @@ final class Database {
     enum Argument {
         case integer(Int64)
         case text(String)
-        case blob([UInt8])
         /// Not copied, so it must be valid until the statement has run.
-        case borrowedBlob(UnsafeRawBufferPointer)
+        case blob(UnsafeRawBufferPointer)
     }
 
     /// A row of a result. It is valid only in the closure that receives it.
@@ -169,14 +168,12 @@ final class Database {
     }
 
     private func bind(_ argument: Argument, at index: CInt, in statement: OpaquePointer) -> CInt {
-        // SQLITE_TRANSIENT: the pointers are valid only during the call.
+        // SQLITE_TRANSIENT: the pointer to a text is valid only during the call.
         let copy = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
         return switch argument {
         case .integer(let number): sqlite3_bind_int64(statement, index, number)
         case .text(let text): sqlite3_bind_text(statement, index, text, -1, copy)
         case .blob(let bytes):
-            sqlite3_bind_blob64(statement, index, bytes, sqlite3_uint64(bytes.count), copy)
-        case .borrowedBlob(let bytes):
             sqlite3_bind_blob64(
                 statement,
                 index,

@@ -188,10 +188,12 @@ struct Journal {
         guard rows.count > 1 || !older.isEmpty else { return try insert(rows, from: sequence) }
         try database.transaction {
             for (sequence, row) in older {
-                try database.execute(
-                    "UPDATE journal SET row = ? WHERE sequence = ?",
-                    [.blob(row), .integer(Int64(sequence))]
-                )
+                try row.withUnsafeBytes {
+                    try database.execute(
+                        "UPDATE journal SET row = ? WHERE sequence = ?",
+                        [.blob($0), .integer(Int64(sequence))]
+                    )
+                }
             }
             try insert(rows, from: sequence)
         }
@@ -202,7 +204,7 @@ struct Journal {
             try row.withUnsafeBytes {
                 try database.execute(
                     "INSERT INTO journal (sequence, row) VALUES (?, ?)",
-                    [.integer(Int64(sequence) + Int64(offset)), .borrowedBlob($0)]
+                    [.integer(Int64(sequence) + Int64(offset)), .blob($0)]
                 )
             }
         }

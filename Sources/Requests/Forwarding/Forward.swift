@@ -56,7 +56,7 @@ extension Transaction {
         return calls.contains { call in
             weight += call.pricingWeight
             guard weight <= Limits.lanePricingWeightMax else { return true }
-            bytes += Forecast.price(of: call, in: nil).reply
+            bytes += Forecast.worstPrice(of: call).reply
             return bytes >= 2 * KeyspaceLimits.valueBytes
         }
     }
