@@ -196,6 +196,14 @@ struct DamageTests {
         #expect(throws: error) { _ = try checked(directory) }
     }
 
+    @Test("a level is new only to the process that has raised the format")
+    func raisedFormat() throws {
+        let directory = try written()
+        let (first, second) = (DirectoryFormat(directory.path), DirectoryFormat(directory.path))
+        #expect(try [first, first, second].map { try $0.raise(to: .latest) } == [true, true, false])
+        _ = try checked(directory)
+    }
+
     @Test("a setting that SQLite ignores is reported")
     func setting() throws {
         // A database in memory has no write-ahead log.

@@ -112,14 +112,7 @@ extension Reactor {
     private func reportLevel(of group: LocalGroup) {
         let level = group.replica.machine.level
         guard node.admissions.reached(level) else { return }
-        node.snapshots.recordLevel(level)
-        guard !group.replica.isNewCluster else { return }
-        node.logger.notice(
-            """
-            the cluster is at level \(level) now: earlier releases can no longer open the data of \
-            this node
-            """
-        )
+        node.snapshots.recordLevel(level, isNewCluster: group.replica.isNewCluster)
     }
 
     func publishGroups() {

@@ -341,10 +341,17 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Records on the disk that a group has reached a cluster level, so that older releases refuse
     /// to open the data.
-    func recordLevel(_ level: ClusterLevel) {
+    func recordLevel(_ level: ClusterLevel, isNewCluster: Bool) {
         perform {
             do throws(LogStoreError) {
-                try self.files.raiseFormat(to: level)
+                // After a restart, a group reaches its level again when it replays the log.
+                guard try self.files.raiseFormat(to: level), !isNewCluster else { return }
+                self.logger.notice(
+                    """
+                    the cluster is at level \(level) now: earlier releases can no longer open the \
+                    data of this node
+                    """
+                )
             } catch {
                 // If the disk is full, the next snapshot records the level.
                 guard case .noSpace = error else { fatal(FatalReason(error)) }

@@ -111,14 +111,15 @@ struct DataDirectory {
         }
     }
 
-    /// Raises the format number in the identity file to the format of `level`. Does nothing if the
+    /// Raises the format number in the identity file to the format of `level`. Returns false if the
     /// stored number is already that high.
-    static func raiseFormat(of path: String, to level: ClusterLevel) throws(LogStoreError) {
+    static func raiseFormat(of path: String, to level: ClusterLevel) throws(LogStoreError) -> Bool {
         var identity = try identity(in: path)
         let format = Identity.format(at: level)
-        guard identity.format < format else { return }
+        guard identity.format < format else { return false }
         identity.format = format
         try DurableFile.replace(path + identityName, with: identity.encoded)
+        return true
     }
 
     /// Returns the stored identity if it matches `expected`. Stores `expected` if the directory is

@@ -10,17 +10,18 @@ import Synchronization
 
 final class DirectoryFormat: Sendable {
     private let path: String
-    /// The highest level that this process has stored in the directory.
-    private let level = Mutex(ClusterLevel.first)
+    /// The highest level that this process has stored, and whether the directory had a lower one.
+    private let stored = Mutex((level: ClusterLevel.first, isNew: false))
 
     init(_ path: String) { self.path = path }
 
-    /// Raises the format for `newLevel`. The change is durable when this returns.
-    func raise(to newLevel: ClusterLevel) throws(LogStoreError) {
-        try level.withLock { (level) throws(LogStoreError) in
-            guard newLevel > level else { return }
-            try DataDirectory.raiseFormat(of: path, to: newLevel)
-            level = newLevel
+    /// Raises the format for `level`, durably. Returns false if an earlier process has done so.
+    func raise(to level: ClusterLevel) throws(LogStoreError) -> Bool {
+        try stored.withLock { (stored) throws(LogStoreError) in
+            if level > stored.level {
+                stored = (level, try DataDirectory.raiseFormat(of: path, to: level))
+            }
+            return stored.isNew
         }
     }
 }

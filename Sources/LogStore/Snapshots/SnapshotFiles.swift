@@ -85,8 +85,10 @@ package struct SnapshotFiles: Sendable {
 
     /// Records that a group is at `level`, the feature version of the cluster. From then on an
     /// older release refuses the directory. Storing a snapshot of that level does the same.
-    package func raiseFormat(to level: ClusterLevel) throws(LogStoreError) {
-        try format?.raise(to: level)
+    /// Returns false if the directory had this level when it was opened.
+    @discardableResult
+    package func raiseFormat(to level: ClusterLevel) throws(LogStoreError) -> Bool {
+        try format?.raise(to: level) ?? false
     }
 
     /// Removes the snapshots of a group whose log was dropped.
