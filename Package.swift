@@ -64,7 +64,7 @@ let product = """
 
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire Keyspace \
         LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing StateMachine Transport \
-        Crypto NIOCore NIOPosix NIOSSL
+        Crypto NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
     holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient HoldfastWire \
         LogStore NodeBasics RaftCore Routing Sealing Secrets StateMachine Transport ArgumentParser \
         Logging UnixSignals

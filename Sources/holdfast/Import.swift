@@ -150,10 +150,8 @@ struct ImportCommand: AsyncParsableCommand {
         do throws(ProbeError) {
             let run = try await Import(into: known, database: number)
             configure(run)
-            run.progress = { label, done, total, cursor in
-                bar.show(label, done, of: total)
-                if canResume { Self.position.withLock { $0 = cursor } }
-            }
+            run.progress = { label, done, total in bar.show(label, done, of: total) }
+            if canResume { run.onCursor = { cursor in Self.position.withLock { $0 = cursor } } }
             guard let url, !finish else {
                 guard try await run.finish() else {
                     reportError(
@@ -207,7 +205,11 @@ struct ImportCommand: AsyncParsableCommand {
             ]
             : [
                 (.copied, "copied"), (.deleted, "deleted, as at the source"),
-                (.kept, "left as they were written or deleted here"),
+                (
+                    .kept,
+                    "left as they "
+                        + (prefer == .cluster ? "are here" : "were written or deleted here")
+                ),
                 (.skipped, "cannot be copied"), (.undecided, "are undecided, and were left alone"),
             ]
         guard !json else {

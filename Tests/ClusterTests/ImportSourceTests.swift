@@ -149,12 +149,47 @@ struct ImportSourceTests {
             try ask(other.port, "CONFIG SET masterauth wrong; REPLICAOF 127.0.0.1 \(redis.port)")
             try cluster.importing("\(other.url) --compare", 69, "without a link")
             try ask(redis.port, "FLUSHALL; ACL SETUSER r on >secret ~* +@read")
-            try cluster.importing(redis.url, 1, "flushed")
+            try cluster.importing("\(redis.url) --new-source", 1, "flushed")
             let reader = "redis://r:secret@127.0.0.1:\(redis.port)"
             try cluster.importing(reader, 69, "--prefer cluster")
             try cluster.importing("\(reader) --prefer cluster", 0, "+info")
             #expect(try ask(here, "DBSIZE") == ":2")
             try cluster.importing("\(reader) --prefer source", 0, "2 keys deleted")
+        }
+    }
+
+    @Test("an old master is refused, also after it has followed the new one and is promoted again")
+    func failover() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let old = try await Redis(cluster)
+            let new = try await Redis(cluster, "--repl-diskless-sync-delay 0")
+            try ask(old.port, "MSET a 1 b 1 c 1")
+            try ask(new.port, "MSET a 1 d 1")
+            try cluster.importing(old.url, 0, "3 keys copied")
+            try cluster.importing("\(new.url) --new-source", 1, "2 keys are undecided")
+            try ask(new.port, "DEL a")
+            try cluster.importing(new.url, 1, "1 keys deleted")
+            try cluster.importing("\(old.url) --match x", 69, "has replaced this source")
+            try cluster.importing("\(old.url) --new-source --match [bc]", 0, "2 keys copied")
+            try cluster.importing("\(old.url) --match [bc]", 0, "2 keys copied")
+            try ask(old.port, "REPLICAOF 127.0.0.1 \(new.port)")
+            try await cluster.wait { try ask(old.port, "EXISTS d") == ":1" }
+            try ask(old.port, "REPLICAOF NO ONE")
+            try cluster.importing("\(old.url) --match [bc]", 69, "failed over")
+            #expect(try ask(here, "DBSIZE; EXISTS b c d") == ":3 :3")
+            withExtendedLifetime((old, new)) {}
+        }
+    }
+
+    @Test("copies without a record of their source accept a new one only on demand")
+    func unrecorded() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try ask(here, "IMPORT.BEGIN; IMPORT.PUT a string -1 0 1 out")
+            try ask(redis.port, "SET a in")
+            try cluster.importing("\(redis.url) --new-source", 69, "add --prefer source")
+            #expect(try ask(here, "GET a") == "out")
+            try cluster.importing("\(redis.url) --new-source --prefer source", 0, "1 keys copied")
         }
     }
 
@@ -168,6 +203,9 @@ struct ImportSourceTests {
             let skipped = try ask(redis.port, "HEXPIRE t 900 FIELDS 1 f") == "*1" ? 2 : 1
             try cluster.importing(redis.url, 1, "\(skipped) keys cannot be copied")
             #expect(try ask(here, "DBSIZE") == ":\(6 - skipped)")
+            try ask(redis.port, "DEL a secret; ZADD a 1 m")
+            try cluster.importing(redis.url, 1, "1 keys that cannot be copied have lost")
+            #expect(try ask(here, "EXISTS a") == ":0")
         }
     }
 

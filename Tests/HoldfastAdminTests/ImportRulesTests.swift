@@ -4,6 +4,13 @@ import Testing
 
 @testable import HoldfastAdmin
 
+extension ImportRules {
+    /// Decides for a key whose deadline is unchanged.
+    fileprivate func step(for key: KeyHistory, digest: UInt64, here: UInt64?) -> Step {
+        step(for: key, digest: digest, deadline: key.deadline, here: here)
+    }
+}
+
 @Suite("The decisions of an import")
 struct ImportRulesTests {
     private static let origin = Origin(servers: 1, losses: 2, database: 3, connection: 50)
@@ -92,17 +99,36 @@ struct ImportRulesTests {
     mutating func previousSource() {
         var remaining = key(.copy)
         remaining.note?.origin.servers = 9
-        for servers: UInt64 in [1, 9] {
+        let (old, new) = (Origin.Source(servers: 9, database: 3), Self.origin.source)
+        for servers: UInt64 in [1, 5, 9] {
             rules.origin.servers = servers
             var survey = CopySurvey()
-            for copy in [key(.copy), key(.copy), remaining] {
+            for copy in [key(.copy), remaining, remaining] {
                 survey.add(copy, isMissing: false, by: rules)
             }
-            #expect(survey.isOtherSource == (servers == 9))
-            survey.add(remaining, isMissing: false, by: rules)
-            #expect(survey.isOtherSource, "a tie")
+            #expect(survey.isNew(rules.origin.source, replaced: [old]) == (servers != 1))
+            #expect(survey.isNew(rules.origin.source, replaced: []))
         }
-        #expect(!CopySurvey().isOtherSource)
+        #expect([old, new].map { CopySurvey().isNew($0, replaced: [old]) } == [true, false])
+    }
+
+    @Test("a new source does not undo a logout by EXPIRE")
+    mutating func deadlines() {
+        rules.origin.servers += 1
+        for state in [ImportState.copy, .renewed, .changed] {
+            let steps = [-1, 50_000, 61_000, 900_000].map {
+                rules.step(for: key(state), digest: 7, deadline: $0, here: nil)
+            }
+            #expect(steps.map { $0 == .undecided(.otherValue) } == [true, true, false, true])
+        }
+        #expect(rules.step(for: key(.absent), digest: 7, here: nil) == .undecided(.deleted))
+        #expect(rules.step(for: KeyHistory(state: .absent), digest: 7, here: nil) == .copy)
+    }
+
+    @Test("a copy without a note is deleted only where no copy has one")
+    func noNote() {
+        #expect(rules.step(forMissing: KeyHistory(state: .copy)) == .undecided(.unrecorded))
+        #expect(rules.step(forMissing: KeyHistory(state: .copy, canHaveNote: false)) == .drop)
     }
 
     @Test("an unreadable note counts as that of another source", arguments: [1, 32, 41])
@@ -126,7 +152,7 @@ struct ImportRulesTests {
         let origins = [
             "run_id:a", "run_id:b", "run_id:a cmdstat_swapdb:calls=1", "run_id:a evicted_keys:1",
             "run_id:a cmdstat_flushdb:calls=1", replica + " master_replid:1",
-            replica + " master_replid:2",
+            replica + " master_replid:2", "run_id:a role:master master_replid:3",
         ].map { Origin([server($0)], database: 0) }
         #expect(origins.allSatisfy { origin in origins.count { $0 == origin } == 1 })
     }

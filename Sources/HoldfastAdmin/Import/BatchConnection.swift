@@ -5,6 +5,7 @@ import ClusterConfig
 import ClusterStatus
 import HoldfastTLS
 import HoldfastWire
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import NIOSSL
@@ -21,6 +22,8 @@ struct BatchConnection: Sendable {
     private let channel: any Channel
     let name: String
     private var isSource = false
+    /// Why the connection ended. That may be before the first batch, and removes the handler.
+    private let failure = NIOLockedValueBox<ProbeError?>(nil)
 
     /// Stands for a reply beyond the parser's limits. It ends the batch and the connection.
     static let oversized = RESPValue.error("OVERSIZED")
@@ -35,14 +38,14 @@ struct BatchConnection: Sendable {
             let context = url.usesTLS ? try tls.context() : nil
             channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connect(host: url.host, port: url.port)
-                .flatMapThrowing { channel in
+                .flatMapThrowing { [failure] channel in
                     if let context {
                         try channel.pipeline.syncOperations.addTLSClient(
                             context,
                             host: tls.name ?? url.host
                         )
                     }
-                    try channel.pipeline.syncOperations.addHandler(BatchHandler())
+                    try channel.pipeline.syncOperations.addHandler(BatchHandler(failure))
                     return channel
                 }.get()
         } catch {
@@ -82,7 +85,7 @@ struct BatchConnection: Sendable {
                 to: standalone,
                 .clients,
                 on: loop,
-                { BatchHandler() }
+                { [failure] in BatchHandler(failure) }
             ).get()
         else { throw ProbeError(description: "\(name): its standalone port is not reachable") }
         channel = opened
@@ -112,10 +115,10 @@ struct BatchConnection: Sendable {
         do {
             return try await replies.futureResult.get()
         } catch {
+            let cause = failure.withLockedValue { $0 } ?? error as? ProbeError
             close()
             throw ProbeError(
-                description:
-                    "\(name): \((error as? ProbeError)?.description ?? "the connection was lost")"
+                description: "\(name): \(cause?.description ?? "the connection was lost")"
             )
         }
     }
@@ -165,13 +168,14 @@ private final class BatchHandler: ChannelDuplexHandler {
 
     private var parser = ReplyParser()
     private var batch: Batch?
-    /// Why the connection ended, which may be before the first batch.
-    private var failure: ProbeError?
+    private let failure: NIOLockedValueBox<ProbeError?>
     private var replies: [RESPValue] = []
+
+    init(_ failure: NIOLockedValueBox<ProbeError?>) { self.failure = failure }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let next = unwrapOutboundIn(data)
-        if let failure { next.replies.fail(failure) }
+        if let cause = failure.withLockedValue({ $0 }) { next.replies.fail(cause) }
         var bytes = ByteBuffer()
         for command in next.commands { RequestEncoder.encode(command, into: &bytes) }
         (batch, replies) = (next, [])
@@ -207,7 +211,7 @@ private final class BatchHandler: ChannelDuplexHandler {
     }
 
     private func end(_ reason: String, _ context: ChannelHandlerContext) {
-        failure = failure ?? ProbeError(description: reason)
+        failure.withLockedValue { $0 = $0 ?? ProbeError(description: reason) }
         batch.take()?.replies.fail(ProbeError(description: reason))
         context.close(promise: nil)
     }

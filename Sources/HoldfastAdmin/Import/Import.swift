@@ -30,13 +30,15 @@ package final class Import {
     package var isAgain = false
     package var acceptsNewSource = false
     /// The position in the source's scan up to which all keys are done; 0 with several masters.
-    package var cursor = "0"
+    package var cursor = "0" { didSet { onCursor?(cursor) } }
+    package var onCursor: ((String) -> Void)?
     package private(set) var report = Report()
-    package var progress: ((_ label: String, _ done: Int, _ total: Int, _ cursor: String) -> Void)?
+    package var progress: ((_ label: String, _ done: Int, _ total: Int) -> Void)?
     package var onProblem: ((Report.Result, _ key: [UInt8]) -> Void)?
 
     private let target: ImportTarget
     private var spared = 0
+    private var outdated = 0
 
     private typealias Key = (name: [UInt8], value: StoredKey)
 
@@ -76,23 +78,34 @@ package final class Import {
     package func copy(from url: RedisURL) async throws(ProbeError) {
         let source = try await ImportSource(url, tls: tls)
         if source.shardCount > 1 { cursor = "0" }
+        // The keys before the cursor are no longer those that were copied.
+        defer { if source.hasChanged { cursor = "0" } }
         // A source that refuses to be read must not use up the first import.
         _ = try await source.page(of: 0, from: "0", matching: pattern)
         if try await !target.isRunning() { try await prepareFirstRun() }
         try await target.begin(again: isAgain)
         warnOfLimits(source)
         // Logouts come first, because a full memory may stop the copying.
-        let missing = try await survey(source)
-        for start in stride(from: 0, to: missing.count, by: KeyReader.pageSize) {
-            let keys = try await source.missing(Array(missing[start...].prefix(KeyReader.pageSize)))
-            try await update(keys.map { ($0, .absent) }, from: source)
-            progress?("deletions checked", start, missing.count, cursor)
-        }
+        let (before, missing) = try await survey(source)
+        try await accept(source, before, missing: missing.count)
+        try await delete(missing, before, from: source)
         try await scan(source, "keys copied") { keys throws(ProbeError) in
-            try await update(keys, from: source)
+            // Only a survey can tell a logout from an emptied source.
+            try await update(keys.filter { $0.value != .absent }, from: source)
+        }
+        if before.copies > 0 {
+            // The scan misses a key that has expired since the survey, as after a logout by EXPIRE.
+            let (after, late) = try await survey(source, except: Set(missing))
+            try refuseIfEmptied(after, effect: "this run has stopped")
+            try await delete(late, after, from: source)
         }
         // Fails if a group has ended the import since its last step.
         try await target.begin(again: false)
+        if outdated > 0 {
+            report.warnings.append(
+                "\(outdated) keys that cannot be copied have lost their old copies"
+            )
+        }
         guard spared > 0 else { return }
         report.warnings.append(
             "\(spared) keys from before --again or cluster level 4 were left alone, although the "
@@ -138,6 +151,12 @@ package final class Import {
     }
 
     private func warnOfLimits(_ source: ImportSource) {
+        if source.isReplica {
+            report.warnings.append(
+                "the source is a replica, which may lag behind logouts. Its master counts as "
+                    + "another source: change to that now, with --new-source"
+            )
+        }
         if !target.hasReceipts {
             report.warnings.append(
                 "below cluster level 4 an import does not notice another source, nor the logout of "
@@ -151,12 +170,14 @@ package final class Import {
         }
     }
 
-    /// Returns the keys that may have to be deleted. Throws if the source seems to be a wrong one.
-    private func survey(_ source: ImportSource) async throws(ProbeError) -> Words {
+    /// Counts the copies, and returns the keys that may have to be deleted.
+    private func survey(_ source: ImportSource, except done: Set<[UInt8]> = [])
+        async throws(ProbeError) -> (CopySurvey, Words)
+    {
         var (survey, found) = (CopySurvey(), Words())
         try await scanHere(matching: pattern) { keys throws(ProbeError) in
             let known = zip(keys, try await target.histories(of: keys)).filter {
-                $0.1.state != .own
+                $0.1.state != .own && !done.contains($0.0)
             }
             let missing = try await source.missing(known.map(\.0))
             let rules = source.rules(preferring: preference)
@@ -166,24 +187,64 @@ package final class Import {
             }
             found += missing.filter { !own.contains($0) }
         }
-        guard !survey.isOtherSource || acceptsNewSource else {
+        return (survey, found)
+    }
+
+    /// Throws if the source seems to be a wrong one, and records a new one.
+    private func accept(_ source: ImportSource, _ survey: CopySurvey, missing: Int)
+        async throws(ProbeError)
+    {
+        let (sources, current) = (ReplacedSources(target: target), source.origin.source)
+        let replaced = try await sources.find(among: [current] + survey.otherSources)
+        let isNew = survey.isNew(current, replaced: replaced)
+        guard !isNew || acceptsNewSource else {
+            let cause =
+                replaced.contains(current)
+                ? "a run with --new-source has replaced this source"
+                : "the copies are from another server or database, or the source has restarted, "
+                    + "failed over, or changed its masters or its replication id"
             throw ProbeError(
-                description: "the copies are from another server or database, or the source has "
-                    + "restarted, failed over or changed its masters; nothing was done. It lacks "
-                    + "\(found.count) of \(survey.copies) copied keys. Check the URL. If this "
-                    + "source has the current data, add --new-source"
+                description: "\(cause); nothing was done. It lacks \(missing) of "
+                    + "\(survey.copies) copied keys. Check the URL. If this source has the "
+                    + "current data, add --new-source. With several sources, give each its --match"
             )
         }
-        guard survey.isEmptied, preference != .source else { return found }
-        guard preference == .cluster else {
-            throw ProbeError(
-                description: "the source lacks \(survey.deletions) of \(survey.copies) keys, so it "
-                    + "may have lost its data; nothing was done. Check the URL. Add --prefer "
-                    + "cluster to keep their copies, or --prefer source to delete them"
-            )
+        if survey.unrecorded > 0 {
+            let text =
+                "\(survey.unrecorded) keys were copied without a record of their source, so "
+                + "another source may undo earlier logouts unnoticed"
+            guard !acceptsNewSource || preference == .source else {
+                throw ProbeError(
+                    description: "\(text); nothing was done. To accept that, add --prefer source"
+                )
+            }
+            if target.hasReceipts { report.warnings.append(text) }
         }
-        for key in found { count(.kept, key) }
-        return []
+        try refuseIfEmptied(survey, effect: "nothing was done")
+        if isNew { try await sources.replace(survey.otherSources, by: current) }
+    }
+
+    private func refuseIfEmptied(_ survey: CopySurvey, effect: String) throws(ProbeError) {
+        guard survey.isEmptied, preference == nil else { return }
+        throw ProbeError(
+            description: "the source lacks \(survey.deletions) of \(survey.copies) keys, so it "
+                + "may have lost its data; \(effect). Check the URL. Add --prefer cluster to keep "
+                + "their copies, or --prefer source to delete them"
+        )
+    }
+
+    private func delete(_ missing: Words, _ survey: CopySurvey, from source: ImportSource)
+        async throws(ProbeError)
+    {
+        guard !survey.isEmptied || preference == .source else {
+            for key in missing { count(.kept, key) }
+            return
+        }
+        for start in stride(from: 0, to: missing.count, by: KeyReader.pageSize) {
+            let keys = try await source.missing(Array(missing[start...].prefix(KeyReader.pageSize)))
+            try await update(keys.map { ($0, .absent) }, from: source)
+            progress?("deletions checked", start, missing.count)
+        }
     }
 
     /// Takes a step for each key, and decides again for keys whose state has changed meanwhile.
@@ -224,8 +285,15 @@ package final class Import {
         let here = Dictionary(uniqueKeysWithValues: zip(written, values))
         return histories.enumerated().map { index, history in
             let rules = rules(keys[index].name)
-            if let digest = keys[index].value.digest {
-                return rules.step(for: history, digest: digest, here: here[index]?.digest)
+            if case .present(_, _, let end) = keys[index].value,
+                let digest = keys[index].value.digest
+            {
+                return rules.step(
+                    for: history,
+                    digest: digest,
+                    deadline: end,
+                    here: here[index]?.digest
+                )
             }
             guard keys[index].value != .absent else { return rules.step(forMissing: history) }
             // The copy of a skipped key is outdated, and may have rights that were taken away.
@@ -242,7 +310,9 @@ package final class Import {
             step = isAgain ? .spare : .keep
         }
         switch (step, key.value) {
-        case (_, .unsupported(let reason)): count(.skipped, key.name, reason)
+        case (_, .unsupported(let reason)):
+            count(.skipped, key.name, reason)
+            if step == .drop { outdated += 1 }
         case (.copy, _): count(.copied, key.name)
         case (.drop, _): count(.deleted, key.name)
         case (.undecided(let doubt), _): count(.undecided, key.name, doubt.rawValue)
@@ -276,7 +346,7 @@ package final class Import {
                 try await body(zip(page.keys, page.values).map { ($0, $1) })
                 (position, done) = (page.next, done + page.keys.count)
                 if source.shardCount == 1 { cursor = position }
-                progress?(label, done, max(done, total), cursor)
+                progress?(label, done, max(done, total))
             } while position != "0"
         }
         if done == 0, isWhole {
@@ -293,7 +363,7 @@ package final class Import {
             let (keys, next) = try await target.reader.page(from: position, matching: pattern)
             try await body(keys)
             (position, done) = (next, done + keys.count)
-            progress?("keys here checked", done, max(done, total), "0")
+            progress?("keys here checked", done, max(done, total))
         } while position != "0"
     }
 }

@@ -5,6 +5,11 @@ import Keyspace
 
 /// The data set from which a key was copied.
 struct Origin: Equatable {
+    struct Source: Hashable {
+        var servers: UInt64
+        var database: UInt64
+    }
+
     /// A hash of the servers' identities; 0 if one is unknown.
     var servers: UInt64
     /// A hash of their counts of flushes and evictions.
@@ -12,6 +17,8 @@ struct Origin: Equatable {
     var database: UInt64
     /// The id of the run's connection to the key's server, which dates the copy; 0 if unknown.
     var connection: UInt64 = 0
+
+    var source: Source { Source(servers: servers, database: database) }
 
     func differs(from other: Origin) -> Bool {
         database != other.database || servers != other.servers && servers != 0 && other.servers != 0
@@ -71,6 +78,8 @@ struct KeyHistory {
     /// The deadline at the source when the key was last read there; -1 for none.
     var deadline: Int64 = -1
     var note: CopyNote?
+    /// False below cluster level 4, where no copy has a note.
+    var canHaveNote = true
 
     var isCopy: Bool { [.copy, .renewed, .changed].contains(state) }
 }
@@ -90,11 +99,12 @@ struct ImportRules {
 
     enum Doubt: String {
         case otherSource = "copied from another source, or before a restart or failover"
+        case unrecorded = "copied without a record of its source, as below cluster level 4"
         case otherValue = "copied from the previous source, and different at this one"
         case lost = "missing at a source that has flushed or evicted keys, or reset its statistics"
         case expired = "in use here; expired at the source, or deleted there before that"
         case conflict = "changed both here and at the source"
-        case deleted = "deleted at the previous source, but present at this one"
+        case deleted = "deleted or expired at the previous source, but present at this one"
     }
 
     var origin: Origin
@@ -105,20 +115,21 @@ struct ImportRules {
 
     /// Decides for a key that the source has. `here` is the digest of the cluster's value, which
     /// only the states `changed` and `earlier` need.
-    func step(for key: KeyHistory, digest: UInt64, here: UInt64?) -> Step {
-        // A lagging replica or an old dump has the values from before a logout.
-        if [.copy, .renewed].contains(key.state), let note = key.note, note.digest != digest,
-            note.origin.differs(from: origin)
-        {
-            return choose(.otherValue, .copy, .keep)
-        }
+    func step(for key: KeyHistory, digest: UInt64, deadline: Int64, here: UInt64?) -> Step {
+        let usual = usualStep(for: key, digest: digest, here: here)
+        guard let note = key.note, note.origin.differs(from: origin) else { return usual }
+        // A lagging replica or an old dump has the keys, values and deadlines from before a logout.
+        guard key.isCopy else { return choose(.deleted, usual, .keep) }
+        let isSame =
+            [note.digest, here].contains(digest)
+            && (deadline &- key.deadline).magnitude <= ImportReceipt.toleranceMilliseconds
+        return isSame ? usual : choose(.otherValue, usual, .keep)
+    }
+
+    private func usualStep(for key: KeyHistory, digest: UInt64, here: UInt64?) -> Step {
         switch key.state {
         case .own: return .keep
-        case .absent, .copy: return .copy
-        case .dropped:
-            // A restart from an old dump brings ended sessions back.
-            return key.note?.origin.differs(from: origin) == true
-                ? choose(.deleted, .copy, .keep) : .copy
+        case .absent, .copy, .dropped: return .copy
         case .renewed: return key.note?.digest == digest ? .note : .copy
         case .changed:
             return key.note?.digest == digest || here == digest
@@ -136,7 +147,7 @@ struct ImportRules {
 
     /// Returns why the key's absence at the source may be no logout.
     func doubt(aboutMissing key: KeyHistory) -> Doubt? {
-        guard let note = key.note else { return nil }
+        guard let note = key.note else { return key.canHaveNote ? .unrecorded : nil }
         guard !note.origin.differs(from: origin) else { return .otherSource }
         if isVerified(key), note.origin.losses != origin.losses { return .lost }
         if isVerified(key), let lastReset, lastReset >= note.origin.connection { return .lost }
@@ -164,15 +175,20 @@ struct CopySurvey {
     private(set) var copies = 0
     /// The number of copies that would be deleted as logouts.
     private(set) var deletions = 0
+    /// The number of copies without a note.
+    private(set) var unrecorded = 0
     private var hasUnverifiedDeletion = false
-    private var sameOrigins = 0
-    private var otherOrigins = 0
+    private var hasSameOrigin = false
+    private(set) var otherSources = Set<Origin.Source>()
 
     /// At a source that is known to be the same, fewer deletions are taken for logouts.
     private static let manyDeletions = 100
 
-    /// The majority decides, because undecided copies of a previous source may remain.
-    var isOtherSource: Bool { otherOrigins > 0 && otherOrigins >= sameOrigins }
+    /// Whether a run needs `--new-source`. Undecided copies of a replaced source may remain.
+    func isNew(_ source: Origin.Source, replaced: Set<Origin.Source>) -> Bool {
+        replaced.contains(source) || !otherSources.isSubset(of: hasSameOrigin ? replaced : [])
+    }
+
     var isEmptied: Bool {
         2 * deletions > copies && (hasUnverifiedDeletion || deletions >= Self.manyDeletions)
     }
@@ -180,11 +196,12 @@ struct CopySurvey {
     mutating func add(_ key: KeyHistory, isMissing: Bool, by rules: ImportRules) {
         guard key.isCopy else { return }
         copies += 1
+        if key.note == nil { unrecorded += 1 }
         if let origin = key.note?.origin {
             if origin.differs(from: rules.origin) {
-                otherOrigins += 1
+                otherSources.insert(origin.source)
             } else {
-                sameOrigins += 1
+                hasSameOrigin = true
             }
         }
         guard isMissing, rules.doubt(aboutMissing: key) == nil else { return }

@@ -13,13 +13,18 @@ final class ImportSource {
         let node: SourceNode?
         var connection: UInt64 = 0
         var lastReset: UInt64?
+        /// The number of keys after the previous read, if the server has no `identity`.
+        var keyCount = 0
     }
 
     private var shards: [Shard] = []
     /// The index of each slot's shard.
     private var owners = [Int](repeating: 0, count: HashSlot.count)
     private let database: Int
+    /// Whether a server has failed the check after a read.
+    private(set) var hasChanged = false
 
+    var isReplica: Bool { shards.contains(where: \.server.isReplica) }
     var shardCount: Int { shards.count }
     /// The latest clock of the servers and of this host.
     var milliseconds: Int64 { shards.map(\.server.milliseconds).reduce(KeyReader.now, max) }
@@ -91,14 +96,19 @@ final class ImportSource {
     private func verify(_ index: Int) async throws(ProbeError) {
         let (reader, old) = (shards[index].reader, shards[index].server)
         let new = SourceServer(try await reader.send(SourceServer.requests))
+        // Without INFO, only this shows a flush.
+        let keyCount = new.identity == nil && new.problem == nil ? try await reader.count() : 0
+        hasChanged =
+            new.problem != nil || !new.continues(old) || 2 * keyCount < shards[index].keyCount
         if let problem = new.problem { throw ProbeError(description: "\(reader.name) \(problem)") }
-        guard new.continues(old) else {
+        guard !hasChanged else {
             throw ProbeError(
                 description: "\(reader.name) was restarted, replaced or flushed during this "
-                    + "run, or has reset its statistics; check that it still has its keys"
+                    + "run, or has reset its statistics or its replication id; check that it "
+                    + "still has its keys"
             )
         }
-        shards[index].server = new
+        (shards[index].server, shards[index].keyCount) = (new, keyCount)
         guard let node = shards[index].node else { return }
         guard try await Self.masters(reader).contains(node) else { throw Self.unsettled }
     }

@@ -69,7 +69,9 @@ final class ImportTarget {
     }
 
     func histories(of keys: Words) async throws(ProbeError) -> [KeyHistory] {
-        guard hasReceipts else { return keys.map { _ in KeyHistory(state: .copy) } }
+        guard hasReceipts else {
+            return keys.map { _ in KeyHistory(state: .copy, canHaveNote: false) }
+        }
         return try await send(keys.map { words("IMPORT.STATE", [$0]) }).map {
             reply throws(ProbeError) in
             guard case .array(let items) = reply, items.count == 3,

@@ -15,6 +15,7 @@ struct SourceServer {
     /// The server's clock; 0 if it does not report one.
     private(set) var milliseconds: Int64 = 0
     private(set) var isCluster = false
+    private(set) var isReplica = false
     /// Why the server's keys may be incomplete or outdated.
     private(set) var problem: String?
 
@@ -31,7 +32,7 @@ struct SourceServer {
             InfoReply.fields((info["cmdstat_\(name)"] ?? "")[...])["calls"].flatMap { UInt64($0) }
                 ?? 0
         }
-        let isReplica = ["slave", "replica"].contains(info["role"]) || hello.contains("replica")
+        isReplica = ["slave", "replica"].contains(info["role"]) || hello.contains("replica")
         isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
         flushes = calls("flushall") &+ calls("flushdb")
         evictions = UInt64(clamping: info.number("evicted_keys"))
@@ -40,8 +41,8 @@ struct SourceServer {
         // Before Redis 7, all subcommands share one line.
         canBeReset = calls("config|resetstat") > 0 || calls("config") > 0
         milliseconds = Int64(info.number("server_time_usec") / 1_000)
-        // A replica keeps its run id when its master restarts and empties it.
-        let history = isReplica ? info["master_replid"] ?? "" : ""
+        // A server keeps its run id when it loads a master's data, also if it is promoted later.
+        let history = info["master_replid"] ?? ""
         identity = info["run_id"].map { "\($0) \(history) \(calls("swapdb"))" }
         if info["loading"] == "1" || info["async_loading"] == "1" {
             problem = "is loading its data; wait until it has finished"
