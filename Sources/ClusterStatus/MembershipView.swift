@@ -173,11 +173,6 @@ package struct MembershipView: Sendable {
         reports.values.lazy.flatMap(\.self).map(\.highestID).max() ?? 0
     }
 
-    /// Returns how many entries the node is behind the leaders, summed over all groups.
-    package func lag(of id: NodeID) -> UInt64 {
-        groups.compactMap(\.self).reduce(0) { $0 &+ lag(of: id, in: $1) }
-    }
-
     /// Returns how many entries of a leader the node may lack.
     package func lag(of id: NodeID, in group: GroupMembers) -> UInt64 {
         guard var present = group[id]?.match else { return 0 }

@@ -51,8 +51,7 @@ extension MembershipView {
             let roles = roles(of: node.id)
             let learnerCount = roles.count { $0.isLearner }
             let leads = groups.count { $0?.leader == node.number }
-            let isKnown = isAnswering(node.id) || !groups.contains { $0?[node.id]?.match == 0 }
-            let lacks = isKnown ? "\(lag(of: node.id))" : "?"
+            let lacks = knownLag(of: node.id, in: groups) ?? "?"
             lines.append(
                 "\(node.number)".padded(6) + node.name.padded(12)
                     + "\(node.host):\(node.clusterPort)".padded(24)
@@ -79,6 +78,13 @@ extension MembershipView {
         return lines
     }
 
+    /// Returns `nil` if the node has answered neither this tool nor one of these leaders.
+    private func knownLag(of id: NodeID, in groups: [GroupMembers?]) -> String? {
+        let led = groups.compactMap(\.self)
+        guard isAnswering(id) || !led.contains(where: { $0[id]?.match == 0 }) else { return nil }
+        return "\(led.reduce(0) { $0 &+ lag(of: id, in: $1) })"
+    }
+
     private func state(of id: NodeID) -> String {
         let reachability = isAnswering(id) ? "up" : problems[id] ?? "not asked"
         if isRemoved(id) {
@@ -94,8 +100,8 @@ extension MembershipView {
 
     private func describe(_ member: ListedMember, _ group: GroupMembers) -> String {
         var text = "\(member.role)"
-        let lacks = lag(of: member.id, in: group)
-        if lacks > 0 { text += ", lacks \(lacks)" }
+        let lacks = knownLag(of: member.id, in: [group]) ?? "?"
+        if lacks != "0" { text += ", lacks \(lacks)" }
         if let bytes = member.snapshotBytes { text += ", has \(bytes) bytes of a snapshot" }
         return text
     }
@@ -104,12 +110,12 @@ extension MembershipView {
         let nodes = nodes.map { node in
             "{\"id\":\(node.number),\"name\":\(node.name.quoted),\"up\":"
                 + "\(isAnswering(node.id)),\"removed\":\(isRemoved(node.id)),\"lacks\":"
-                + "\(lag(of: node.id))}"
+                + "\(knownLag(of: node.id, in: self.groups) ?? "null")}"
         }
         let groups = groups.enumerated().map { number, group -> String in
             guard let group else { return "{\"group\":\(number),\"leader\":null}" }
             let members = group.members.map { member in
-                let lacks = lag(of: member.id, in: group)
+                let lacks = knownLag(of: member.id, in: [group]) ?? "null"
                 return "{\"id\":\(member.id.rawValue),\"role\":\("\(member.role)".quoted)"
                     + ",\"lacks\":\(lacks)}"
             }

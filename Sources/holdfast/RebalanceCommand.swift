@@ -65,7 +65,11 @@ struct RebalanceCommand: AsyncParsableCommand {
 extension Rebalance {
     /// A node on a new disk may have the name of the one that it replaces.
     private func label(_ node: NodeConfiguration) -> String {
-        nodes.count { $0.name == node.name } > 1 ? "\(node.name) id:\(node.number) " : node.name
+        nodes.count { $0.name == node.name } > 1 ? "\(node.name)(id:\(node.number))" : node.name
+    }
+
+    private func labels(_ ids: [NodeID]) -> [String] {
+        ids.map { id in nodes.first { $0.id == id }.map(label) ?? "node \(id.rawValue)" }
     }
 
     private func names(_ ids: [NodeID]) -> [String] {
@@ -92,7 +96,7 @@ extension Rebalance {
         }
         for group in moved {
             let (from, to) = (
-                names(before[group].voters), names(plans[group].voters)
+                labels(before[group].voters), labels(plans[group].voters)
             )
             lines.append(
                 "group \(group): \(from.joined(separator: " ")) -> \(to.joined(separator: " "))"

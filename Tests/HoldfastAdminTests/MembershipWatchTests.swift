@@ -181,9 +181,10 @@ struct MembershipDriverTests {
     func lag() {
         var (silent, slow) = (voter(2), voter(3))
         (silent.match, slow.match) = (0, 700)
-        var view = view([group(0, highest: 3, [voter(1), silent, slow])])
+        let group = group(0, highest: 3, [voter(1), silent, slow])
+        var view = view([group])
         view.reports[NodeID(2)]?[0].commit = 898
-        #expect([1, 2, 3].map { view.lag(of: NodeID($0)) } == [0, 2, 200])
+        #expect([1, 2, 3].map { view.lag(of: NodeID($0), in: group) } == [0, 2, 200])
     }
 
     private func actions(

@@ -200,7 +200,8 @@ struct DamageTests {
     func raisedFormat() throws {
         let directory = try written()
         let (first, second) = (DirectoryFormat(directory.path), DirectoryFormat(directory.path))
-        #expect(try [first, first, second].map { try $0.raise(to: .latest) } == [true, true, false])
+        let areNew = try [first, first, second].map { try $0.raise(to: .latest) }
+        #expect(areNew == [true, true, false])
         _ = try checked(directory)
     }
 
