@@ -151,6 +151,10 @@ struct ImportCommand: AsyncParsableCommand {
             let run = try await Import(into: known, database: number)
             configure(run)
             run.progress = { label, done, total in bar.show(label, done, of: total) }
+            run.onWarning = { text in
+                bar.clear()
+                reportError("warning: \(text)")
+            }
             if canResume { run.onCursor = { cursor in Self.position.withLock { $0 = cursor } } }
             guard let url, !finish else {
                 guard try await run.finish() else {
@@ -179,7 +183,6 @@ struct ImportCommand: AsyncParsableCommand {
             )
         }
         bar.clear()
-        for warning in report.warnings { reportError("warning: \(warning)") }
         show(report)
         if report.counts.keys.contains(where: \.isProblem) { throw ExitCode(1) }
     }
@@ -225,8 +228,8 @@ struct ImportCommand: AsyncParsableCommand {
         if report.counts[.undecided] != nil {
             printOutput(
                 "Repeat with --prefer source to make the undecided keys match the source, which "
-                    + "may log users out, or with --prefer cluster, which may miss logouts, and "
-                    + "which later runs may need too."
+                    + "may log users out or undo logouts that the source lacks, or with --prefer "
+                    + "cluster, which may miss logouts, and which later runs may need too."
             )
         }
         if list == nil, report.counts.keys.contains(where: \.isProblem) {

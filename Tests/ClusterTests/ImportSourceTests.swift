@@ -25,7 +25,27 @@ private final class Redis {
         try await cluster.wait { (try? RawClient(port: ports[0])) != nil }
     }
 
+    /// Returns a way to this server that sends `commands` just before a client's SCAN with this
+    /// number, or without commands cuts the connection there. An import's first SCAN is a probe.
+    func relay(atScan number: Int, _ commands: String? = nil) throws -> Relay {
+        var scans = 0
+        return try Relay(to: port) { [port] request in
+            guard request.contains("\r\nSCAN\r\n") else { return true }
+            scans += 1
+            guard scans == number else { return true }
+            return commands.flatMap { try? ask(port, $0) } != nil
+        }
+    }
+
+    func fill(_ count: Int) throws {
+        try ask(port, "MSET" + (0..<count).map { " k\($0) 1" }.joined())
+    }
+
     deinit { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
+}
+
+extension Relay {
+    fileprivate var url: String { "redis://127.0.0.1:\(port)" }
 }
 
 private func words(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
@@ -50,12 +70,13 @@ extension TestCluster {
         }
     }
 
+    @discardableResult
     fileprivate func importing(
         _ line: String,
         _ code: Int32,
         _ text: String,
         at location: SourceLocation = #_sourceLocation
-    ) throws {
+    ) throws -> String {
         let result = try holdfast(
             ["import", "--config", configurationPath] + line.components(separatedBy: " ")
         )
@@ -65,6 +86,7 @@ extension TestCluster {
             sourceLocation: location
         )
         #expect(!result.text.contains("secret"), sourceLocation: location)
+        return result.text
     }
 }
 
@@ -116,6 +138,9 @@ struct ImportSourceTests {
             try await addRule(in: 1)
             try cluster.importing("\(redis.url) --database 1", 69, "never imported, add --again")
             try cluster.importing("\(redis.url) --database 2", 0, "is from a backup")
+            let cut = try redis.relay(atScan: 2)
+            defer { cut.close() }
+            try cluster.importing("\(cut.url) --database 3", 69, "is from a backup")
             try cluster.importing("\(redis.url) --again", 0, "1 keys copied")
             try cluster.importing(redis.url, 0, "0 keys deleted")
         }
@@ -178,6 +203,79 @@ struct ImportSourceTests {
             try cluster.importing("\(old.url) --match [bc]", 69, "failed over")
             #expect(try ask(here, "DBSIZE; EXISTS b c d") == ":3 :3")
             withExtendedLifetime((old, new)) {}
+        }
+    }
+
+    @Test("a further source gets a warning, and no option undoes a deletion here while marks exist")
+    func furtherSource() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let (redis, other) = (try await Redis(cluster), try await Redis(cluster))
+            try ask(redis.port, "MSET a 1 here 1 there 1")
+            try ask(other.port, "MSET a 2 here 1 there 1 new 1")
+            #expect(try !cluster.importing(redis.url, 0, "3 keys copied").contains("warning"))
+            try ask(here, "DEL here")
+            try ask(redis.port, "DEL there")
+            #expect(try !cluster.importing(redis.url, 0, "1 keys deleted").contains("warning"))
+            let text = try cluster.importing("\(other.url) --match [hnt]*", 1, "a further one")
+            #expect(text.contains("undo logouts"))
+            try cluster.importing("\(other.url) --match h* --again --prefer source", 0, "0 keys co")
+            #expect(try ask(here, "EXISTS here there; GET a; GET new") == ":0 1 1")
+            withExtendedLifetime((redis, other)) {}
+        }
+    }
+
+    @Test("a key that expires at the source during a run loses its copy in that run")
+    func expiryDuringRun() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try redis.fill(3)
+            try cluster.importing(redis.url, 0, "3 keys copied")
+            let relay = try redis.relay(atScan: 2, "EXPIRE k1 0")
+            defer { relay.close() }
+            try cluster.importing(relay.url, 0, "1 keys deleted")
+            #expect(try ask(here, "EXISTS k1; DBSIZE") == ":0 :2")
+            withExtendedLifetime(redis) {}
+        }
+    }
+
+    @Test(
+        "a flush during a run deletes nothing, and is not resumed",
+        arguments: ["+info", "-info"]
+    )
+    func flushDuringRun(permission: String) async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try redis.fill(600)
+            try ask(redis.port, "ACL SETUSER r on >secret ~* +@read \(permission)")
+            try cluster.importing(redis.url, 0, "600 keys copied")
+            let relay = try redis.relay(atScan: 3, "FLUSHALL")
+            defer { relay.close() }
+            let line = "redis://r:secret@127.0.0.1:\(relay.port) --prefer source"
+            #expect(try !cluster.importing(line, 69, "flushed during").contains("--resume"))
+            #expect(try ask(here, "DBSIZE") == ":600")
+            withExtendedLifetime(redis) {}
+        }
+    }
+
+    @Test("a lost connection suggests --resume only for a plain copy, and that copies the rest")
+    func resume() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try redis.fill(600)
+            func position(_ option: String) throws -> Substring? {
+                let cut = try redis.relay(atScan: 3)
+                defer { cut.close() }
+                return try cluster.importing(cut.url + option, 69, "connection")
+                    .firstMatch(of: /--resume \d+/)?.output
+            }
+            #expect(try position(" --compare") == nil)
+            #expect(try position(" --new-source") == nil)
+            let advice = try #require(try position(""))
+            let rest = 600 - (try #require(Int(try ask(here, "DBSIZE").dropFirst())))
+            #expect(1..<600 ~= rest)
+            try cluster.importing("\(redis.url) \(advice)", 0, "\(rest) keys copied")
+            try cluster.importing("\(redis.url) --compare", 0, "600 keys are equal")
+            withExtendedLifetime(redis) {}
         }
     }
 
@@ -263,6 +361,18 @@ struct ImportSourceTests {
                 line += " " + option
             }
             try cluster.importing(line, 0, "1 keys copied")
+            // The server's alert may be lost. The relay passes only the client's first message.
+            var messages = 0
+            let cut = try Relay(to: port) { _ in
+                messages += 1
+                return messages == 1
+            }
+            defer { cut.close() }
+            try cluster.importing(
+                "rediss://127.0.0.1:\(cut.port) --source-ca \(pem) --source-name cache.example",
+                69,
+                "give --source-cert"
+            )
             withExtendedLifetime(redis) {}
         }
     }

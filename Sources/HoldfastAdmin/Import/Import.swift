@@ -20,7 +20,6 @@ package final class Import {
 
         package fileprivate(set) var counts: [Result: Int] = [:]
         package fileprivate(set) var reasons: [Result: [String: Int]] = [:]
-        package fileprivate(set) var warnings: [String] = []
     }
 
     package var pattern = "*"
@@ -34,6 +33,8 @@ package final class Import {
     package var onCursor: ((String) -> Void)?
     package private(set) var report = Report()
     package var progress: ((_ label: String, _ done: Int, _ total: Int) -> Void)?
+    /// Called at once: the run may fail later, and its repeat may not notice the same cause.
+    package var onWarning: ((String) -> Void)?
     package var onProblem: ((Report.Result, _ key: [UInt8]) -> Void)?
 
     private let target: ImportTarget
@@ -82,12 +83,20 @@ package final class Import {
         defer { if source.hasChanged { cursor = "0" } }
         // A source that refuses to be read must not use up the first import.
         _ = try await source.page(of: 0, from: "0", matching: pattern)
-        if try await !target.isRunning() { try await prepareFirstRun() }
+        let isRepeat = try await target.isRunning()
+        if !isRepeat { try await prepareFirstRun() }
         try await target.begin(again: isAgain)
         warnOfLimits(source)
         // Logouts come first, because a full memory may stop the copying.
         let (before, missing) = try await survey(source)
         try await accept(source, before, missing: missing.count)
+        if isRepeat, before.copies == 0 {
+            // Several sources may fill one database, so this is no error.
+            onWarning?(
+                "no copy here matches these keys, so the source cannot be compared with that of "
+                    + "earlier runs, and counts as a further one; check the URL and --match"
+            )
+        }
         try await delete(missing, before, from: source)
         try await scan(source, "keys copied") { keys throws(ProbeError) in
             // Only a survey can tell a logout from an emptied source.
@@ -102,12 +111,12 @@ package final class Import {
         // Fails if a group has ended the import since its last step.
         try await target.begin(again: false)
         if outdated > 0 {
-            report.warnings.append(
+            onWarning?(
                 "\(outdated) keys that cannot be copied have lost their old copies"
             )
         }
         guard spared > 0 else { return }
-        report.warnings.append(
+        onWarning?(
             "\(spared) keys from before --again or cluster level 4 were left alone, although the "
                 + "source may have changed or deleted them; --compare --list FILE names those "
                 + "that differ"
@@ -137,13 +146,13 @@ package final class Import {
 
     private func prepareFirstRun() async throws(ProbeError) {
         if cursor != "0" {
-            report.warnings.append("no import was running, so this run has ignored --resume")
+            onWarning?("no import was running, so this run has ignored --resume")
             cursor = "0"
         }
         guard !isAgain, await target.isRestored() else { return }
         try await target.beginRestored()
         // Without a rule, any restore undoes logouts, and earlier releases allow this import.
-        report.warnings.append(
+        onWarning?(
             "this cluster is from a backup. If its predecessor imported this source after that "
                 + "backup, sessions that ended there are valid again: to end all, send FLUSHDB in "
                 + "database \(target.database)"
@@ -152,18 +161,18 @@ package final class Import {
 
     private func warnOfLimits(_ source: ImportSource) {
         if source.isReplica {
-            report.warnings.append(
+            onWarning?(
                 "the source is a replica, which may lag behind logouts. Its master counts as "
                     + "another source: change to that now, with --new-source"
             )
         }
         if !target.hasReceipts {
-            report.warnings.append(
+            onWarning?(
                 "below cluster level 4 an import does not notice another source, nor the logout of "
                     + "a key that was written here; upgrade the cluster"
             )
         } else if source.origin.servers == 0 {
-            report.warnings.append(
+            onWarning?(
                 "the source does not report its run id, so a restart or a flush is noticed only if "
                     + "most keys are missing; grant its user +info"
             )
@@ -218,7 +227,7 @@ package final class Import {
                     description: "\(text); nothing was done. To accept that, add --prefer source"
                 )
             }
-            if target.hasReceipts { report.warnings.append(text) }
+            if target.hasReceipts { onWarning?(text) }
         }
         try refuseIfEmptied(survey, effect: "nothing was done")
         if isNew { try await sources.replace(survey.otherSources, by: current) }
@@ -350,7 +359,7 @@ package final class Import {
             } while position != "0"
         }
         if done == 0, isWhole {
-            report.warnings.append("the source has no such keys; check its database and --match")
+            onWarning?("the source has no such keys; check its database and --match")
         }
     }
 
