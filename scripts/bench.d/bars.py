@@ -1,6 +1,9 @@
 """The figures that have a target (a bar), on the nodes of cluster-configs/three-node.yaml and on a single node."""
 import argparse
+import json
 import pathlib
+import subprocess
+import sys
 
 import against
 import comparison
@@ -23,6 +26,8 @@ RATES = {
 }
 # For each of a million sessions.
 SESSION_BYTES = {"used": ("used_memory", 380), "restarted": ("resident after a restart", 480)}
+# Thousands of instructions for each request, in a build without a profile.
+INSTRUCTIONS = {"GET 1": 85, "SET 1": 350, "SET 50": 70, "CREATE 50": 110}
 START_RATIO = 0.6
 PAUSE_MS = 100
 MEMORY_RATIO = 1.4
@@ -58,12 +63,25 @@ def single_node_bars(options: argparse.Namespace) -> list[dict[str, object]]:
     return bars
 
 
+def count_bars(options: argparse.Namespace) -> list[dict[str, object]]:
+    """Counts in another process, because --counts moves into a network of its own."""
+    (work := options.work / "counts").mkdir()
+    command = [sys.executable, sys.argv[0], "--counts", "--only", "user", "--json", "--binaries", options.plain, "--work", work]
+    command += (["--clear"] if options.clear else []) + (["--reads", options.reads] if options.reads else [])
+    rows = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)["user"]
+    return [
+        bar(f"thousands of instructions, {name}", round(rows[name]["instr"] / 1000), limit)
+        for name, limit in INSTRUCTIONS.items()
+    ]
+
+
 def measure(options: argparse.Namespace) -> tuple[dict[str, object], list[str]]:
     options.seconds = options.seconds or SECONDS
     options.earlier = options.against and against.earlier_programs(options)
+    bars = count_bars(options) if options.plain else []
     # A round kills each node once.
     kills = pauses.after_kills(options, 3 * options.rounds)
-    bars = [
+    bars += [
         bar(f"kill -9: {text}", kills[name][figure], limit, note="median {median:g}, worst {worst:g}".format(**kills[name]))
         for name, text, figure, limit in (
             ("validation-ms", "longest pause of validations, ms", "median", PAUSE_MS),

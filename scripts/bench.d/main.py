@@ -67,12 +67,15 @@ def parse():
     for module in modules:
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     parser.add_argument("--against", type=lambda text: pathlib.Path(text).absolute())
+    parser.add_argument("--plain", type=lambda text: pathlib.Path(text).absolute())
     options = parser.parse_args()
     options.module = options.module or (against if options.against else comparison)
     options.rounds = options.rounds or getattr(options.module, "ROUNDS", 5)
     options.least_requests, options.requests = options.requests or 0, options.requests or 100_000
     if options.module is bars and not options.redisraft:
         parser.error("--bars needs --redisraft")
+    if options.plain and options.module is not bars:
+        parser.error("--plain needs --bars")
     if options.against and options.module not in (against, bars):
         parser.error("--against stands alone or with --bars")
     if options.seconds and options.module not in (comparison, against, bars):
