@@ -64,7 +64,7 @@ package struct ImportReceipt: Equatable {
         isShortened = Self.isWellBefore(new, max(old, deadline)) || isShortened && new < old
     }
 
-    private static func isWellBefore(_ end: UInt64, _ other: UInt64) -> Bool {
+    package static func isWellBefore(_ end: UInt64, _ other: UInt64) -> Bool {
         end < other && other - end > toleranceMilliseconds
     }
 }

@@ -148,8 +148,6 @@ enum Imports {
             return .integer(0)
         }
         try part.store(in: keyspace.entry(call.key(1)), of: &keyspace, until: next.deadline)
-        // The import has deleted the key itself, and the source has it again.
-        if call.expects(.dropped, at: 6) { keyspace.claim(call.key(1)) }
         if keyspace.isRevival(call.key(1)) { throw .markedCopy }
         if next.receipt.state == .changed { next.receipt.state = .renewed }
         if part.isLast { keyspace.mark(call.key(1), with: next.receipt) }

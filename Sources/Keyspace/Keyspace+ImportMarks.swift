@@ -17,13 +17,16 @@ extension Keyspace {
         }
     }
 
-    /// Marks the `earlier` keys of a write before it gives them a new version.
+    /// Marks the `earlier` keys of a write, and its copies from before level 4. With their new
+    /// version they would count as `own`, which hides a logout at the source.
     mutating func markEarlier(of call: Call) {
         guard databases[Int(Database.marks(of: call.database))].importVersion != 0,
             !call.command.flags.contains(.imports)
         else { return }
         for key in call.keys where !records.isFull {
-            guard case (.earlier, nil)? = try? importState(of: key) else { continue }
+            guard case (let state, nil)? = try? importState(of: key),
+                state == .earlier || state == .copy
+            else { continue }
             mark(key, with: ImportReceipt(state: .earlier, deadline: 0, note: []))
         }
     }

@@ -5,7 +5,6 @@ import ClusterStatus
 import Glibc
 import HoldfastAdmin
 import NodeBasics
-import Synchronization
 import UnixSignals
 
 extension ImportPreference: ExpressibleByArgument {}
@@ -21,9 +20,9 @@ struct ImportCommand: AsyncParsableCommand {
             deleted in the cluster. Repeats are possible for three days, or until --finish. Any \
             node of a Redis Cluster stands for all of it. With --node it needs the role operator.
 
-            Exit codes: 0 done, 1 keys were skipped, are undecided or differ, 64 wrong arguments, \
-            69 the source or the cluster has failed or refused, or the source has changed, 130 \
-            interrupted.
+            Exit codes: 0 done, 1 keys were skipped, are undecided or differ, or --node has \
+            refused the user, 64 wrong arguments, 69 the source or the cluster has failed or \
+            refused, or the source has changed, 130 interrupted.
             """
     )
 
@@ -75,7 +74,9 @@ struct ImportCommand: AsyncParsableCommand {
     @Option(help: "Only the keys that match this pattern.")
     var match = "*"
 
-    @Option(help: "Continues at the position that an interrupted run has printed.")
+    /// A run that skipped the earlier keys would hide their problems. And after a restart of the
+    /// source, which cannot always be noticed, other keys come before the position.
+    @Option(help: "The same as a repeat, which checks all keys; for scripts of earlier releases.")
     var resume: UInt64 = 0
 
     @Flag(help: "Changes nothing, and reports the keys that differ.")
@@ -124,14 +125,8 @@ struct ImportCommand: AsyncParsableCommand {
         }
     }
 
-    private static let position = Mutex("0")
-
-    private static var resumeAdvice: String {
-        position.withLock {
-            $0 == "0"
-                ? "run the command again" : "run the command again, or continue with --resume \($0)"
-        }
-    }
+    /// Scripts of earlier releases read a position from this text.
+    private static let resumeAdvice = "run the command again, with or without --resume 0"
 
     func run() async throws {
         var url = url
@@ -147,6 +142,7 @@ struct ImportCommand: AsyncParsableCommand {
         defer { signalHandler.cancel() }
         var bar = ProgressBar()
         let report: Import.Report
+        var canRepeat = false
         do throws(ProbeError) {
             let run = try await Import(into: known, database: number)
             configure(run)
@@ -155,7 +151,7 @@ struct ImportCommand: AsyncParsableCommand {
                 bar.clear()
                 reportError("warning: \(text)")
             }
-            if canResume { run.onCursor = { cursor in Self.position.withLock { $0 = cursor } } }
+            defer { canRepeat = run.canRepeat }
             guard let url, !finish else {
                 guard try await run.finish() else {
                     reportError(
@@ -175,23 +171,15 @@ struct ImportCommand: AsyncParsableCommand {
             report = run.report
         } catch {
             bar.clear()
-            fail(
-                .unavailable(
-                    Self.position.withLock { $0 == "0" }
-                        ? "\(error)" : "\(error); \(Self.resumeAdvice)"
-                )
-            )
+            fail(.unavailable(canRepeat ? "\(error); \(Self.resumeAdvice)" : "\(error)"))
         }
         bar.clear()
         show(report)
         if report.counts.keys.contains(where: \.isProblem) { throw ExitCode(1) }
     }
 
-    /// A position in one server's scan means nothing to another server.
-    private var canResume: Bool { !compare && !newSource }
-
     private func configure(_ run: Import) {
-        (run.pattern, run.cursor) = (match, canResume ? "\(resume)" : "0")
+        run.pattern = match
         (run.preference, run.isAgain, run.acceptsNewSource) = (prefer, again, newSource)
         (run.tls.authority, run.tls.name) = (sourceCa, sourceName)
         (run.tls.certificate, run.tls.key) = (sourceCert, sourceKey)

@@ -158,6 +158,10 @@ struct ImportSourceTests {
             try ask(here, "SET own 1")
             try cluster.importing("--finish --match ring", 0, "has ended")
             try cluster.importing("--finish --match ring", 1, "no import")
+            try ask(here, "EXPIRE ring 300")
+            let end = try ask(here, "PEXPIRETIME ring")
+            try cluster.importing("\(redis.url) --again --match ring", 0, "1 keys from before")
+            #expect(try ask(here, "PEXPIRETIME ring") == end)
         }
     }
 
@@ -257,25 +261,37 @@ struct ImportSourceTests {
         }
     }
 
-    @Test("a lost connection suggests --resume only for a plain copy, and that copies the rest")
+    @Test("a resumed run also reports the problems of the run that has lost its connection")
     func resume() async throws {
         try await TestCluster.withNode { cluster, here in
             let redis = try await Redis(cluster)
             try redis.fill(600)
-            func position(_ option: String) throws -> Substring? {
-                let cut = try redis.relay(atScan: 3)
-                defer { cut.close() }
-                return try cluster.importing(cut.url + option, 69, "connection")
-                    .firstMatch(of: /--resume \d+/)?.output
-            }
-            #expect(try position(" --compare") == nil)
-            #expect(try position(" --new-source") == nil)
-            let advice = try #require(try position(""))
-            let rest = 600 - (try #require(Int(try ask(here, "DBSIZE").dropFirst())))
-            #expect(1..<600 ~= rest)
-            try cluster.importing("\(redis.url) \(advice)", 0, "\(rest) keys copied")
-            try cluster.importing("\(redis.url) --compare", 0, "600 keys are equal")
+            try ask(redis.port, (0..<40).map { "ZADD z\($0) 1 m" }.joined(separator: "; "))
+            let cut = try redis.relay(atScan: 3)
+            defer { cut.close() }
+            let text = try cluster.importing(cut.url, 69, "connection")
+            let advice = try #require(text.firstMatch(of: /--resume \d+/)).output
+            try cluster.importing("\(redis.url) \(advice)", 1, "40 keys cannot be copied")
+            #expect(try ask(here, "DBSIZE") == ":600")
             withExtendedLifetime(redis) {}
+        }
+    }
+
+    @Test("a delayed run leaves no value that the source has changed since it was read")
+    func delayed() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try redis.fill(3)
+            var scans = 0
+            // INFO follows the reading of a page.
+            let relay = try Relay(to: redis.port) { request in
+                if request.contains("SCAN") { scans += 1 }
+                guard scans == 2, request.contains("INFO") else { return true }
+                return (try? ask(redis.port, "DEL k0; SET k1 out")) != nil
+            }
+            defer { relay.close() }
+            try cluster.importing(relay.url, 0, "2 keys copied")
+            #expect(try ask(here, "EXISTS k0; GET k1") == ":0 out")
         }
     }
 

@@ -94,6 +94,7 @@ struct ImportTests {
         _ = run("SET d v")
         let states = "abcd".map { run("IMPORT.STATE \($0)").dropFirst().prefix { $0 != " " } }
         #expect(states == ["own", "copy", "earlier", "own"])
+        #expect(run("SET b saved; IMPORT.STATE b").hasPrefix("OK; [earlier"))
     }
 
     @Test("the parts of an unfinished copy do not stay", arguments: [true, false])

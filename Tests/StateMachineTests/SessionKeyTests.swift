@@ -205,14 +205,14 @@ struct SessionKeyTests {
         #expect(counts == (1, kind == 0 ? [:] : [0: 1]))
     }
 
-    @Test("an import is refused a marked key, unless it has deleted that itself")
+    @Test("an import is refused a marked key, also if it has deleted that itself")
     mutating func imports() throws {
         try machine.run("SET s:a v; FLUSHDB; IMPORT.BEGIN")
         let outcome = machine.apply(try command("IMPORT.COPY s:a string -1 0 1 absent n v"))
         #expect("\(outcome)".contains("just deleted") && !machine.has("s:a"))
         try machine.run("IMPORT.COPY s:b string -1 0 1 absent n v; IMPORT.DROP s:b copy")
-        try machine.run("IMPORT.COPY s:b string -1 0 1 dropped n v")
-        #expect(machine.has("s:b"))
+        let late = machine.apply(try command("IMPORT.COPY s:b string -1 0 1 dropped n v"))
+        #expect("\(late)".contains("just deleted") && !machine.has("s:b"))
     }
 
     @Test("a new rule counts the keys that exist, while they change")

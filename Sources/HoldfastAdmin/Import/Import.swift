@@ -1,5 +1,5 @@
 // Copies the keys of a Redis server into a cluster, or compares the two. `ImportRules` decides for
-// each key, and the cluster remembers what was copied, so a run needs no state but its cursor.
+// each key, and the cluster remembers what was copied, so a run needs no state of its own.
 //
 // It must never put a key's name into an error or a report: names contain the ids of sessions.
 
@@ -28,9 +28,8 @@ package final class Import {
     /// Whether the import may follow one that has ended.
     package var isAgain = false
     package var acceptsNewSource = false
-    /// The position in the source's scan up to which all keys are done; 0 with several masters.
-    package var cursor = "0" { didSet { onCursor?(cursor) } }
-    package var onCursor: ((String) -> Void)?
+    /// Whether a run has failed midway, for a reason that may pass.
+    package private(set) var canRepeat = false
     package private(set) var report = Report()
     package var progress: ((_ label: String, _ done: Int, _ total: Int) -> Void)?
     /// Called at once: the run may fail later, and its repeat may not notice the same cause.
@@ -45,6 +44,8 @@ package final class Import {
 
     /// A client's writes can change a key's state three times; a lost reply and a limit add two.
     private static let rounds = 6
+    /// A busy key may differ at each read.
+    private static let checks = 2
 
     package init(into cluster: KnownCluster, database: Int) async throws(ProbeError) {
         target = try await ImportTarget(cluster, database: database)
@@ -78,9 +79,7 @@ package final class Import {
     /// Deletes the copies of keys that the source has deleted, and copies all others.
     package func copy(from url: RedisURL) async throws(ProbeError) {
         let source = try await ImportSource(url, tls: tls)
-        if source.shardCount > 1 { cursor = "0" }
-        // The keys before the cursor are no longer those that were copied.
-        defer { if source.hasChanged { cursor = "0" } }
+        defer { if source.hasChanged || target.hasEnded { canRepeat = false } }
         // A source that refuses to be read must not use up the first import.
         _ = try await source.page(of: 0, from: "0", matching: pattern)
         let isRepeat = try await target.isRunning()
@@ -101,7 +100,9 @@ package final class Import {
         try await scan(source, "keys copied") { keys throws(ProbeError) in
             // Only a survey can tell a logout from an emptied source.
             try await update(keys.filter { $0.value != .absent }, from: source)
+            canRepeat = true
         }
+        canRepeat = false
         if before.copies > 0 {
             // The scan misses a key that has expired since the survey, as after a logout by EXPIRE.
             let (after, late) = try await survey(source, except: Set(missing))
@@ -125,8 +126,6 @@ package final class Import {
 
     package func compare(with url: RedisURL) async throws(ProbeError) {
         let source = try await ImportSource(url, tls: tls)
-        // A comparison of some keys proves nothing.
-        cursor = "0"
         try await scan(source, "keys compared") { keys throws(ProbeError) in
             for (key, here) in zip(keys, try await target.reader.read(keys.map(\.name))) {
                 switch (key.value, here) {
@@ -145,10 +144,6 @@ package final class Import {
     }
 
     private func prepareFirstRun() async throws(ProbeError) {
-        if cursor != "0" {
-            onWarning?("no import was running, so this run has ignored --resume")
-            cursor = "0"
-        }
         guard !isAgain, await target.isRestored() else { return }
         try await target.beginRestored()
         // Without a rule, any restore undoes logouts, and earlier releases allow this import.
@@ -256,8 +251,22 @@ package final class Import {
         }
     }
 
+    /// Updates the keys, and then reads the source again. If this run was delayed, another one may
+    /// have carried a logout over, which the outdated value has just undone.
+    private func update(_ keys: [Key], from source: ImportSource) async throws(ProbeError) {
+        var written = try await write(keys, from: source)
+        for _ in 0..<Self.checks {
+            let current = try await source.read(written.map(\.name))
+            let stale = zip(written, current).filter { !$1.isSame(as: $0.value) }
+            for (old, _) in stale { report.counts[old.value == .absent ? .deleted : .copied]? -= 1 }
+            written = try await write(stale.map { ($0.name, $1) }, from: source)
+        }
+    }
+
     /// Takes a step for each key, and decides again for keys whose state has changed meanwhile.
-    private func update(_ all: [Key], from source: ImportSource) async throws(ProbeError) {
+    /// Returns the keys that it has copied, or deleted as at the source.
+    private func write(_ all: [Key], from source: ImportSource) async throws(ProbeError) -> [Key] {
+        var written: [Key] = []
         let rules = source.rules(preferring: preference)
         var keys = all.filter { $0.name.count <= RequestBounds.keyBytesMax }
         for key in all where key.name.count > RequestBounds.keyBytesMax {
@@ -281,9 +290,14 @@ package final class Import {
                     )
                 }
             )
+            written += keys.indices.filter {
+                replies[$0] == .integer(1)
+                    && steps[$0] == (keys[$0].value == .absent ? .drop : .copy)
+            }.map { keys[$0] }
             keys = keys.indices.compactMap { record(steps[$0], on: keys[$0], replies[$0]) }
         }
         for key in keys { count(.undecided, key.name, "written by another run at the same time") }
+        return written
     }
 
     private func steps(_ keys: [Key], _ histories: [KeyHistory], _ rules: ([UInt8]) -> ImportRules)
@@ -301,7 +315,8 @@ package final class Import {
                     for: history,
                     digest: digest,
                     deadline: end,
-                    here: here[index]?.digest
+                    here: here[index]?.digest,
+                    deadlineHere: here[index]?.deadline ?? -1
                 )
             }
             guard keys[index].value != .absent else { return rules.step(forMissing: history) }
@@ -347,18 +362,16 @@ package final class Import {
     )
         async throws(ProbeError)
     {
-        let (total, isWhole) = (try await source.count(), cursor == "0")
-        var (done, position) = (0, cursor)
+        var (position, done, total) = ("0", 0, try await source.count())
         for shard in 0..<source.shardCount {
             repeat {
                 let page = try await source.page(of: shard, from: position, matching: pattern)
                 try await body(zip(page.keys, page.values).map { ($0, $1) })
                 (position, done) = (page.next, done + page.keys.count)
-                if source.shardCount == 1 { cursor = position }
                 progress?(label, done, max(done, total))
             } while position != "0"
         }
-        if done == 0, isWhole {
+        if done == 0 {
             onWarning?("the source has no such keys; check its database and --match")
         }
     }

@@ -115,8 +115,21 @@ struct ImportRules {
 
     /// Decides for a key that the source has. `here` is the digest of the cluster's value, which
     /// only the states `changed` and `earlier` need.
-    func step(for key: KeyHistory, digest: UInt64, deadline: Int64, here: UInt64?) -> Step {
-        let usual = usualStep(for: key, digest: digest, here: here)
+    func step(
+        for key: KeyHistory,
+        digest: UInt64,
+        deadline: Int64,
+        here: UInt64?,
+        deadlineHere: Int64 = -1
+    ) -> Step {
+        // An earlier key has no receipt, which would show whether a logout here has shortened it.
+        let isShortened =
+            key.state == .earlier
+            && ImportReceipt.isWellBefore(
+                UInt64(bitPattern: deadlineHere),
+                UInt64(bitPattern: deadline)
+            )
+        let usual = usualStep(for: key, digest: digest, here: isShortened ? nil : here)
         guard let note = key.note, note.origin.differs(from: origin) else { return usual }
         // A lagging replica or an old dump has the keys, values and deadlines from before a logout.
         guard key.isCopy else { return choose(.deleted, usual, .keep) }

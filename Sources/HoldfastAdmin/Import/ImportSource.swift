@@ -129,6 +129,16 @@ final class ImportSource {
         return (keys, values, page.next)
     }
 
+    func read(_ keys: Words) async throws(ProbeError) -> [StoredKey] {
+        var values = keys.map { _ in StoredKey.absent }
+        for (shard, indices) in Dictionary(grouping: keys.indices, by: { owner(of: keys[$0]) }) {
+            let found = try await shards[shard].reader.read(indices.map { keys[$0] })
+            for (index, value) in zip(indices, found) { values[index] = value }
+            try await verify(shard)
+        }
+        return values
+    }
+
     /// Returns those of the keys that the source does not have.
     func missing(_ keys: Words) async throws(ProbeError) -> Set<[UInt8]> {
         var missing = Set<[UInt8]>()

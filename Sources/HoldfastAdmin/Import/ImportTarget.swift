@@ -10,6 +10,8 @@ final class ImportTarget {
     private(set) var reader: KeyReader
     /// False below cluster level 4. Then each key counts as a copy, until a step on it returns 0.
     private(set) var hasReceipts = true
+    /// Whether a step was refused because the import has ended.
+    private(set) var hasEnded = false
     private let cluster: KnownCluster
     let database: Int
 
@@ -172,7 +174,11 @@ final class ImportTarget {
                 description: "\(reader.refusal(error)). The keys that were copied before stay"
             )
         }
+        guard !error.isUnknownCommand else {
+            return ProbeError(description: "\(reader.refusal(error)); upgrade the cluster first")
+        }
         guard error == .importEnded else { return reader.refusal(error) }
+        hasEnded = true
         return ProbeError(
             description: "\(reader.refusal(error)). An import ends by --finish, FLUSHDB or "
                 + "a restore, after three days, or if the memory has no room for its "

@@ -25,6 +25,10 @@ enum StoredKey: Equatable {
         }
     }
 
+    var deadline: Int64? { if case .present(_, _, let end) = self { end } else { nil } }
+
+    func isSame(as other: StoredKey) -> Bool { self == other || difference(from: other) == nil }
+
     func difference(from other: StoredKey) -> String? {
         guard case .present(let type, let items, let end) = self,
             case .present(type, items, let otherEnd) = other
