@@ -191,6 +191,8 @@ package struct ClusterStatus: Sendable {
                 }
                 if !stale.isEmpty {
                     reasons.append("\(node.name) does not know the leader of \(stale.count) groups")
+                } else if node.isAwaitingUsers, leaderless.isEmpty, !memberGroups.isEmpty {
+                    reasons.append("\(node.name) does not know the users yet")
                 }
             }
         }

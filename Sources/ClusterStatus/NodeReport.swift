@@ -55,6 +55,8 @@ package struct NodeReport: Sendable {
     package var refusedBy: [String] = []
     /// Whether the node was asked to stop, and only serves until its balancers have noticed that.
     package var isStopping = false
+    /// After a start, the node admits no clients until it has the latest users.
+    package var isAwaitingUsers = false
     /// `nil` in a report that was parsed from INFO.
     package var reload: Reload?
     /// The backup that the node's data was restored from, if any, as `name=value,name=value`.
@@ -182,6 +184,7 @@ extension NodeReport {
             ]
         }
         if isStopping { lines.append("stopping:1") }
+        if isAwaitingUsers { lines.append("awaiting_users:1") }
         if isPlaced { lines.append("placed:1") }
         if let restored { lines.append("restored:\(restored)") }
         lines += unknownIDs.lines("unknown_ids") + denials.lines("denials")
@@ -232,6 +235,7 @@ extension NodeReport {
         refuses = (info["refuses_disks_of"] ?? "").split(separator: ",").compactMap { UInt64($0) }
         waitsFor = (info["waits_for"] ?? "").split(separator: ",").map(String.init)
         isStopping = info["stopping"] == "1"
+        isAwaitingUsers = info["awaiting_users"] == "1"
         isPlaced = info["placed"] == "1"
         isTogether = info["database_0"] == "together"
         restored = info["restored"]

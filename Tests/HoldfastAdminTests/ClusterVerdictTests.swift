@@ -37,6 +37,12 @@ struct ClusterVerdictTests {
         )
     }
 
+    @Test("a cluster is not ready while a member admits no clients")
+    func awaitingUsers() {
+        let reasons = status(["1 2", "1 2", "1 2 awaiting_users:1"]).notReadyReasons
+        #expect(reasons == ["n3 does not know the users yet"])
+    }
+
     @Test("a node that its peers refuse is not up, and not counted, whatever it reports itself")
     func refused() {
         let status = status(["1 2 refuses_disks_of:3", "1 2 refuses_disks_of:3", "1 2"])

@@ -73,6 +73,11 @@ struct MembersTests {
         #expect(directory.node(two.id) == nil)
         // A node that is in no group may still be in the configuration.
         #expect(directory.node(NodeID(9))?.host == "h")
+        // Its stored client ports are outdated, and its peer port is the same.
+        var stored = node(9, 900)
+        (stored.host, stored.peerPort) = ("h", 3)
+        _ = directory.update(GroupID(0), Membership(members: [member(stored)]))
+        #expect(directory.addresses(of: stored.id).map(\.clusterPort) == [1])
     }
 
     @Test("clients get the names that the operator's certificate contains")

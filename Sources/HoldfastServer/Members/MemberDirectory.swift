@@ -105,8 +105,12 @@ final class MemberDirectory: Sendable {
         var seen = configured[id] ?? added
         if let host { seen?.host = host }
         var addresses: [NodeConfiguration] = []
+        // A link proves only the peer port. With an outdated twin of a working address, it would
+        // record old client ports as reached.
         for address in [configured[id], added, seen].compactMap(\.self)
-        where !addresses.contains(address) { addresses.append(address) }
+        where !addresses.contains(where: {
+            ($0.host, $0.peerPort) == (address.host, address.peerPort)
+        }) { addresses.append(address) }
         return addresses
     }
 }
