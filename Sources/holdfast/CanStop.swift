@@ -88,6 +88,8 @@ struct CanStop: AsyncParsableCommand {
             return (zone, ids.union(unknown.map(\.id)))
         }
         let target = view.requireNode(node ?? "")
-        return (target.name, [target.id])
+        return (
+            target.name, Set([target.id] + NodeArgument.namesakes(node ?? "", among: view.nodes))
+        )
     }
 }

@@ -76,6 +76,7 @@ struct MembersRemove: AsyncParsableCommand {
     func run() async throws {
         let configuration = change.cluster.load()
         let id = await change.findID(node, in: configuration)
+        await change.refuseOlderNamesake(node, id, in: configuration)
         try await change.applyChange(configuration, to: .absent(id), "\(node) is not a member")
     }
 }
@@ -102,7 +103,11 @@ struct MembersReplace: AsyncParsableCommand {
         let configuration = change.cluster.load()
         var old = await change.findID(node, in: configuration)
         let new = find(by, in: configuration)
-        if old == new.id { old = try await change.findPredecessor(of: new, in: configuration) }
+        if old == new.id {
+            old = try await change.findPredecessor(of: new, in: configuration)
+        } else {
+            await change.refuseOlderNamesake(node, old, in: configuration)
+        }
         try await change.applyChange(
             configuration,
             to: .replaced(old, by: new),
@@ -158,6 +163,25 @@ struct ChangeOptions: ParsableArguments {
         case .unknown: return find(text, in: configuration).id
         case .ambiguous(let message): fail(.usage(message))
         }
+    }
+
+    /// Ends the process if `text` is also the name of an older member, which is more likely meant.
+    fileprivate func refuseOlderNamesake(
+        _ text: String,
+        _ id: NodeID,
+        in configuration: ClusterConfiguration
+    ) async {
+        guard !NodeArgument.namesakes(text, among: configuration.nodes).isEmpty else { return }
+        let view = await MembershipView.fetch(connection.cluster(of: configuration))
+        guard let older = NodeArgument.namesakes(text, among: view.nodes).first, older < id else {
+            return
+        }
+        fail(
+            .usage(
+                "nothing was done: '\(text)' names two nodes. Write --node id:\(older.rawValue) "
+                    + "for the older member, or --node id:\(id.rawValue) for the configured one"
+            )
+        )
     }
 
     /// Returns the id of the member that has the node's name and another id. Ends the process

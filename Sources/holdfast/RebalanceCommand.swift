@@ -48,6 +48,10 @@ struct RebalanceCommand: AsyncParsableCommand {
         await cluster.requireAccess()
         let view = await MembershipView.fetch(cluster)
         let draining = drain.map { view.requireNode($0).id }
+        for (text, id) in zip(drain, draining)
+        where NodeArgument.namesakes(text, among: view.nodes).count > 1 {
+            reportError("warning: '\(text)' names several nodes; draining only id:\(id.rawValue)")
+        }
         var run = ProcedureRun(
             .rebalance(draining: Set(draining)),
             configuration,

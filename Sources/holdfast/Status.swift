@@ -53,8 +53,8 @@ extension ClusterStatus {
         for node in restoredDifferently {
             lines.append(
                 "\(node.name) and most other nodes were restored from different backups, "
-                    + "or have skipped different commands, so they refuse it: its log says what "
-                    + "to do"
+                    + "or have skipped different commands, or it has lost its disk, so they "
+                    + "refuse it: its log says what to do"
             )
         }
         lines += unfinishedChanges

@@ -46,6 +46,23 @@ struct OperatorMistakeTests {
         }
     }
 
+    @Test("a name of two members neither removes the healthy one, nor allows to stop it")
+    func namesakes() async throws {
+        try await TestCluster.with(groupCount: 1) { cluster in
+            let canStop = ["can-stop", "n3", "--config", cluster.grownPath]
+            _ = try cluster.crash("n3")
+            try FileManager.default.removeItem(atPath: cluster.data("n3"))
+            try cluster.putInPlace(of: "n3", "n3", id: 4)
+            try await cluster.startJoining("n3")
+            try await cluster.wait { try cluster.members(["add", "--node", "n3"]).code == 0 }
+            #expect(try cluster.holdfast(canStop).code == 1)
+            let refusal = try cluster.members(["remove", "--node", "n3"])
+            #expect(refusal.code == 64 && refusal.text.contains("id:3 for the older"), "\(refusal)")
+            #expect(try cluster.members(["remove", "--node", "id:3"]).code == 0)
+            try await cluster.wait { try cluster.holdfast(canStop).code == 0 }
+        }
+    }
+
     private func useOtherFile(_ cluster: TestCluster) async throws {
         let other = cluster.directory + "/other.yaml"
         try String(contentsOfFile: cluster.configurationPath, encoding: .utf8)

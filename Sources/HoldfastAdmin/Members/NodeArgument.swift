@@ -13,6 +13,12 @@ package enum NodeArgument: Hashable, Sendable {
     /// The text is one node's name and may be another's id. Carries the error message.
     case ambiguous(String)
 
+    /// Returns the ids of all nodes with the name in `text`, ascending. A node on a new disk may
+    /// have the name of an older member.
+    package static func namesakes(_ text: String, among nodes: [NodeConfiguration]) -> [NodeID] {
+        nodes.filter { [$0.name, "name:" + $0.name].contains(text) }.map(\.id).sorted()
+    }
+
     /// Ids up to `highestID` count as in use even if `nodes` lacks them.
     package init(_ text: String, among nodes: [NodeConfiguration], highestID: UInt64) {
         guard let named = nodes.first(where: { $0.name == text }) else {

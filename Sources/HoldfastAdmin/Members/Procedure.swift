@@ -200,7 +200,8 @@ package struct Procedure {
             } catch {
                 let mayPass = !view.leaderless.isEmpty && !view.reports.isEmpty
                 guard mayPass, now < stageBegan + Self.leaderPatience else {
-                    return stop(.refused("nothing was moved: \(error.text)"))
+                    let joined = hasJoined ? "the new node stays a member, but " : ""
+                    return stop(.refused("\(joined)nothing was moved: \(error.text)"))
                 }
             }
         }
@@ -321,7 +322,7 @@ package struct Procedure {
 
     private mutating func finishStage() -> Ending? {
         guard !isLastStage else { return .done }
-        hasJoined = true
+        if stage == .joining { hasJoined = true }
         rebalance = nil
         stage = nil
         progress = []

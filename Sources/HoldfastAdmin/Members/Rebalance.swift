@@ -67,7 +67,7 @@ package struct Rebalance {
         }
         notes = down.map {
             "\(view.name(of: $0)) does not answer, and gets no groups: start it and rebalance "
-                + "again, or remove it"
+                + "again, or remove it (id:\($0.rawValue))"
         }
         if !view.isPlaced {
             notes.append(
