@@ -106,6 +106,9 @@ package struct BackupRun {
             }
             guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
             status = await ClusterStatus.fetch(anyCluster)
+            if status.nodes.allSatisfy({ ProbeError(description: $0.problem ?? "").isDenial }) {
+                break
+            }
             guard let leader = status.leader(of: group),
                 let node = cluster.nodes.first(where: { $0.number == leader.id })
             else { continue }

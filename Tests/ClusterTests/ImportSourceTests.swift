@@ -162,6 +162,8 @@ struct ImportSourceTests {
             let end = try ask(here, "PEXPIRETIME ring")
             try cluster.importing("\(redis.url) --again --match ring", 0, "1 keys from before")
             #expect(try ask(here, "PEXPIRETIME ring") == end)
+            try ask(redis.port, "EXPIRE ring 100")
+            try cluster.importing("\(redis.url) --match ring", 0, "1 keys from before")
         }
     }
 

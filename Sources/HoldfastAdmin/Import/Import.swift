@@ -295,6 +295,9 @@ package final class Import {
                     && steps[$0] == (keys[$0].value == .absent ? .drop : .copy)
             }.map { keys[$0] }
             keys = keys.indices.compactMap { record(steps[$0], on: keys[$0], replies[$0]) }
+            // The cluster also refuses a key whose logout another run has just carried over.
+            let gone = try await source.missing(keys.map(\.name))
+            keys = keys.map { gone.contains($0.name) ? ($0.name, .absent) : $0 }
         }
         for key in keys { count(.undecided, key.name, "written by another run at the same time") }
         return written
@@ -311,13 +314,20 @@ package final class Import {
             if case .present(_, _, let end) = keys[index].value,
                 let digest = keys[index].value.digest
             {
-                return rules.step(
+                let step = rules.step(
                     for: history,
                     digest: digest,
                     deadline: end,
                     here: here[index]?.digest,
                     deadlineHere: here[index]?.deadline ?? -1
                 )
+                // It keeps its later deadline, although the source may have shortened that.
+                if step == .note, history.state == .earlier,
+                    here[index]?.isSame(as: keys[index].value) == false
+                {
+                    spared += 1
+                }
+                return step
             }
             guard keys[index].value != .absent else { return rules.step(forMissing: history) }
             // The copy of a skipped key is outdated, and may have rights that were taken away.
@@ -327,7 +337,7 @@ package final class Import {
 
     /// Counts the result of a step, or returns the key if it needs another one.
     private func record(_ step: ImportRules.Step, on key: Key, _ reply: RESPValue) -> Key? {
-        if let error = reply.asError { return (key.name, .unsupported(error.message)) }
+        if let error = reply.asError { return (key.name, key.value.refused(error.message)) }
         var step = step
         if reply != .integer(1) {
             guard !target.hasReceipts else { return key }

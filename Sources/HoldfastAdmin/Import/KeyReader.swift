@@ -36,6 +36,14 @@ enum StoredKey: Equatable {
         return (end &- otherEnd).magnitude <= ImportReceipt.toleranceMilliseconds ? nil : "deadline"
     }
 
+    /// Returns why the cluster has refused this value. Its advice to split one field cannot help.
+    func refused(_ message: String) -> StoredKey {
+        guard case .present("hash", let items, _) = self,
+            items.contains(where: { $0.key.count + $0.value.count > KeyspaceLimits.valueBytes })
+        else { return .unsupported(message) }
+        return .unsupported("a field of more than \(KeyspaceLimits.valueBytes) bytes with its name")
+    }
+
     fileprivate static let replaced = unsupported("replaced while it was read; run this again")
     fileprivate static let oversized = unsupported(
         "a value of more than \(KeyspaceLimits.valueBytes) bytes"
