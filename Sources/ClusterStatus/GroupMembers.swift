@@ -54,6 +54,8 @@ package struct ListedMember: Hashable, Sendable {
     package var snapshotBytes: UInt64?
     /// The voter that the leader removes when it promotes this member.
     package var replaces: NodeID?
+    /// The address with which the member was added, if it has moved since.
+    package var original: NodeConfiguration?
 }
 
 extension GroupMembers {
@@ -102,6 +104,9 @@ extension ListedMember {
         id = NodeID(number)
         self.role = role
         node = NodeConfiguration(id, contact: contact)
+        if case .bulk(let moved) = fields["moved-to"] {
+            (original, node) = (node, NodeConfiguration(id, contact: moved))
+        }
         // The server sends -1 for unknown values; `number` turns that into `nil`.
         match = fields.number("match")
         isCaughtUp = fields.number("caught-up") == 1

@@ -22,6 +22,8 @@ struct MovedTests {
                 await ClusterStatus.fetch(moved).isReady
             }
             for node in moved.nodes {
+                let found = try await KnownCluster(seeds: [(node.host, node.clusterPort)])
+                #expect(found.nodes.map(\.contact) == moved.nodes.map(\.contact))
                 #expect(
                     try await hosts(in: NodeProbe.send(node, ["CLUSTER", "SLOTS"])) == ["127.0.0.2"]
                 )

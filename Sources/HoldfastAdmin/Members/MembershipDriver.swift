@@ -210,7 +210,9 @@ struct MembershipDriver {
 
     /// Returns an error message if the group knows the node under another name or address.
     private func addressConflict(_ node: NodeConfiguration, _ member: ListedMember) -> String? {
-        guard let known = member.node, known.contact != node.contact else { return nil }
+        guard let known = member.node, known.contact != node.contact,
+            member.original?.contact != node.contact
+        else { return nil }
         return "it is a member already, as '\(known.contact)'; the configuration says "
             + "'\(node.contact)'"
     }

@@ -96,6 +96,14 @@ final class MemberDirectory: Sendable {
         state.withLockedValue { $0.members[id] } ?? configured[id]
     }
 
+    /// Returns the member's configured contact, if that is in use instead of the stored one.
+    func newContact(of member: Member) -> String? {
+        guard let current = configured[member.id], current == node(member.id),
+            !HostName.isWildcard(current.host), !current.contact.utf8.elementsEqual(member.contact)
+        else { return nil }
+        return current.contact
+    }
+
     /// Returns all possible addresses of a node, in the order in which they are tried.
     func addresses(of id: NodeID) -> [NodeConfiguration] {
         let (member, host) = state.withLockedValue { state in

@@ -76,7 +76,9 @@ extension NodeCommands {
     }
 
     static func members(at node: NodeContext) -> RESPValue {
-        .array(node.board.snapshot().enumerated().map(members))
+        .array(
+            node.board.snapshot().enumerated().map { members($0.offset, $0.element, node.members) }
+        )
     }
 
     private func event(of change: MembershipChange) -> SessionEvent? {
@@ -106,20 +108,26 @@ extension NodeCommands {
     }
 
     /// Describes one group, with `-1` for values that only a leader knows.
-    private static func members(_ number: Int, _ group: GroupStatus) -> RESPValue {
+    private static func members(_ number: Int, _ group: GroupStatus, _ directory: MemberDirectory)
+        -> RESPValue
+    {
         let members = group.membership.members.map { member -> RESPValue in
             let progress = group.progress.first { $0.id == member.id }
-            return .map([
-                .init("id", .number(member.id.rawValue)), .init("role", .text("\(member.role)")),
-                .init("replaces", .number(member.replaces?.rawValue ?? 0)),
-                .init("contact", .bulk(member.contact[...])),
-                .init("match", progress.map { .number($0.match.rawValue) } ?? .integer(-1)),
-                .init("caught-up", .integer(progress.map { $0.isCaughtUp ? 1 : 0 } ?? -1)),
-                .init(
-                    "snapshot-bytes",
-                    progress?.snapshotBytes.map(RESPValue.number) ?? .integer(-1)
-                ),
-            ])
+            let moved = directory.newContact(of: member)
+            return .map(
+                [
+                    .init("id", .number(member.id.rawValue)),
+                    .init("role", .text("\(member.role)")),
+                    .init("replaces", .number(member.replaces?.rawValue ?? 0)),
+                    .init("contact", .bulk(member.contact[...])),
+                    .init("match", progress.map { .number($0.match.rawValue) } ?? .integer(-1)),
+                    .init("caught-up", .integer(progress.map { $0.isCaughtUp ? 1 : 0 } ?? -1)),
+                    .init(
+                        "snapshot-bytes",
+                        progress?.snapshotBytes.map(RESPValue.number) ?? .integer(-1)
+                    ),
+                ] + (moved.map { [RESPPair("moved-to", .text($0))] } ?? [])
+            )
         }
         return .map([
             .init("group", .number(number)), .init("role", .text(group.roleText)),
