@@ -78,6 +78,10 @@ struct ExampleTests {
             defer { application.end(by: SIGKILL) }
             var probe = Browser(port: port, agent: "probe")
             try await cluster.wait { (try? await probe.ask("GET", "devices"))?.status == 401 }
+            // On a busy machine, the first calls may exceed the middleware's deadline.
+            try await cluster.wait {
+                try await probe.ask("POST", "login", #"{"user": "probe"}"#).status == 204
+            }
             try await body(
                 cluster,
                 Browser(port: port, agent: "Firefox"),
