@@ -78,6 +78,11 @@ struct MembersTests {
         (stored.host, stored.peerPort) = ("h", 3)
         _ = directory.update(GroupID(0), Membership(members: [member(stored)]))
         #expect(directory.addresses(of: stored.id).map(\.clusterPort) == [1])
+        stored.host = "alias"
+        var twin = try #require(directory.configuredTwin(of: stored))
+        #expect(twin.host == "h" && twin.clusterPort == 1)
+        (twin.host, stored.peerPort) = ("alias", 4)
+        #expect([twin, stored].allSatisfy { directory.configuredTwin(of: $0) == nil })
     }
 
     @Test("clients get the names that the operator's certificate contains")

@@ -104,6 +104,17 @@ final class MemberDirectory: Sendable {
         return current.contact
     }
 
+    /// Returns the configured address if `address` may be the same peer port under another name of
+    /// the host, with outdated client ports.
+    func configuredTwin(of address: NodeConfiguration) -> NodeConfiguration? {
+        guard let twin = configured[address.id], twin.peerPort == address.peerPort else {
+            return nil
+        }
+        var renamed = address
+        renamed.host = twin.host
+        return renamed == twin ? nil : twin
+    }
+
     /// Returns all possible addresses of a node, in the order in which they are tried.
     func addresses(of id: NodeID) -> [NodeConfiguration] {
         let (member, host) = state.withLockedValue { state in
