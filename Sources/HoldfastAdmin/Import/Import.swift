@@ -37,7 +37,8 @@ package final class Import {
     package var onProblem: ((Report.Result, _ key: [UInt8]) -> Void)?
 
     private let target: ImportTarget
-    private var spared = 0
+    /// A set, because a key may take several steps.
+    private var spared = Set<[UInt8]>()
     private var outdated = 0
 
     private typealias Key = (name: [UInt8], value: StoredKey)
@@ -116,9 +117,9 @@ package final class Import {
                 "\(outdated) keys that cannot be copied have lost their old copies"
             )
         }
-        guard spared > 0 else { return }
+        guard !spared.isEmpty else { return }
         onWarning?(
-            "\(spared) keys from before --again or cluster level 4 were left alone, although the "
+            "\(spared.count) keys from before --again or cluster level 4 were left alone, although the "
                 + "source may have changed or deleted them; --compare --list FILE names those "
                 + "that differ"
         )
@@ -325,7 +326,7 @@ package final class Import {
                 if step == .note, history.state == .earlier,
                     here[index]?.isSame(as: keys[index].value) == false
                 {
-                    spared += 1
+                    spared.insert(keys[index].name)
                 }
                 return step
             }
@@ -351,7 +352,7 @@ package final class Import {
         case (.drop, _): count(.deleted, key.name)
         case (.undecided(let doubt), _): count(.undecided, key.name, doubt.rawValue)
         case (.spare, _):
-            spared += 1
+            spared.insert(key.name)
             if key.value != .absent { count(.kept, key.name) }
         case (.keep, .absent) where preference != .cluster: break
         case (.keep, _), (.note, _): count(.kept, key.name)
