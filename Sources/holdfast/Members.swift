@@ -76,8 +76,12 @@ struct MembersRemove: AsyncParsableCommand {
     func run() async throws {
         let configuration = change.cluster.load()
         let id = await change.findID(node, in: configuration)
-        await change.refuseOlderNamesake(node, id, in: configuration)
-        try await change.applyChange(configuration, to: .absent(id), "\(node) is not a member")
+        try await change.applyChange(
+            configuration,
+            to: .absent(id),
+            oldName: node,
+            "\(node) is not a member"
+        )
     }
 }
 
@@ -105,12 +109,11 @@ struct MembersReplace: AsyncParsableCommand {
         let new = find(by, in: configuration)
         if old == new.id {
             old = try await change.findPredecessor(of: new, in: configuration)
-        } else {
-            await change.refuseOlderNamesake(node, old, in: configuration)
         }
         try await change.applyChange(
             configuration,
             to: .replaced(old, by: new),
+            oldName: node,
             "\(by) is a voter instead of \(node == by ? "node \(old.rawValue)" : node)"
         )
     }
@@ -165,25 +168,6 @@ struct ChangeOptions: ParsableArguments {
         }
     }
 
-    /// Ends the process if `text` is also the name of an older member, which is more likely meant.
-    fileprivate func refuseOlderNamesake(
-        _ text: String,
-        _ id: NodeID,
-        in configuration: ClusterConfiguration
-    ) async {
-        guard !NodeArgument.namesakes(text, among: configuration.nodes).isEmpty else { return }
-        let view = await MembershipView.fetch(connection.cluster(of: configuration))
-        guard let older = NodeArgument.namesakes(text, among: view.nodes).first, older < id else {
-            return
-        }
-        fail(
-            .usage(
-                "nothing was done: '\(text)' names two nodes. Write --node id:\(older.rawValue) "
-                    + "for the older member, or --node id:\(id.rawValue) for the configured one"
-            )
-        )
-    }
-
     /// Returns the id of the member that has the node's name and another id. Ends the process
     /// unless there is exactly one.
     fileprivate func findPredecessor(
@@ -212,6 +196,7 @@ struct ChangeOptions: ParsableArguments {
     fileprivate func applyChange(
         _ configuration: ClusterConfiguration,
         to goal: MembershipGoal,
+        oldName: String? = nil,
         _ result: String
     ) async throws {
         let known = connection.cluster(of: configuration)
@@ -227,6 +212,7 @@ struct ChangeOptions: ParsableArguments {
             configuration,
             known,
             waits: wait,
+            oldName: oldName,
             options: connection.words(with: cluster)
         )
         let view = try await run.untilDone { printOutput($0.lines) }

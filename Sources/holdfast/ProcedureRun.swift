@@ -21,12 +21,14 @@ struct ProcedureRun {
         _ configuration: ClusterConfiguration,
         _ cluster: KnownCluster,
         waits: Bool = true,
+        oldName: String? = nil,
         options: String
     ) {
         self.cluster = cluster
         // More than one check, so that a leader that was just elected is asked again.
         let limit: MembershipWatch.Limit = waits ? .untilIdle(.seconds(60)) : .checks(5)
         procedure = Procedure(goal, configuration, limit: limit, options: options, at: .now)
+        procedure.oldName = oldName
     }
 
     /// Returns the view that shows the result, or throws the exit code. `announce` gets each plan

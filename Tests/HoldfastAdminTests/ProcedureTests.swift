@@ -123,6 +123,27 @@ struct ProcedureTests {
         return cluster
     }
 
+    @Test("a name of two members is refused, even if the first view shows only one")
+    func lateNamesake() throws {
+        let cluster = try ModelCluster(seed: 0, zones: "", isPlaced: false)
+        let (named, now) = (cluster.configuration.nodes[2], cluster.now)
+        var procedure = Procedure(
+            .members(.absent(named.id), isForced: false),
+            cluster.configuration,
+            limit: .untilIdle(.seconds(60)),
+            at: now
+        )
+        procedure.oldName = named.name
+        var view = cluster.view
+        view.nodes[0].name = named.name
+        let silent = MembershipView(groups: view.groups.map { _ in nil })
+        #expect(procedure.begin(silent, at: now).isEmpty)
+        #expect(procedure.end(silent, replies: [], at: now) == nil)
+        #expect(procedure.begin(view, at: now).isEmpty)
+        let ending = procedure.end(view, replies: [], at: now)
+        #expect(String(describing: ending).contains("id:1 for the older"))
+    }
+
     private func removal(_ id: UInt64) -> Procedure.Goal {
         .members(.absent(NodeID(id)), isForced: false)
     }

@@ -37,6 +37,8 @@ package struct Procedure {
 
     private enum Stage { case allGroups, joining, moving, leaving }
 
+    /// The argument by which the operator has named the node that leaves.
+    package var oldName: String?
     /// The plan that is being executed.
     package private(set) var rebalance: Rebalance?
     /// The progress of the groups that the current stage concerns.
@@ -131,6 +133,9 @@ package struct Procedure {
             guard !view.leaderless.elementsEqual(view.groups.indices) else {
                 return view.groups.map { _ in nil }
             }
+            if let text = change.old.flatMap({ reasonAmbiguous($0, view) }) {
+                return stop(.misused(text))
+            }
             let driver = { [options] in
                 MembershipDriver(goal: $0, isForced: isForced, options: options)
             }
@@ -162,6 +167,15 @@ package struct Procedure {
             enter(.leaving, now)
             return leave(old, driver(.absent(old)), view)
         }
+    }
+
+    /// An older member with the same name is more likely meant than the configured node.
+    private func reasonAmbiguous(_ id: NodeID, _ view: MembershipView) -> String? {
+        guard let oldName, let older = NodeArgument.namesakes(oldName, among: view.nodes).first,
+            older < id, configuration.node(id) != nil
+        else { return nil }
+        return "nothing was done: '\(oldName)' names two nodes. Write --node id:\(older.rawValue) "
+            + "for the older member, or --node id:\(id.rawValue) for the configured one"
     }
 
     private mutating func changeAll(
