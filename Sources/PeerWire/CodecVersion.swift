@@ -24,8 +24,10 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     /// Adds the read requests of followers, heartbeats that are not for a lease, and the notices of
     /// placed groups.
     case v3 = 3
+    /// Adds the ports of the sender to its notices.
+    case v4 = 4
 
-    package static let latest = CodecVersion.v3
+    package static let latest = CodecVersion.v4
 
     package static func < (left: CodecVersion, right: CodecVersion) -> Bool {
         left.rawValue < right.rawValue

@@ -2,7 +2,7 @@
 //
 //      4 bytes   length of what follows the checksum
 //      4 bytes   CRC-32C of what follows
-//      1 byte    codec version: 1 to 3
+//      1 byte    codec version: 1 to 4
 //      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (from 2)
 //     16 bytes   cluster id
 //      ...       body, depending on the kind
@@ -16,7 +16,8 @@
 //       answer     group | term | round
 //       read       group | term | BodyTag:1 | the fields of a readRequest or readResponse
 //     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none),
-//                  and from version 3: isMemoryFull:1 | founders:4 | count | leads
+//                  and from version 3: isMemoryFull:1 | founders:4 | count | leads,
+//                  and from version 4: cluster port:2 | standalone port:2 | peer port:2
 //       lead       group | term | level:1 | excluded at (index, 0 for not) | count | events
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
@@ -52,6 +53,19 @@ package struct Notice: Hashable, Sendable {
     package var founders: UInt32 = 0
     /// The placed groups that the sender leads.
     package var leads: [Lead] = []
+    /// The ports at which the sender listens; `nil` before version 4.
+    package var ports: Ports?
+
+    package struct Ports: Hashable, Sendable {
+        package var cluster: UInt16
+        package var standalone: UInt16
+        package var peer: UInt16
+
+        package init?(cluster: UInt16, standalone: UInt16, peer: UInt16) {
+            guard cluster > 0, standalone > 0, peer > 0 else { return nil }
+            (self.cluster, self.standalone, self.peer) = (cluster, standalone, peer)
+        }
+    }
 
     /// What a node needs to know about a group that it may not hold.
     package struct Lead: Hashable, Sendable {

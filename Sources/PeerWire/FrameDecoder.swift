@@ -120,6 +120,12 @@ package struct FrameDecoder: Sendable {
             }
             notice.leads.append(lead)
         }
+        guard version >= .v4 else { return notice }
+        notice.ports = try Notice.Ports(
+            cluster: reader.readUInt16(),
+            standalone: reader.readUInt16(),
+            peer: reader.readUInt16()
+        )
         return notice
     }
 

@@ -115,6 +115,11 @@ package struct FrameEncoder: Sendable {
                 for count in lead.events { scratch.writeVarint(count) }
             }
         }
+        if version >= .v4 {
+            scratch.write(notice.ports?.cluster ?? 0)
+            scratch.write(notice.ports?.standalone ?? 0)
+            scratch.write(notice.ports?.peer ?? 0)
+        }
         finish(into: &buffer)
         return .written
     }

@@ -65,7 +65,7 @@ package struct Progress: Hashable, Sendable {
         matchAtHeartbeat = .zero
     }
 
-    var isRecentlyActive: Bool { isActive || wasActive }
+    package var isRecentlyActive: Bool { isActive || wasActive }
     var needsSnapshot: Bool { if case .snapshot = state { true } else { false } }
 
     /// The last index that the follower has, or will have after the current snapshot transfer.

@@ -42,6 +42,55 @@ struct MovedTests {
         }
     }
 
+    @Test("forwards while only one node has restarted with the new client ports")
+    func clientPorts() async throws {
+        try await TestCluster.with { cluster in
+            let old = try ClusterConfiguration(path: cluster.configurationPath).nodes
+            // Swapped, because other ports may be in use.
+            for node in old {
+                let (one, other) = (node.clusterPort, node.standalonePort)
+                try cluster.reconfigure("cluster-port: \(one)", "cluster-port: \(other)")
+                try cluster.reconfigure("standalone-port: \(other)", "standalone-port: \(one)")
+            }
+            _ = try cluster.terminate("n1")
+            try cluster.start("n1")
+            let current =
+                try [ClusterConfiguration(path: cluster.configurationPath).nodes[0]] + old[1...]
+            for var node in current {
+                let seed = (node.host, node.clusterPort)
+                try await cluster.wait {
+                    let found = try? await KnownCluster(seeds: [seed])
+                    return found?.nodes.map(\.contact) == current.map(\.contact)
+                }
+                node.clusterPort = node.standalonePort
+                for key in 0..<20 {
+                    try await cluster.wait { [node] in
+                        (try? await NodeProbe.send(node, ["SET", "key-\(key)", "v"])) == .ok
+                    }
+                }
+            }
+        }
+    }
+
+    @Test("takes writes while a preferred leader reaches the others, but they cannot reach it")
+    func unreachable() async throws {
+        try await TestCluster.with(settings: ["timing: {election: 1s}"]) { cluster in
+            try await cluster.wait { await cluster.groupsLed(by: "n3") > 0 }
+            _ = try cluster.terminate("n3")
+            let old = try ClusterConfiguration(path: cluster.configurationPath).nodes[2].peerPort
+            let new = try TestCluster.freePorts(1)[0]
+            try cluster.reconfigure("peer-port: \(old)", "peer-port: \(new)")
+            try cluster.start("n3")
+            let moved = try ClusterConfiguration(path: cluster.configurationPath)
+            // A node gets its groups back after three seconds.
+            try await cluster.wait {
+                let view = await MembershipView.fetch(moved)
+                return view.resources[moved.nodes[2].id]?.uptimeMilliseconds ?? 0 > 6_000
+            }
+            try cluster.write(0..<20)
+        }
+    }
+
     /// Returns the hosts of CLUSTER SLOTS: the first element of each range's third item.
     private func hosts(in reply: RESPValue) -> Set<String> {
         guard case .array(let ranges) = reply else { return [] }

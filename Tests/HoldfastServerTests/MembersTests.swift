@@ -1,5 +1,6 @@
 import ClusterConfig
 import NIOCore
+import PeerWire
 import RaftCore
 import Testing
 
@@ -78,11 +79,15 @@ struct MembersTests {
         (stored.host, stored.peerPort) = ("h", 3)
         _ = directory.update(GroupID(0), Membership(members: [member(stored)]))
         #expect(directory.addresses(of: stored.id).map(\.clusterPort) == [1])
-        stored.host = "alias"
-        var twin = try #require(directory.configuredTwin(of: stored))
-        #expect(twin.host == "h" && twin.clusterPort == 1)
-        (twin.host, stored.peerPort) = ("alias", 4)
-        #expect([twin, stored].allSatisfy { directory.configuredTwin(of: $0) == nil })
+        // Its own word counts, unless the ports are translated on the way.
+        for (peer, expected) in [(UInt16(3), [7, 8]), (4, [1, 2])] {
+            let ports = Notice.Ports(cluster: 7, standalone: 8, peer: peer)
+            #expect(directory.announced(ports, by: stored.id) == .changed)
+            #expect(directory.announced(ports, by: stored.id) == .same)
+            let current = try #require(directory.node(stored.id))
+            #expect([current.clusterPort, current.standalonePort] == expected)
+            #expect(directory.newContact(of: member(stored)) == current.contact)
+        }
     }
 
     @Test("clients get the names that the operator's certificate contains")

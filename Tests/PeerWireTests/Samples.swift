@@ -120,7 +120,7 @@ func samples(_ version: CodecVersion) -> [Frame] {
         return version == .v1 ? frame : coalesced(frame)
     }
     return [.hello(greeting)] + messages + (version == .v1 ? [] : notices)
-        + (version < .v3 ? [] : [placedNotice])
+        + (version < .v3 ? [] : [placedNotice(version)])
 }
 
 private let notices = [true, false].map { isShort in
@@ -135,7 +135,7 @@ private let notices = [true, false].map { isShort in
     )
 }
 
-private var placedNotice: Frame {
+private func placedNotice(_ version: CodecVersion) -> Frame {
     var notice = Notice(
         from: NodeID(1),
         to: NodeID(2),
@@ -144,6 +144,7 @@ private var placedNotice: Frame {
         recordedIncarnation: nil
     )
     (notice.isMemoryFull, notice.founders) = (true, 0xdead_beef)
+    if version >= .v4 { notice.ports = Notice.Ports(cluster: 1, standalone: 300, peer: 65_535) }
     notice.leads = [nil, LogPosition(term: Term(7), index: LogIndex(900))].map {
         Notice.Lead(
             group: GroupID(300),

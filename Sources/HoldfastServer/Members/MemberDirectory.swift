@@ -8,10 +8,14 @@
 // Everything else, such as a redirect, uses one address per member: the one a link has reached,
 // otherwise the configured one, otherwise the added one. A node that is in no group is looked up in
 // the configuration. That is how a node that waits to be added finds the others.
+//
+// A link proves only the peer port. The client ports are those that the member announces: while the
+// nodes restart one by one with new ones, no configuration has the current ports of all.
 
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
+import PeerWire
 import RaftCore
 
 final class MemberDirectory: Sendable {
@@ -21,6 +25,7 @@ final class MemberDirectory: Sendable {
         var reached: [NodeID: NodeConfiguration] = [:]
         /// The hosts from which nodes have connected.
         var seen: [NodeID: String] = [:]
+        var announced: [NodeID: Notice.Ports] = [:]
         /// The address of each member, by id.
         var members: [NodeID: NodeConfiguration] = [:]
     }
@@ -55,6 +60,22 @@ final class MemberDirectory: Sendable {
         update { $0.reached[node.id] = node }
     }
 
+    /// Notes the ports in a node's notice.
+    func announced(_ ports: Notice.Ports?, by id: NodeID) -> Update {
+        guard state.withLockedValue({ $0.announced[id] != ports }) else { return .same }
+        return update { $0.announced[id] = ports }
+    }
+
+    func configuredPorts(of id: NodeID) -> Notice.Ports? {
+        configured[id].flatMap {
+            Notice.Ports(
+                cluster: UInt16(clamping: $0.clusterPort),
+                standalone: UInt16(clamping: $0.standalonePort),
+                peer: UInt16(clamping: $0.peerPort)
+            )
+        }
+    }
+
     /// Notes that the node has connected from this host.
     func recordConnection(_ id: NodeID, at host: String) {
         state.withLockedValue { $0.seen[id] = host }
@@ -69,6 +90,12 @@ final class MemberDirectory: Sendable {
                 members[member.id] =
                     state.reached[member.id] ?? configured[member.id]
                     ?? NodeConfiguration(member.id, contact: member.contact)
+                // With another peer port, something between the nodes translates the ports.
+                guard let ports = state.announced[member.id],
+                    members[member.id]?.peerPort == Int(ports.peer)
+                else { continue }
+                members[member.id]?.clusterPort = Int(ports.cluster)
+                members[member.id]?.standalonePort = Int(ports.standalone)
             }
             guard members != state.members else { return .same }
             state.members = members
@@ -96,23 +123,13 @@ final class MemberDirectory: Sendable {
         state.withLockedValue { $0.members[id] } ?? configured[id]
     }
 
-    /// Returns the member's configured contact, if that is in use instead of the stored one.
+    /// Returns the member's current contact, if that has a known host and is not the stored one.
     func newContact(of member: Member) -> String? {
-        guard let current = configured[member.id], current == node(member.id),
+        let known = [configured[member.id], NodeConfiguration(member.id, contact: member.contact)]
+        guard let current = node(member.id), known.contains(where: { $0?.host == current.host }),
             !HostName.isWildcard(current.host), !current.contact.utf8.elementsEqual(member.contact)
         else { return nil }
         return current.contact
-    }
-
-    /// Returns the configured address if `address` may be the same peer port under another name of
-    /// the host, with outdated client ports.
-    func configuredTwin(of address: NodeConfiguration) -> NodeConfiguration? {
-        guard let twin = configured[address.id], twin.peerPort == address.peerPort else {
-            return nil
-        }
-        var renamed = address
-        renamed.host = twin.host
-        return renamed == twin ? nil : twin
     }
 
     /// Returns all possible addresses of a node, in the order in which they are tried.
@@ -124,12 +141,14 @@ final class MemberDirectory: Sendable {
         var seen = configured[id] ?? added
         if let host { seen?.host = host }
         var addresses: [NodeConfiguration] = []
-        // A link proves only the peer port. With an outdated twin of a working address, it would
-        // record old client ports as reached.
         for address in [configured[id], added, seen].compactMap(\.self)
-        where !addresses.contains(where: {
-            ($0.host, $0.peerPort) == (address.host, address.peerPort)
-        }) { addresses.append(address) }
+        where !addresses.contains(where: address.hasPeerAddress) { addresses.append(address) }
         return addresses
+    }
+}
+
+extension NodeConfiguration {
+    func hasPeerAddress(of other: NodeConfiguration) -> Bool {
+        (host, peerPort) == (other.host, other.peerPort)
     }
 }

@@ -150,6 +150,7 @@ final class NodeContext: Sendable {
         notice.isMemoryFull = isMemoryFull
         notice.founders = foundersChecksum
         notice.leads = board.leads(for: peer)
+        notice.ports = members.configuredPorts(of: id)
         return notice
     }
 

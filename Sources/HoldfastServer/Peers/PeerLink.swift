@@ -54,8 +54,6 @@ final class PeerLink {
     /// Whether the latest attempt to connect has failed.
     private(set) var isUnreachable = false
     private var promptAttemptsLeft = 0
-    /// Whether `opened` has gone back to the configured address since the peer was unreachable.
-    private var hasRetriedTwin = false
     /// Connections in a row that the peer has closed soon after the hello.
     private var refusals = 0
     /// The tick at which the current connection opened.
@@ -258,7 +256,6 @@ final class PeerLink {
         }
         if useNextAddress() { return connect() }
         isUnreachable = true
-        hasRetriedTwin = false
         promptAttemptsLeft = 0
         disconnected()
         reactor.peers.checkDeath(of: peer.id)
@@ -267,7 +264,7 @@ final class PeerLink {
     /// Switches to the next address. After the last address, wraps around and returns `false`.
     private func useNextAddress() -> Bool {
         let addresses = reactor.node.members.addresses(of: peer.id)
-        let next = (addresses.firstIndex(of: peer) ?? -1) + 1
+        let next = (addresses.firstIndex(where: peer.hasPeerAddress) ?? -1) + 1
         guard next < addresses.count else {
             peer = addresses.first ?? peer
             return false
@@ -296,12 +293,6 @@ final class PeerLink {
         guard case .connecting = state else {
             channel.close(promise: nil)
             return
-        }
-        // The peer may have begun to listen just after the attempt at its configured address.
-        if !hasRetriedTwin, let twin = reactor.node.members.configuredTwin(of: peer) {
-            channel.close(promise: nil)
-            (peer, hasRetriedTwin) = (twin, true)
-            return connect()
         }
         let limit = Limits.peerOutstandingBytesMax
         // It fails only if the channel is closed already.

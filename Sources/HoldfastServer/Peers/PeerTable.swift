@@ -136,7 +136,7 @@ final class PeerTable {
         for peer in links {
             peer.isMember = members[peer.id] != nil
             // If the member's address has changed, close its link. A new one is created below.
-            if let member = members[peer.id], member != peer.peer { remove(peer) }
+            if let member = members[peer.id], !member.hasPeerAddress(of: peer.peer) { remove(peer) }
         }
         for (lane, forwarder) in forwarders where members[lane.peer] != before[lane.peer] {
             forwarder.close()

@@ -7,7 +7,9 @@
 //     at shutdown                a live voter, if possible the preferred leader
 //
 // A voter is eligible if it has been alive for a few seconds, has nearly the whole log, and has
-// free disk space. Except at shutdown, no transfer starts during joint consensus.
+// free disk space. Except at shutdown, no transfer starts during joint consensus. A target must
+// also respond to this leader: a node that sends but cannot receive seems alive, and each transfer
+// to it would stop the group's writes for an election timeout.
 
 import Bytes
 import ClusterConfig
@@ -31,6 +33,19 @@ struct LeaderBalance {
     var ticksUntilCheck = 2 * LeaderBalance.checkTicks
     /// Set at shutdown: the reactor tries to transfer all groups that it leads.
     var isDraining = false
+    private var attempts: [GroupID: (term: Term, tick: Int)] = [:]
+
+    /// Whether a transfer may begin. In the term of the last one, that has failed, as when the
+    /// target's disk hangs; the group then serves writes for a while before the next attempt.
+    mutating func begin(_ group: GroupID, in term: Term, at tick: Int, electionTicks: Int) -> Bool {
+        if let last = attempts[group], last.term == term, !isDraining,
+            tick - last.tick < 5 * electionTicks
+        {
+            return false
+        }
+        attempts[group] = (term, tick)
+        return true
+    }
 }
 
 extension Reactor {
@@ -129,9 +144,14 @@ extension Reactor {
         guard balance.ticksUntilCheck <= 0 || balance.isDraining else { return }
         balance.ticksUntilCheck = LeaderBalance.checkTicks
         for case let group? in groups where group.replica.isLeader {
-            guard !group.replica.raft.isTransferring, let target = successor(of: group) else {
-                continue
-            }
+            guard !group.replica.raft.isTransferring, let target = successor(of: group),
+                balance.begin(
+                    group.id,
+                    in: group.replica.raft.term,
+                    at: ticks,
+                    electionTicks: node.configuration.timing.electionTicks
+                )
+            else { continue }
             group.replica.transferLeadership(to: target)
             markDirty(group)
         }
@@ -158,7 +178,8 @@ extension Reactor {
     private func isEligible(_ progress: Progress, _ raft: RaftNode) -> Bool {
         guard progress.id != node.id, raft.membership.isVoter(progress.id),
             let peer = peers[progress.id], !peer.isLowOnSpace,
-            peer.isSteady(steadyTicks, at: ticks), case .replicate = progress.state
+            peer.isSteady(steadyTicks, at: ticks), progress.isRecentlyActive,
+            case .replicate = progress.state
         else { return false }
         // Under load a follower always lags a little; the transfer sends the remaining entries.
         return raft.log.last.index.distance(from: progress.match) <= 64
@@ -170,7 +191,7 @@ extension Reactor {
         let raft = group.replica.raft
         let alive = raft.progress.filter { progress in
             progress.id != node.id && raft.membership.isVoter(progress.id)
-                && peers[progress.id]?.isAlive(at: ticks) == true
+                && progress.isRecentlyActive && peers[progress.id]?.isAlive(at: ticks) == true
         }
         // Choose a node that is low on disk space only if there is no other.
         let withFreeSpace = alive.filter { peers[$0.id]?.isLowOnSpace == false }

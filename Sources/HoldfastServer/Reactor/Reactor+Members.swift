@@ -34,8 +34,10 @@ extension Reactor {
     func receivedNotice(_ notice: Notice) {
         let time = MachineTime(millisecondsSince1970: notice.time)
         let now = MonotonicClock.now()
+        let update = node.members.announced(notice.ports, by: notice.from)
         for other in reactors {
             other.loop.execute {
+                if update == .changed { other.peers.membersChanged() }
                 other.peers[notice.from]?.isLowOnSpace = notice.isLowOnSpace
                 other.peers[notice.from]?.isMemoryFull = notice.isMemoryFull
                 other.peers[notice.from]?.markAlive(at: other.ticks)
