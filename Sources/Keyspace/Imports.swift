@@ -176,7 +176,8 @@ enum Imports {
         keyspace.delete(record)
         if var receipt {
             receipt.state = .dropped
-            keyspace.mark(call.key(1), with: receipt)
+            // Another copy would have the source's deadline, and so undo a logout by EXPIRE.
+            keyspace.mark(call.key(1), with: receipt.isShortened ? nil : receipt)
         }
         return .integer(1)
     }

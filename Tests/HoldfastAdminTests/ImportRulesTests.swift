@@ -13,7 +13,13 @@ extension ImportRules {
 
 @Suite("The decisions of an import")
 struct ImportRulesTests {
-    private static let origin = Origin(servers: 1, losses: 2, database: 3, connection: 50)
+    private static let origin = Origin(
+        servers: 1,
+        flushes: 2,
+        evictions: 4,
+        database: 3,
+        connection: 50
+    )
     private var rules = ImportRules(origin: origin, milliseconds: 10_000)
 
     private func key(_ state: ImportState, deadline: Int64 = 60_000, isSet: Bool = false)
@@ -24,7 +30,7 @@ struct ImportRulesTests {
     }
 
     private func server(_ lines: String) -> SourceServer {
-        SourceServer([.null, .text(lines.replacing(" ", with: "\r\n"))])
+        SourceServer([.null, .text(lines.replacing(" ", with: "\r\n"))], database: 0)
     }
 
     @Test(
@@ -54,9 +60,13 @@ struct ImportRulesTests {
 
     @Test("a source that has lost data neither ends nor revives a session")
     mutating func losses() {
-        rules.origin.losses += 1
+        rules.origin.evictions += 1
         #expect(rules.step(forMissing: key(.copy)) == .undecided(.lost))
         #expect(rules.step(for: key(.dropped), digest: 7, here: nil) == .copy)
+        rules.origin.flushes += 1
+        #expect(rules.step(for: key(.dropped), digest: 7, here: nil) == .undecided(.refilled))
+        #expect(rules.step(for: key(.copy), digest: 8, here: nil) == .undecided(.refilled))
+        #expect(rules.step(for: key(.copy), digest: 7, here: nil) == .copy)
         rules.origin.servers += 1
         #expect(rules.step(forMissing: key(.copy)) == .undecided(.otherSource))
         #expect(rules.step(for: key(.copy), digest: 8, here: nil) == .undecided(.otherValue))
@@ -81,6 +91,23 @@ struct ImportRulesTests {
         #expect(source(2).continues(source(2)) && !source(1).continues(source(2)))
         let hello = RESPValue.array([.text("proto"), .integer(2), .text("id"), .integer(7)])
         #expect([hello, .integer(8), .null].map(SourceServer.connectionID) == [7, 8, nil])
+    }
+
+    @Test(
+        "a flush that Redis has not counted shows in its freed objects",
+        arguments: ["lazyfree_pending_objects", "lazyfreed_objects"]
+    )
+    mutating func uncountedFlush(field: String) {
+        let before = server("redis_version:8.0.1 db0:keys=600,expires=0 \(field):9")
+        var copy = key(.copy)
+        copy.note?.origin.freedByFlush = before.freedByFlush
+        copy.note = copy.note.flatMap { CopyNote($0.bytes[...]) }
+        for (freed, isFlush) in [(30, false), (609, true)] {
+            let after = server("redis_version:8.0.1 \(field):\(freed)")
+            rules.freed = after.freed
+            #expect(after.continues(before) == !isFlush)
+            #expect(rules.step(forMissing: copy) == (isFlush ? .undecided(.lost) : .drop))
+        }
     }
 
     @Test("a source that lacks most keys counts as emptied")

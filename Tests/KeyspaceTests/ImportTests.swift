@@ -34,6 +34,7 @@ struct ImportTests {
             ("EXPIRE k 9", "renewed"), ("GETEX k EX 9", "renewed"), ("PERSIST k", "renewed"),
             ("SET k v", "changed"), ("APPEND k v; EXPIRE k 9", "changed"), ("DEL k", "own"),
             ("EXPIRE k 0", "own"), ("IMPORT.DROP k copy; SET k v", "own"),
+            ("EXPIRE k 9; IMPORT.DROP k renewed", "own"),
         ]
     )
     mutating func receipts(write: String, state: String) {

@@ -119,9 +119,9 @@ package final class Import {
         }
         guard !spared.isEmpty else { return }
         onWarning?(
-            "\(spared.count) keys from before --again or cluster level 4 were left alone, although the "
-                + "source may have changed or deleted them; --compare --list FILE names those "
-                + "that differ"
+            "\(spared.count) keys from before --again or cluster level 4 were left alone, "
+                + "although the source may have changed or deleted them; --compare --list FILE "
+                + "names those that differ"
         )
     }
 

@@ -12,11 +12,14 @@ struct Origin: Equatable {
 
     /// A hash of the servers' identities; 0 if one is unknown.
     var servers: UInt64
-    /// A hash of their counts of flushes and evictions.
-    var losses: UInt64
+    /// Hashes of their counts.
+    var flushes: UInt32 = 0
+    var evictions: UInt32 = 0
     var database: UInt64
     /// The id of the run's connection to the key's server, which dates the copy; 0 if unknown.
     var connection: UInt64 = 0
+    /// That of the key's server; see `SourceServer.freedByFlush`.
+    var freedByFlush = UInt64.max
 
     var source: Source { Source(servers: servers, database: database) }
 
@@ -35,7 +38,8 @@ extension Origin {
         }
         let identities = all.compactMap(\.identity)
         servers = identities.count == all.count ? hash(identities) : 0
-        losses = hash(all.map { "\($0.flushes) \($0.evictions)" })
+        flushes = UInt32(truncatingIfNeeded: hash(all.map { "\($0.flushes)" }))
+        evictions = UInt32(truncatingIfNeeded: hash(all.map { "\($0.evictions)" }))
         self.database = UInt64(database)
     }
 }
@@ -48,7 +52,9 @@ struct CopyNote: Equatable {
 
     var bytes: [UInt8] {
         let kind = origin.database << 1 | (isSet ? 1 : 0)
-        return [origin.servers, origin.losses, kind, digest, origin.connection].flatMap {
+        let losses = UInt64(origin.flushes) << 32 | UInt64(origin.evictions)
+        let words = [origin.servers, losses, kind, digest, origin.connection, origin.freedByFlush]
+        return words.flatMap {
             withUnsafeBytes(of: $0.bigEndian) { Array($0) }
         }
     }
@@ -58,16 +64,18 @@ extension CopyNote {
     /// Returns `nil` for a copy without a note, as `IMPORT.PUT` makes it.
     init?(_ bytes: ArraySlice<UInt8>) {
         guard !bytes.isEmpty else { return nil }
-        guard bytes.count == 40 else {
+        guard bytes.count == 48 else {
             // Another program has copied the key, so its origin differs from every source.
-            self.init(origin: Origin(servers: 0, losses: 0, database: .max), digest: 0, isSet: true)
+            self.init(origin: Origin(servers: 0, database: .max), digest: 0, isSet: true)
             return
         }
         func word(_ index: Int) -> UInt64 {
             bytes.dropFirst(8 * index).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
         }
-        var origin = Origin(servers: word(0), losses: word(1), database: word(2) >> 1)
-        origin.connection = word(4)
+        var origin = Origin(servers: word(0), database: word(2) >> 1)
+        origin.flushes = UInt32(word(1) >> 32)
+        origin.evictions = UInt32(truncatingIfNeeded: word(1))
+        (origin.connection, origin.freedByFlush) = (word(4), word(5))
         self.init(origin: origin, digest: word(3), isSet: word(2) & 1 == 1)
     }
 }
@@ -105,6 +113,7 @@ struct ImportRules {
         case expired = "in use here; expired at the source, or deleted there before that"
         case conflict = "changed both here and at the source"
         case deleted = "deleted or expired at the previous source, but present at this one"
+        case refilled = "changed or back at a source that was flushed, and may have older data"
     }
 
     var origin: Origin
@@ -112,6 +121,8 @@ struct ImportRules {
     var preference: ImportPreference?
     /// See `SourceServer.lastReset`.
     var lastReset: UInt64?
+    /// See `SourceServer.freed`.
+    var freed: UInt64 = 0
 
     /// Decides for a key that the source has. `here` is the digest of the cluster's value, which
     /// only the states `changed` and `earlier` need.
@@ -130,13 +141,15 @@ struct ImportRules {
                 UInt64(bitPattern: deadline)
             )
         let usual = usualStep(for: key, digest: digest, here: isShortened ? nil : here)
-        guard let note = key.note, note.origin.differs(from: origin) else { return usual }
+        guard let note = key.note else { return usual }
+        let isOther = note.origin.differs(from: origin)
+        guard isOther || isFlushed(since: key) else { return usual }
         // A lagging replica or an old dump has the keys, values and deadlines from before a logout.
-        guard key.isCopy else { return choose(.deleted, usual, .keep) }
+        guard key.isCopy else { return choose(isOther ? .deleted : .refilled, usual, .keep) }
         let isSame =
             [note.digest, here].contains(digest)
             && (deadline &- key.deadline).magnitude <= ImportReceipt.toleranceMilliseconds
-        return isSame ? usual : choose(.otherValue, usual, .keep)
+        return isSame ? usual : choose(isOther ? .otherValue : .refilled, usual, .keep)
     }
 
     private func usualStep(for key: KeyHistory, digest: UInt64, here: UInt64?) -> Step {
@@ -162,7 +175,8 @@ struct ImportRules {
     func doubt(aboutMissing key: KeyHistory) -> Doubt? {
         guard let note = key.note else { return key.canHaveNote ? .unrecorded : nil }
         guard !note.origin.differs(from: origin) else { return .otherSource }
-        if isVerified(key), note.origin.losses != origin.losses { return .lost }
+        if isFlushed(since: key) { return .lost }
+        if isVerified(key), note.origin.evictions != origin.evictions { return .lost }
         if isVerified(key), let lastReset, lastReset >= note.origin.connection { return .lost }
         guard key.state != .copy else { return nil }
         if key.deadline >= 0,
@@ -172,6 +186,11 @@ struct ImportRules {
         }
         // A set lists a user's sessions. Without it, "log out everywhere" would miss the new ones.
         return key.state == .changed && note.isSet ? .conflict : nil
+    }
+
+    private func isFlushed(since key: KeyHistory) -> Bool {
+        guard isVerified(key), let copied = key.note?.origin else { return false }
+        return copied.flushes != origin.flushes || freed >= copied.freedByFlush
     }
 
     func isVerified(_ key: KeyHistory) -> Bool {

@@ -33,7 +33,7 @@ final class ImportSource {
     init(_ url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
         database = url.database
         let first = try await KeyReader(source: url, tls: tls)
-        let server = SourceServer(try await first.send(SourceServer.requests))
+        let server = SourceServer(try await first.send(SourceServer.requests), database: database)
         if server.isCluster {
             try await follow(first, url, tls)
         } else {
@@ -54,6 +54,8 @@ final class ImportSource {
             var rules = common
             let shard = shards[owner(of: key)]
             (rules.origin.connection, rules.lastReset) = (shard.connection, shard.lastReset)
+            rules.origin.freedByFlush = shard.server.freedByFlush
+            rules.freed = shard.server.freed
             return rules
         }
     }
@@ -67,7 +69,10 @@ final class ImportSource {
                 master.host.isEmpty ? url.host : master.host, master.port
             )
             let reader = master.isReplying ? first : try await KeyReader(source: address, tls: tls)
-            let server = SourceServer(try await reader.send(SourceServer.requests))
+            let server = SourceServer(
+                try await reader.send(SourceServer.requests),
+                database: database
+            )
             guard let node = try await Self.masters(reader).first(where: \.isReplying) else {
                 throw Self.unsettled
             }
@@ -95,7 +100,7 @@ final class ImportSource {
 
     private func verify(_ index: Int) async throws(ProbeError) {
         let (reader, old) = (shards[index].reader, shards[index].server)
-        let new = SourceServer(try await reader.send(SourceServer.requests))
+        let new = SourceServer(try await reader.send(SourceServer.requests), database: database)
         // Without INFO, only this shows a flush.
         let keyCount = new.identity == nil && new.problem == nil ? try await reader.count() : 0
         hasChanged =

@@ -8,6 +8,11 @@ struct SourceServer {
     private(set) var identity: String?
     private(set) var flushes: UInt64 = 0
     private(set) var evictions: UInt64 = 0
+    /// The objects that are freed in the background. From 7.4 on, Redis counts a flush only after
+    /// it has freed the keys, and never if the client has left by then; but this rises at once.
+    private(set) var freed: UInt64 = 0
+    /// The `freed` that suggests a later flush. UNLINK adds only one, and only for a large value.
+    private(set) var freedByFlush = UInt64.max
     private var connections: UInt64 = 0
     private var commands: UInt64 = 0
     /// Whether CONFIG RESETSTAT may have cleared these counts at some time.
@@ -24,13 +29,20 @@ struct SourceServer {
     /// By default a master sends something every ten seconds.
     private static let silentSecondsMax = 15
 
-    init(_ replies: [RESPValue]) {
+    init(_ replies: [RESPValue], database: Int) {
         var hello: [String] = []
         if case .array(let items)? = replies.first { hello = items.map { $0.bulkText ?? "" } }
         let info = InfoReply(replies.compactMap(\.bulkText).joined(separator: "\n"))
-        func calls(_ name: String) -> UInt64 {
-            InfoReply.fields((info["cmdstat_\(name)"] ?? "")[...])["calls"].flatMap { UInt64($0) }
-                ?? 0
+        func field(_ name: Substring, of line: String) -> UInt64 {
+            InfoReply.fields((info[line] ?? "")[...])[name].flatMap { UInt64($0) } ?? 0
+        }
+        func calls(_ name: String) -> UInt64 { field("calls", of: "cmdstat_\(name)") }
+        let version = (info["redis_version"] ?? "").split(separator: ".").compactMap { Int($0) }
+        if !version.lexicographicallyPrecedes([7, 4]) {
+            freed =
+                UInt64(clamping: info.number("lazyfree_pending_objects"))
+                &+ UInt64(clamping: info.number("lazyfreed_objects"))
+            freedByFlush = freed &+ field("keys", of: "db\(database)") / 2 &+ 1
         }
         isReplica = ["slave", "replica"].contains(info["role"]) || hello.contains("replica")
         isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
@@ -60,7 +72,7 @@ struct SourceServer {
     /// Whether the server was neither replaced, flushed nor reset since `old`, a moment ago.
     func continues(_ old: SourceServer) -> Bool {
         identity == old.identity && flushes == old.flushes && connections >= old.connections
-            && commands >= old.commands
+            && commands >= old.commands && freed < old.freedByFlush
     }
 
     /// Returns an upper bound for the id of the last connection before CONFIG RESETSTAT; `nil` if
