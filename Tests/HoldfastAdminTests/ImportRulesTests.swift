@@ -100,13 +100,15 @@ struct ImportRulesTests {
     mutating func uncountedFlush(field: String) {
         let before = server("redis_version:8.0.1 db0:keys=600,expires=0 \(field):9")
         var copy = key(.copy)
-        copy.note?.origin.freedByFlush = before.freedByFlush
+        copy.note?.origin.frees = before.frees
         copy.note = copy.note.flatMap { CopyNote($0.bytes[...]) }
         for (freed, isFlush) in [(30, false), (609, true)] {
             let after = server("redis_version:8.0.1 \(field):\(freed)")
-            rules.freed = after.freed
+            rules.origin.frees = after.frees
             #expect(after.continues(before) == !isFlush)
             #expect(rules.step(forMissing: copy) == (isFlush ? .undecided(.lost) : .drop))
+            let deleted = KeyHistory(state: .dropped, note: copy.note)
+            #expect(rules.step(for: deleted, digest: 7, here: nil) == .undecided(.refilled))
         }
     }
 

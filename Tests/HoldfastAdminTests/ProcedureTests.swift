@@ -136,7 +136,8 @@ struct ProcedureTests {
         procedure.oldName = named.name
         var view = cluster.view
         view.nodes[0].name = named.name
-        let silent = MembershipView(groups: view.groups.map { _ in nil })
+        cluster.down = Set(view.nodes.map(\.id))
+        let silent = cluster.view
         #expect(procedure.begin(silent, at: now).isEmpty)
         #expect(procedure.end(silent, replies: [], at: now) == nil)
         #expect(procedure.begin(view, at: now).isEmpty)

@@ -18,8 +18,8 @@ struct Origin: Equatable {
     var database: UInt64
     /// The id of the run's connection to the key's server, which dates the copy; 0 if unknown.
     var connection: UInt64 = 0
-    /// That of the key's server; see `SourceServer.freedByFlush`.
-    var freedByFlush = UInt64.max
+    /// Those of the key's server.
+    var frees = LazyFrees()
 
     var source: Source { Source(servers: servers, database: database) }
 
@@ -53,8 +53,8 @@ struct CopyNote: Equatable {
     var bytes: [UInt8] {
         let kind = origin.database << 1 | (isSet ? 1 : 0)
         let losses = UInt64(origin.flushes) << 32 | UInt64(origin.evictions)
-        let words = [origin.servers, losses, kind, digest, origin.connection, origin.freedByFlush]
-        return words.flatMap {
+        let frees = UInt64(origin.frees.count) << 32 | UInt64(origin.frees.keys)
+        return [origin.servers, losses, kind, digest, origin.connection, frees].flatMap {
             withUnsafeBytes(of: $0.bigEndian) { Array($0) }
         }
     }
@@ -75,7 +75,9 @@ extension CopyNote {
         var origin = Origin(servers: word(0), database: word(2) >> 1)
         origin.flushes = UInt32(word(1) >> 32)
         origin.evictions = UInt32(truncatingIfNeeded: word(1))
-        (origin.connection, origin.freedByFlush) = (word(4), word(5))
+        origin.connection = word(4)
+        origin.frees.count = UInt32(word(5) >> 32)
+        origin.frees.keys = UInt32(truncatingIfNeeded: word(5))
         self.init(origin: origin, digest: word(3), isSet: word(2) & 1 == 1)
     }
 }
@@ -121,8 +123,6 @@ struct ImportRules {
     var preference: ImportPreference?
     /// See `SourceServer.lastReset`.
     var lastReset: UInt64?
-    /// See `SourceServer.freed`.
-    var freed: UInt64 = 0
 
     /// Decides for a key that the source has. `here` is the digest of the cluster's value, which
     /// only the states `changed` and `earlier` need.
@@ -190,7 +190,9 @@ struct ImportRules {
 
     private func isFlushed(since key: KeyHistory) -> Bool {
         guard isVerified(key), let copied = key.note?.origin else { return false }
-        return copied.flushes != origin.flushes || freed >= copied.freedByFlush
+        // No run renews the note of a deleted key, so the source may have had far fewer keys since.
+        return copied.flushes != origin.flushes || origin.frees.suggestFlush(since: copied.frees)
+            || !key.isCopy && origin.frees.count != copied.frees.count
     }
 
     func isVerified(_ key: KeyHistory) -> Bool {

@@ -54,8 +54,7 @@ final class ImportSource {
             var rules = common
             let shard = shards[owner(of: key)]
             (rules.origin.connection, rules.lastReset) = (shard.connection, shard.lastReset)
-            rules.origin.freedByFlush = shard.server.freedByFlush
-            rules.freed = shard.server.freed
+            rules.origin.frees = shard.server.frees
             return rules
         }
     }

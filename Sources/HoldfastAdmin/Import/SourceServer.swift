@@ -8,11 +8,7 @@ struct SourceServer {
     private(set) var identity: String?
     private(set) var flushes: UInt64 = 0
     private(set) var evictions: UInt64 = 0
-    /// The objects that are freed in the background. From 7.4 on, Redis counts a flush only after
-    /// it has freed the keys, and never if the client has left by then; but this rises at once.
-    private(set) var freed: UInt64 = 0
-    /// The `freed` that suggests a later flush. UNLINK adds only one, and only for a large value.
-    private(set) var freedByFlush = UInt64.max
+    private(set) var frees = LazyFrees()
     private var connections: UInt64 = 0
     private var commands: UInt64 = 0
     /// Whether CONFIG RESETSTAT may have cleared these counts at some time.
@@ -39,10 +35,9 @@ struct SourceServer {
         func calls(_ name: String) -> UInt64 { field("calls", of: "cmdstat_\(name)") }
         let version = (info["redis_version"] ?? "").split(separator: ".").compactMap { Int($0) }
         if !version.lexicographicallyPrecedes([7, 4]) {
-            freed =
-                UInt64(clamping: info.number("lazyfree_pending_objects"))
-                &+ UInt64(clamping: info.number("lazyfreed_objects"))
-            freedByFlush = freed &+ field("keys", of: "db\(database)") / 2 &+ 1
+            let count = info.number("lazyfree_pending_objects") &+ info.number("lazyfreed_objects")
+            frees.count = UInt32(truncatingIfNeeded: count)
+            frees.keys = UInt32(clamping: field("keys", of: "db\(database)"))
         }
         isReplica = ["slave", "replica"].contains(info["role"]) || hello.contains("replica")
         isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
@@ -72,7 +67,7 @@ struct SourceServer {
     /// Whether the server was neither replaced, flushed nor reset since `old`, a moment ago.
     func continues(_ old: SourceServer) -> Bool {
         identity == old.identity && flushes == old.flushes && connections >= old.connections
-            && commands >= old.commands && freed < old.freedByFlush
+            && commands >= old.commands && !frees.suggestFlush(since: old.frees)
     }
 
     /// Returns an upper bound for the id of the last connection before CONFIG RESETSTAT; `nil` if
@@ -91,6 +86,21 @@ struct SourceServer {
         }
         guard case .integer(let id)? = value else { return nil }
         return UInt64(exactly: id)
+    }
+}
+
+/// The objects that a server frees in the background. From 7.4 on, Redis counts a flush only after
+/// it has freed the keys, and never if the client has left by then; but this count rises at once.
+struct LazyFrees: Equatable {
+    /// Wraps around.
+    var count: UInt32 = 0
+    /// The size of the database at that time.
+    var keys: UInt32 = 0
+
+    /// A flush adds one for each key, and UNLINK only for a large value.
+    func suggestFlush(since old: LazyFrees) -> Bool {
+        // Signed, because INFO can miss an object between its two counts.
+        Int32(bitPattern: count &- old.count) > old.keys / 2
     }
 }
 
