@@ -104,7 +104,11 @@ class Operators:
             can_leave = len(staying) >= 5 and any(node.zone == first.zone for node in rest)
             allowed = {"add": can_join, "remove": can_leave and len(staying) > 5, "replace": can_join and can_leave}
             kinds = [kind for kind in KINDS if allowed.get(kind, True)]
-            [kind] = self.chance.choices(kinds, [6 if self.counts[each] < REQUIRED[each] else 1 for each in kinds])
+            wanted = {each for each in KINDS if self.counts[each] < REQUIRED[each]}
+            # With seven members, only a removal makes room for a node that joins.
+            if not can_join and wanted & {"add", "replace"}:
+                wanted.add("remove")
+            [kind] = self.chance.choices(kinds, [6 if each in wanted else 1 for each in kinds])
             changes.append(Change(
                 joining=self.start_spare() if kind in ("add", "replace") else None,
                 leaving=first if kind in ("remove", "replace") else None,
