@@ -1,0 +1,153 @@
+"""Three nodes, a proxy and an application, at the ports of the examples."""
+import contextlib
+import http.server
+import json
+import os
+import pathlib
+import subprocess
+import uuid
+from collections.abc import Iterator
+from typing import Any
+
+import requests  # type: ignore[import]
+from processes import ROOT, expect, running, wait_until
+
+NODES = ("n1", "n2", "n3")
+URL = "https://localhost:8000"
+COOKIE = "__Host-session"
+CACHE_SECONDS = 6
+CONFIGURATION = f"""cluster-id: 7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0fc
+groups: 3
+reactors: 1
+at-rest:
+  keys-file: keys
+transport: {{peers: tls, clients: both}}
+gateway:
+  trusted-proxies: [127.0.0.1]
+  public-url: {URL}
+  oauth: on
+  bound-cookies: on
+  introspection-cache: {CACHE_SECONDS}s
+nodes:
+""" + "".join(f"  - {{name: n{n}, id: {n}, host: 127.0.0.1, cluster-port: 710{n}, standalone-port: 720{n}, "
+              f"peer-port: 730{n}, http-port: 740{n}}}\n" for n in (1, 2, 3))
+
+
+def example(name: str, changes: dict[str, str]) -> str:
+    text = (ROOT / "docs/examples/gateway" / name).read_text()
+    for old, new in changes.items():
+        expect(old in text, f"{name} lacks {old}")
+        text = text.replace(old, new)
+    return text
+
+
+def page(token: str, url: str = URL) -> requests.Response:
+    headers = {"Authorization": f"Bearer {token}", "X-Session-Subject": "forged", "Subject": "forged"}
+    return requests.get(url, headers=headers, allow_redirects=False, timeout=30)
+
+
+def expect_status(reply: requests.Response, status: int, what: str) -> None:
+    expect(reply.status_code == status, f"{what}: expected {status}, found {reply.status_code} {reply.text:.300}")
+
+
+class Deployment:
+    def __init__(self, work: pathlib.Path, uses_caddy: bool) -> None:
+        self.work, self.uses_caddy = work, uses_caddy
+        self.passwords: dict[str, str] = {}
+        os.environ.update(HOLDFAST_STATE=str(work), HOLDFAST_CONFIG=self.write("cluster.yaml", CONFIGURATION),
+                          REQUESTS_CA_BUNDLE=f"{work}/site.pem", HOME=str(work), no_proxy="*")
+
+    def write(self, name: str, text: str) -> str:
+        (self.work / name).write_text(text)
+        return str(self.work / name)
+
+    def run(self, *command: str) -> str:
+        result = subprocess.run(command, cwd=self.work, capture_output=True, text=True, timeout=300)
+        expect(result.returncode == 0, f"{command}: {result.stderr}")
+        return result.stdout
+
+    def control(self, *arguments: str) -> None:
+        self.run(f"{ROOT}/scripts/cluster", *arguments)
+
+    def tool(self, arguments: str) -> str:
+        return self.run(os.environ["HOLDFAST_BIN"] + "/holdfast", *arguments.split())
+
+    def start(self) -> None:
+        self.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "site.key", "-out", "site.pem",
+                 "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost")
+        self.control("up", os.environ["HOLDFAST_CONFIG"])
+        self.write("ca.pem", self.tool("certs ca"))
+        self.tool("policy set mobile --preset mobile")
+        self.tool("policy set browser --idle 1200 --grace 5")
+        for user, role in (("backend", "app"), ("gateway", "check")):
+            self.passwords[user] = json.loads(self.tool(f"users add {user} --role {role} --json"))["password"]
+
+    def wait_for_nodes(self) -> None:
+        def are_ready() -> bool:
+            try:
+                return all(requests.get(f"http://127.0.0.1:740{node[1]}/auth/ready", timeout=30).ok for node in NODES)
+            except requests.ConnectionError:
+                return False
+        wait_until(are_ready, "a node is not ready")
+
+    @contextlib.contextmanager
+    def failure(self, verb: str, *nodes: str) -> Iterator[None]:
+        """Kills ("crash") or freezes ("stop") nodes for the time of the block."""
+        for node in nodes:
+            self.control(verb, node)
+        try:
+            yield
+        finally:
+            for node in nodes:
+                self.control({"crash": "start", "stop": "resume"}[verb], node)
+        self.wait_for_nodes()
+
+    def api(self, path: str, **members: object) -> Any:
+        headers = {"Idempotency-Key": str(uuid.uuid4())}
+        for node in NODES:
+            reply = requests.post(f"http://127.0.0.1:740{node[1]}/v1/{path}", json=members, headers=headers,
+                                  auth=("backend", self.passwords["backend"]), timeout=30)
+            if reply.status_code != 503:
+                break
+        expect_status(reply, 200, path)
+        return reply.json()
+
+    def log_in_app(self, subject: str, proof: str | None = None) -> dict[str, Any]:
+        session = self.api("sessions", subject=subject, policy="mobile", refresh=True, key=proof)
+        return {"access_token": session["id"], "refresh_token": session["refresh_token"], "token_type": "Bearer"}
+
+    def nginx(self, text: str) -> contextlib.AbstractContextManager[int]:
+        folders = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        path = self.write("nginx.conf", "load_module /usr/lib/nginx/modules/ngx_http_js_module.so; user root; daemon off;"
+                          f"pid nginx.pid; error_log stderr; events {{}} http {{ access_log access.log; {folders}\n{text}}}")
+        return running(self.work, 8000, "/usr/sbin/nginx", "-e", "stderr", "-p", self.work, "-c", path)
+
+    def proxy(self) -> contextlib.AbstractContextManager[int]:
+        """Runs the example with a certificate, and with 'acr'."""
+        if not self.uses_caddy:
+            tls = ":8000 ssl; ssl_certificate site.pem; ssl_certificate_key site.key;"
+            return self.nginx(example("nginx.conf", {":8000;": tls, "?aal=2;": "?aal=2&acr=2;"}))
+        text = example("Caddyfile", {"http://127.0.0.1:8000 {": URL + " {\ntls site.pem site.key",
+                                     "&aal=": "&acr={vars.aal}&aal="})
+        self.write("Caddyfile", "{\nadmin off\nauto_https off\n}\n" + text)
+        return running(self.work, 8000, "caddy", "run")
+
+
+class Application(http.server.BaseHTTPRequestHandler):
+    """Logs a browser in at /login/SUBJECT. Every page shows the subject that the proxy has sent."""
+
+    site: Deployment
+
+    def do_GET(self) -> None:
+        self.send_response(200)
+        if self.path.startswith("/login/"):
+            session = self.site.api("sessions", subject=self.path.removeprefix("/login/"), policy="browser", challenge=True)
+            self.send_header("Set-Cookie", f"{COOKIE}={session['id']}; Path=/; Secure; HttpOnly; SameSite=Lax")
+            self.send_header("Secure-Session-Registration", f'(ES256);path="/auth/bind";challenge="{session["challenge"]}"')
+        self.send_header("Content-Type", "text/plain")
+        self.end_headers()
+        subjects: list[str] = self.headers.get_all("Subject" if self.path == "/introspected" else "X-Session-Subject", [])
+        self.wfile.write(("login" if self.path == "/login" else ",".join(subjects)).encode())
+
+    def log_message(self, *_: Any) -> None:  # type: ignore[override]
+        pass

@@ -1,0 +1,48 @@
+"""Runs the parts of scripts/tokens."""
+import argparse
+import contextlib
+import http.server
+import pathlib
+import shutil
+import signal
+import sys
+import tempfile
+import threading
+
+from apps import try_libraries, try_routes
+from browsers import try_browser, try_expiry
+from caches import try_introspection
+from deployment import Application, Deployment
+from flood import try_flood
+from processes import say
+
+PARTS = {"routes": try_routes, "libraries": try_libraries, "flood": try_flood, "introspection": try_introspection,
+         "browser": try_browser, "expiry": try_expiry}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/tokens")
+    parser.add_argument("parts", nargs="*", default=list(PARTS))
+    parser.add_argument("--caddy", action="store_true")
+    options = parser.parse_args()
+    if not set(options.parts) <= set(PARTS):
+        parser.error(f"the parts are: {', '.join(PARTS)}")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    site = Application.site = Deployment(pathlib.Path(tempfile.mkdtemp(prefix="holdfast-tokens-")), options.caddy)
+    threading.Thread(target=http.server.ThreadingHTTPServer(("127.0.0.1", 8080), Application).serve_forever, daemon=True).start()
+    try:
+        site.start()
+        for part in options.parts:
+            # That part has its own examples.
+            with contextlib.nullcontext(0) if part == "introspection" else site.proxy():
+                PARTS[part](site)
+    except BaseException:
+        say(f"the logs are in {site.work}")
+        raise
+    finally:
+        site.control("down")
+    shutil.rmtree(site.work)
+
+
+if __name__ == "__main__":
+    main()
