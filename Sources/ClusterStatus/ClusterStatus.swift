@@ -51,11 +51,13 @@ package struct ClusterStatus: Sendable {
             .checkingClusterID(cluster.id)
     }
 
-    /// Also asks the members that the configuration lacks: one may lead, or be a dead voter.
+    /// Also asks the members that the configuration lacks, or has at another address: one may lead,
+    /// or be a dead voter.
     package static func fetchAllMembers(_ cluster: KnownCluster) async -> ClusterStatus {
         let status = await fetch(cluster)
-        guard !status.unaskedMembers.isEmpty else { return status }
-        return await fetch(cluster.withAllMembers())
+        var current = await cluster.locatingSilentNodes(of: status)
+        if !status.unaskedMembers.isEmpty { current = await current.withAllMembers() }
+        return current.nodes == cluster.nodes ? status : await fetch(current)
     }
 
     private static func report(

@@ -67,6 +67,25 @@ package struct KnownCluster: Sendable {
         return all
     }
 
+    /// Returns the cluster with the current addresses of silent nodes that answer at the address
+    /// that the others list, as before their restart with new ports.
+    package func locatingSilentNodes(of status: ClusterStatus) async -> KnownCluster {
+        var silent: [NodeID: String] = [:]
+        for node in status.nodes { silent[NodeID(node.id)] = node.problem }
+        guard !silent.isEmpty else { return self }
+        let listed = await MembershipView.fetch(self, following: false, skipping: silent).members
+        var located = self
+        for (index, node) in nodes.enumerated() where silent[node.id] != nil {
+            guard var current = listed.first(where: { $0.id == node.id })?.node,
+                (current.host, current.clusterPort) != (node.host, node.clusterPort),
+                (try? await identify(current)) != nil
+            else { continue }
+            (current.name, current.zone) = (node.name, node.zone)
+            located.nodes[index] = current
+        }
+        return located
+    }
+
     private static func discover(
         _ node: NodeConfiguration,
         _ encryption: Encryption

@@ -39,6 +39,7 @@ struct CanStop: AsyncParsableCommand {
 
     func run() async throws {
         var knownCluster = await cluster.discover()
+        knownCluster = await knownCluster.locatingSilentNodes(of: .fetch(knownCluster))
         let configured = knownCluster.nodes.map(\.id)
         let unchecked = await MembershipView.fetch(knownCluster)
         // Members that the configuration lacks count for a majority, so check them too.

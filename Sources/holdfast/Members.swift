@@ -217,7 +217,8 @@ struct ChangeOptions: ParsableArguments {
         )
         let view = try await run.untilDone { printOutput($0.lines) }
         guard view.isPlaced else {
-            return printOutput("done: \(result) in all \(known.groupCount) groups")
+            let scope = goal.new == nil ? "any of the" : "all"
+            return printOutput("done: \(result) in \(scope) \(known.groupCount) groups")
         }
         if case .learner = goal {
             printOutput("note: --learner has no effect with 'replicas': a rebalance gives it votes")

@@ -163,7 +163,9 @@ struct ImportSourceTests {
             try cluster.importing("\(redis.url) --again --match ring", 0, "1 keys from before")
             #expect(try ask(here, "PEXPIRETIME ring") == end)
             try ask(redis.port, "EXPIRE ring 100")
-            try cluster.importing("\(redis.url) --match ring", 0, "1 keys from before")
+            for _ in 0..<2 {
+                try cluster.importing("\(redis.url) --match ring", 0, "1 keys from before")
+            }
         }
     }
 

@@ -72,6 +72,18 @@ struct MovedTests {
         }
     }
 
+    @Test("the status finds nodes that do not listen at their configured ports yet")
+    func statusBeforeRestart() async throws {
+        try await TestCluster.with { cluster in
+            var known = KnownCluster(cluster.configuration)
+            for (index, port) in zip(1..., try TestCluster.freePorts(2)) {
+                known.nodes[index].clusterPort = port
+            }
+            #expect(await !ClusterStatus.fetch(known).isReady)
+            try await cluster.wait { [known] in await ClusterStatus.fetchAllMembers(known).isReady }
+        }
+    }
+
     @Test("takes writes while a preferred leader reaches the others, but they cannot reach it")
     func unreachable() async throws {
         try await TestCluster.with(settings: ["timing: {election: 1s}"]) { cluster in

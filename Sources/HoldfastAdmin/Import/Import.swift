@@ -47,6 +47,7 @@ package final class Import {
     private static let rounds = 6
     /// A busy key may differ at each read.
     private static let checks = 2
+    private static let longName = "a name of more than \(RequestBounds.keyBytesMax) bytes"
 
     package init(into cluster: KnownCluster, database: Int) async throws(ProbeError) {
         target = try await ImportTarget(cluster, database: database)
@@ -132,6 +133,8 @@ package final class Import {
                 switch (key.value, here) {
                 case (.absent, _): break
                 case (.unsupported(let reason), _): count(.skipped, key.name, reason)
+                case _ where key.name.count > RequestBounds.keyBytesMax:
+                    count(.skipped, key.name, Self.longName)
                 case (_, .absent): count(.missing, key.name)
                 default:
                     let difference = key.value.difference(from: here)
@@ -208,10 +211,12 @@ package final class Import {
                 ? "a run with --new-source has replaced this source"
                 : "the copies are from another server or database, or the source has restarted, "
                     + "failed over, or changed its masters or its replication id"
+            let lack =
+                survey.copies == 0 ? "" : " It lacks \(missing) of \(survey.copies) copied keys."
             throw ProbeError(
-                description: "\(cause); nothing was done. It lacks \(missing) of "
-                    + "\(survey.copies) copied keys. Check the URL. If this source has the "
-                    + "current data, add --new-source. With several sources, give each its --match"
+                description: "\(cause); nothing was done.\(lack) Check the URL. If this source "
+                    + "has the current data, add --new-source. With several sources, give each "
+                    + "its --match"
             )
         }
         if survey.unrecorded > 0 {
@@ -271,7 +276,7 @@ package final class Import {
         let rules = source.rules(preferring: preference)
         var keys = all.filter { $0.name.count <= RequestBounds.keyBytesMax }
         for key in all where key.name.count > RequestBounds.keyBytesMax {
-            count(.skipped, key.name, "a name of more than \(RequestBounds.keyBytesMax) bytes")
+            count(.skipped, key.name, Self.longName)
         }
         for index in keys.indices where !target.hasReceipts {
             guard case .present("list", _, _) = keys[index].value else { continue }
@@ -286,7 +291,7 @@ package final class Import {
                         steps[$0],
                         keys[$0].name,
                         keys[$0].value,
-                        histories[$0].state,
+                        histories[$0],
                         from: rules(keys[$0].name).origin
                     )
                 }
@@ -323,7 +328,7 @@ package final class Import {
                     deadlineHere: here[index]?.deadline ?? -1
                 )
                 // It keeps its later deadline, although the source may have shortened that.
-                if step == .note, history.state == .earlier,
+                if step == .note, history.isEarlier,
                     here[index]?.isSame(as: keys[index].value) == false
                 {
                     spared.insert(keys[index].name)

@@ -49,9 +49,11 @@ struct CopyNote: Equatable {
     var origin: Origin
     var digest: UInt64
     var isSet: Bool
+    /// Whether the key is from before this import, which has found it equal and never copied it.
+    var isEarlier = false
 
     var bytes: [UInt8] {
-        let kind = origin.database << 1 | (isSet ? 1 : 0)
+        let kind = origin.database << 2 | (isEarlier ? 2 : 0) | (isSet ? 1 : 0)
         let losses = UInt64(origin.flushes) << 32 | UInt64(origin.evictions)
         let frees = UInt64(origin.frees.count) << 32 | UInt64(origin.frees.keys)
         return [origin.servers, losses, kind, digest, origin.connection, frees].flatMap {
@@ -72,13 +74,14 @@ extension CopyNote {
         func word(_ index: Int) -> UInt64 {
             bytes.dropFirst(8 * index).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
         }
-        var origin = Origin(servers: word(0), database: word(2) >> 1)
+        var origin = Origin(servers: word(0), database: word(2) >> 2)
         origin.flushes = UInt32(word(1) >> 32)
         origin.evictions = UInt32(truncatingIfNeeded: word(1))
         origin.connection = word(4)
         origin.frees.count = UInt32(word(5) >> 32)
         origin.frees.keys = UInt32(truncatingIfNeeded: word(5))
         self.init(origin: origin, digest: word(3), isSet: word(2) & 1 == 1)
+        isEarlier = word(2) & 2 != 0
     }
 }
 
@@ -92,6 +95,7 @@ struct KeyHistory {
     var canHaveNote = true
 
     var isCopy: Bool { [.copy, .renewed, .changed].contains(state) }
+    var isEarlier: Bool { state == .earlier || note?.isEarlier == true }
 }
 
 /// The side that wins if the import cannot decide.

@@ -33,7 +33,7 @@ final class ImportSource {
     init(_ url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
         database = url.database
         let first = try await KeyReader(source: url, tls: tls)
-        let server = SourceServer(try await first.send(SourceServer.requests), database: database)
+        let server = try await describe(first)
         if server.isCluster {
             try await follow(first, url, tls)
         } else {
@@ -68,10 +68,7 @@ final class ImportSource {
                 master.host.isEmpty ? url.host : master.host, master.port
             )
             let reader = master.isReplying ? first : try await KeyReader(source: address, tls: tls)
-            let server = SourceServer(
-                try await reader.send(SourceServer.requests),
-                database: database
-            )
+            let server = try await describe(reader)
             guard let node = try await Self.masters(reader).first(where: \.isReplying) else {
                 throw Self.unsettled
             }
@@ -79,6 +76,10 @@ final class ImportSource {
         }
         guard let found = SourceNode.owners(shards.compactMap(\.node)) else { throw Self.unsettled }
         owners = found
+    }
+
+    private func describe(_ reader: KeyReader) async throws(ProbeError) -> SourceServer {
+        SourceServer(try await reader.send(SourceServer.requests), database: database)
     }
 
     private static func masters(_ reader: KeyReader) async throws(ProbeError) -> [SourceNode] {
@@ -99,7 +100,7 @@ final class ImportSource {
 
     private func verify(_ index: Int) async throws(ProbeError) {
         let (reader, old) = (shards[index].reader, shards[index].server)
-        let new = SourceServer(try await reader.send(SourceServer.requests), database: database)
+        let new = try await describe(reader)
         // Without INFO, only this shows a flush.
         let keyCount = new.identity == nil && new.problem == nil ? try await reader.count() : 0
         hasChanged =

@@ -93,18 +93,18 @@ final class ImportTarget {
         return Set(zip(keys, replies).filter { $0.1 == .integer(0) }.map(\.0))
     }
 
-    /// Returns the commands of a step on a key that is in this state.
+    /// Returns the commands of a step on a key.
     func commands(
         _ step: ImportRules.Step,
         _ key: [UInt8],
         _ value: StoredKey,
-        _ state: ImportState,
+        _ history: KeyHistory,
         from origin: Origin
     ) -> [Words] {
         if step == .drop {
             return [
                 hasReceipts
-                    ? words("IMPORT.DROP", [key] + words(state.rawValue))
+                    ? words("IMPORT.DROP", [key] + words(history.state.rawValue))
                     : words("IMPORT.DEL", [key])
             ]
         }
@@ -112,10 +112,9 @@ final class ImportTarget {
             case .present(let type, let items, let deadline) = value,
             let digest = value.digest
         else { return [] }
-        let receipt = words(
-            state.rawValue,
-            [CopyNote(origin: origin, digest: digest, isSet: ["set", "list"].contains(type)).bytes]
-        )
+        var note = CopyNote(origin: origin, digest: digest, isSet: ["set", "list"].contains(type))
+        note.isEarlier = step == .note && history.isEarlier
+        let receipt = words(history.state.rawValue, [note.bytes])
         guard step == .copy else {
             return [words("IMPORT.NOTE", [key] + words("\(deadline)", receipt))]
         }
@@ -171,7 +170,8 @@ final class ImportTarget {
     private func refusal(_ error: ErrorReply) -> ProbeError {
         guard error.code != "OOM" else {
             return ProbeError(
-                description: "\(reader.refusal(error)). The keys that were copied before stay"
+                description: "\(reader.name) replied: \(error.cause). This run has stopped; what "
+                    + "it has copied or deleted stays so. Free memory or raise the limit"
             )
         }
         guard !error.isUnknownCommand else {

@@ -33,7 +33,7 @@ struct SourceServer {
             InfoReply.fields((info[line] ?? "")[...])[name].flatMap { UInt64($0) } ?? 0
         }
         func calls(_ name: String) -> UInt64 { field("calls", of: "cmdstat_\(name)") }
-        let version = (info["redis_version"] ?? "").split(separator: ".").compactMap { Int($0) }
+        let version = SourceNode.parts(of: info["redis_version"] ?? "", ".").compactMap { Int($0) }
         if !version.lexicographicallyPrecedes([7, 4]) {
             let count = info.number("lazyfree_pending_objects") &+ info.number("lazyfreed_objects")
             frees.count = UInt32(truncatingIfNeeded: count)
@@ -157,7 +157,7 @@ struct SourceNode: Equatable {
         return owners.contains(-1) || nodes.contains(where: \.isMovingSlots) ? nil : owners
     }
 
-    private static func parts(of text: String, _ separator: Unicode.Scalar) -> [String] {
+    fileprivate static func parts(of text: String, _ separator: Unicode.Scalar) -> [String] {
         text.utf8.split(separator: UInt8(ascii: separator), omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }
     }
