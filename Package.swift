@@ -61,6 +61,7 @@ let product = """
         NIOConcurrencyHelpers NIOCore
     devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
     phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
+    PhoneTokens:
 
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire Keyspace \
         LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing StateMachine Transport \
@@ -98,9 +99,10 @@ let tests = """
     SealingTests: Sealing TestKit
     LogStoreTests: LogStore TestKit
     ClusterConfigTests: ClusterConfig
-    HoldfastServerTests: HoldfastServer TestKit NIOEmbedded
+    HoldfastServerTests: HoldfastServer HoldfastTesting TestKit NIOEmbedded
     HoldfastClientTests: HoldfastClient HoldfastTesting InMemoryTracing MetricsTestKit
     HoldfastHummingbirdTests: HoldfastHummingbird HoldfastTesting TestKit NIOEmbedded
+    TokenKeeperTests: PhoneTokens
     HoldfastAdminTests: HoldfastAdmin TestKit
     CheckersTests: Checkers
     SimulationTests: Simulation
@@ -143,7 +145,9 @@ let package = Package(
 )
 target("devices-example")?.path = "docs/examples/Devices"
 target("phones-example")?.path = "docs/examples/Phones"
-target("phones-example")?.exclude = ["backend.py"]
+target("phones-example")?.exclude = ["backend.py", "TokenKeeper.swift"]
+target("PhoneTokens")?.path = "docs/examples/Phones"
+target("PhoneTokens")?.exclude = ["backend.py", "main.swift"]
 target("HoldfastServer")?.resources =
     words("dashboard.html dashboard.css dashboard.js elements.js rates.js charts.js lists.js")
     .map { .embedInCode("Http/Dashboard/\($0)") }

@@ -350,11 +350,13 @@ extension ClusterConfiguration {
             }
             gateway.trustedProxies.append(range)
         }
-        let rotate = try section.text("rotate") ?? "off"
-        guard ["on", "off"].contains(rotate) else {
-            throw section.error("rotate", "must be 'on' or 'off', not '\(rotate)'")
-        }
-        gateway.rotates = rotate == "on"
+        gateway.rotates = try section.isOn("rotate")
+        try gateway.readPublicRoutes(&section)
+        // `exp` is rounded down to whole seconds, and must not be in the past.
+        gateway.introspectionCache = try section.duration(
+            "introspection-cache",
+            in: 2_000...86_400_000
+        )
         if let attributes = try section.text("cookie-attributes") {
             gateway.configuredAttributes = attributes
             if let problem = gateway.attributesProblem {

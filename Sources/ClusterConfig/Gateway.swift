@@ -9,6 +9,14 @@ package struct Gateway: Hashable, Sendable {
     package var trustedProxies: [NetworkRange] = []
     /// Whether browsers get new ids by `Set-Cookie`; requires that the proxy forwards this header.
     package var rotates = false
+    /// The URL before `/auth/...`, as apps and browsers see it. The next two settings need it.
+    package var publicURL: PublicURL?
+    /// Whether the node serves `/auth/token` and `/auth/revoke`.
+    package var servesOAuth = false
+    /// Whether the node serves `/auth/bind` and `/auth/refresh`.
+    package var bindsCookies = false
+    /// The longest time from an introspection to its `exp`, in milliseconds.
+    package var introspectionCache: Int?
 
     /// The milliseconds that a check may take, unless the proxy names another time.
     package var wait = 140
@@ -27,7 +35,7 @@ package struct Gateway: Hashable, Sendable {
 
     /// Whether new ids are sent with attributes that may differ from the application's.
     package var mayDuplicateCookie: Bool {
-        rotates && configuredAttributes == nil && !isForOneHost
+        (rotates || bindsCookies) && configuredAttributes == nil && !isForOneHost
     }
 
     /// Whether browsers accept the cookie only without a Domain, and with Path=/.
@@ -48,10 +56,42 @@ package struct Gateway: Hashable, Sendable {
         if isForOneHost, begins("domain=") || !has("path=/") {
             return "must have 'Path=/' and no Domain, because the cookie is named \(cookie)"
         }
+        if bindsCookies, has("partitioned") {
+            return "must not have 'Partitioned' with gateway.bound-cookies: browsers refuse that"
+        }
         let needsSecure = isForOneHost || cookie.lowercased().utf8.starts(with: "__secure-".utf8)
         guard has("secure") || !(needsSecure || has("samesite=none")) else {
             return "must include 'Secure'; otherwise browsers drop this cookie"
         }
         return nil
+    }
+}
+
+extension Gateway {
+    mutating func readPublicRoutes(_ section: inout YAMLMapping) throws(ConfigurationError) {
+        servesOAuth = try section.isOn("oauth")
+        bindsCookies = try section.isOn("bound-cookies")
+        let example = "such as https://app.example.com"
+        guard let text = try section.text("public-url") else {
+            guard servesOAuth || bindsCookies else { return }
+            throw section.error(
+                servesOAuth ? "oauth" : "bound-cookies",
+                "needs gateway.public-url: the proxy's address for clients, \(example)"
+            )
+        }
+        publicURL = PublicURL(ArraySlice(text.utf8))
+        guard publicURL != nil else {
+            throw section.error("public-url", "must be a URL in ASCII without a query, \(example)")
+        }
+    }
+}
+
+extension YAMLMapping {
+    mutating func isOn(_ key: String) throws(ConfigurationError) -> Bool {
+        let value = try text(key) ?? "off"
+        guard ["on", "off"].contains(value) else {
+            throw error(key, "must be 'on' or 'off', not '\(value)'")
+        }
+        return value == "on"
     }
 }

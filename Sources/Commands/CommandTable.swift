@@ -26,7 +26,7 @@ package enum CommandTable {
         ]
         + [
             create, validate, renew, rotate, refresh, revoke, list, fields, subjectFields, lock,
-            deviceKey, alive, sessionEvents,
+            deviceKey, bind, alive, sessionEvents,
         ]
         .joined()
 
@@ -49,7 +49,7 @@ package enum CommandTable {
         ]
         + [
             members, backup, policies, sessionKeys, upgrade, users, allEvents, guestSteps,
-            aliveSteps, pinned,
+            aliveSteps, genuine, pinned,
         ]
         .joined()
 

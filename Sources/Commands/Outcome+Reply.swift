@@ -83,6 +83,11 @@ extension Refusal {
                     + "if that was lost, retry after the grace period"
             )
         case .unconfirmed: RESPValue(.unconfirmed)
+        case .pairPending(let time):
+            .map([.init("status", .text("pending")), .init("issued-at", .time(time))])
+        case .tokenOutdated: .sessionStatus("outdated")
+        case .notBindable: RESPValue(.notBindable)
+        case .tooShortToBind: RESPValue(.tooShortToBind)
         case .tooManyToChange:
             .error("LIMIT the subject's sessions are too large to change at once; end some first")
         case .keysChanged:
@@ -105,7 +110,7 @@ extension SessionInfo {
     /// A map that describes the session. It includes the id and the refresh token, if given.
     func reply(id: SessionID?, token: RefreshSecret? = nil) -> RESPValue {
         var pairs: [RESPPair] = []
-        pairs.reserveCapacity(9)
+        pairs.reserveCapacity(11)
         if let id { pairs.append(.init("id", .bulk(id.ascii[...]))) }
         pairs.append(.init("handle", .handle(handle)))
         pairs.append(.init("subject", .bulk(subject)))
@@ -118,6 +123,10 @@ extension SessionInfo {
                 .init("refresh-token", .bulk(token.ascii[...])),
                 .init("id-expires-at", .time(idExpiresAt)),
             ]
+        }
+        if let issuedAt {
+            pairs.append(.init("issued-at", .time(issuedAt)))
+            pairs.append(.init("expires-in", .number(idExpiresIn.count / 1_000)))
         }
         return .map(pairs)
     }

@@ -79,7 +79,7 @@ package final class Endpoint: Sendable {
         }
         let values = try Member.values(
             of: members,
-            in: try JSONInput(parsing: body),
+            in: try JSONInput(body: body),
             named: "the body"
         )
         var arguments = command
@@ -141,6 +141,17 @@ package final class Endpoint: Sendable {
         var value = value
         if case .flag = member.kind { value = .boolean(value != .integer(0)) }
         return RESPValue.map([RESPPair(key: .text(member.name), value: value)]).json
+    }
+}
+
+extension JSONInput {
+    init(body: [UInt8]) throws(Problem) {
+        do { try self.init(parsing: body) } catch {
+            throw Problem(
+                .malformedBody,
+                "the body is not JSON that this API reads: \(error.cause)"
+            )
+        }
     }
 }
 

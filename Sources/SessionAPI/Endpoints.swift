@@ -32,7 +32,18 @@ extension Endpoint {
                 .ip, .agent,
                 Member("device", as: "DEVICE", .label, "A name of the device, for lists."),
                 .aal, .amr,
-                Member("key", as: "KEY", .text(nil), Member.publicKey.summary),
+                Member(
+                    "key",
+                    as: "KEY",
+                    .text(nil),
+                    Member.publicKey.summary + " Or a DPoP proof, which each refresh then needs."
+                ),
+                Member(
+                    "challenge",
+                    as: "CHALLENGE",
+                    .flag,
+                    "Whether to return the challenge with which a browser binds its cookie."
+                ),
                 Member(
                     "max",
                     as: "MAX",
@@ -86,6 +97,7 @@ extension Endpoint {
                     .object([.publicKey, .signature]),
                     "The device's signature of the refresh token."
                 ),
+                Member("jws", as: "JWS", .text(nil), "A DPoP proof with the token's nonce."),
             ],
             .newSession
         ),

@@ -3,10 +3,6 @@
 package enum APILimits {
     /// Maximum size of a body: the largest session fits even if JSON needs six bytes for each byte.
     package static let bodyBytes = 512 * 1024
-    /// Maximum nesting of JSON. Valid requests have three levels.
-    static let depth = 16
-    /// Maximum number of JSON values in a body: twice those of the largest valid request.
-    static let values = 8_192
     /// Maximum number of parameters in a form. Valid requests have a few.
     static let parameters = 2_048
 }

@@ -35,7 +35,11 @@ package enum OAuthEndpoint: String, CaseIterable, Sendable {
         return arguments + words(["GET"] + Self.claims)
     }
 
-    package func body(for reply: RESPValue) throws(Problem) -> [UInt8] {
+    /// `now` is the node's clock, and `cacheTime` the longest time for which a caller may keep an
+    /// introspection; both in milliseconds.
+    package func body(for reply: RESPValue, now: Int64, cacheTime: Int? = nil) throws(Problem)
+        -> [UInt8]
+    {
         if let error = reply.asError { throw Problem(error, isRepeatable: true) }
         guard self == .introspect else { return RESPValue.map([]).json }
         guard case .map(let session) = reply, session.first?.value.isText("valid") == true else {
@@ -47,13 +51,16 @@ package enum OAuthEndpoint: String, CaseIterable, Sendable {
         func number(_ name: String) -> Int64? {
             if case .integer(let number) = value(name) { number } else { nil }
         }
-        func seconds(_ names: String...) -> RESPValue {
-            .integer((names.compactMap(number).min() ?? 0) / 1_000)
-        }
+        func seconds(_ name: String) -> RESPValue { .integer((number(name) ?? 0) / 1_000) }
+        var ends = ["expires-at", "idle-expires-at", "id-expires-at", "valid-until"].map(number)
+        // A cached use does not count, so the caller must ask again within half of the idle time.
+        // The idle deadline is up to 17/16 of that time away (`TouchRule`).
+        ends.append(number("idle-expires-at").map { now + ($0 - now) / 17 * 8 })
+        ends.append(cacheTime.map { now + Int64($0) })
         var pairs: [RESPPair] = [
             .init("active", .boolean(true)), .init("token_type", .text("Bearer")),
             .init("sid", value("handle")),
-            .init("exp", seconds("expires-at", "idle-expires-at", "id-expires-at")),
+            .init("exp", .integer((ends.compactMap(\.self).min() ?? 0) / 1_000)),
             .init("iat", seconds("issued-at")),
             .init("auth_time", seconds("logged-in-at")),
             .init("acr", .text("\(number("aal") ?? 0)")),

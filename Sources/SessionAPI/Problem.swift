@@ -114,7 +114,7 @@ package struct Problem: Error, Sendable {
 }
 
 extension RESPValue {
-    var json: [UInt8] {
+    package var json: [UInt8] {
         var output = JSONOutput()
         output.write(self)
         return output.finish()

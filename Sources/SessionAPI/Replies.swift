@@ -11,6 +11,13 @@ extension Endpoint.Reply {
                 "The secret that gets the next id; each use replaces it."
             ),
             .idExpiresAt,
+            .optional("issued_at", .integer(nil), "After a refresh: when the pair was issued."),
+            .optional(
+                "expires_in",
+                .integer(nil),
+                "After a refresh: the seconds that the id lasts."
+            ),
+            .optional("challenge", .text(nil), "For the header Secure-Session-Registration."),
             .optional(
                 "guest",
                 .text(nil),
@@ -26,6 +33,11 @@ extension Endpoint.Reply {
                 .idExpiresAt,
                 .optional("rotate", .flag, "Present if the holder should get a new id."),
                 .mismatch,
+                .optional(
+                    "valid_until",
+                    .integer(nil),
+                    "The end of a rotated id's grace period, or of the device's proof."
+                ),
                 .optional("fields", .fields(minimum: 0), "The requested fields that exist."),
             ]
     )

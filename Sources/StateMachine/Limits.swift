@@ -40,6 +40,10 @@ package enum Limits {
     package static let retryWindow = tombstoneFloor
     /// The lifetime of an id that comes with a refresh token, unless the policy sets one.
     package static let defaultIDLifetime = Milliseconds.seconds(900)
+    /// How long after its login a session can be bound, and after that the binding be retried.
+    static let bindWindow = Milliseconds.seconds(60)
+    /// Chromium refreshes early, and signs only six times in nine minutes for one site.
+    static let boundIDLifetimeMin = Milliseconds.seconds(600)
     /// The maximum of that lifetime. A record stores it as 32 bits of milliseconds.
     package static let idLifetime = Milliseconds.seconds(30 * 86_400)
     /// Maximum size of the sessions that one SETALL changes, which takes some tens of milliseconds.

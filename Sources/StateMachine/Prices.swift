@@ -91,7 +91,7 @@ extension StateMachine {
             return request + Price(steps: count * stepsPerSession)
         case .touch(let handles): return price(ofTouching: handles, in: state)
         case .renew, .revoke, .unsetFields, .takeField, .refresh, .handOver, .adopt, .lock, .unlock,
-            .challenge, .prove:
+            .challenge, .prove, .bind:
             return oneSession
         case .oldCall, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .keepTogether, .time,
             .attest, .raiseLevel, .report, .sessionKeys, .trim:

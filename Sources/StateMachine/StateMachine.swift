@@ -153,6 +153,7 @@ package struct StateMachine: Sendable {
         case .unlock(let unlock): return apply(unlock)
         case .misuse(let misuses): return apply(misuses)
         case .challenge(let request): return apply(request)
+        case .bind(let bind): return apply(bind)
         case .prove(let proof): return apply(proof)
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end): return apply(end)

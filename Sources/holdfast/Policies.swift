@@ -48,6 +48,9 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "Maximum live sessions per subject; further logins are refused.")
     var maxReject: Int?
 
+    @Flag(help: "The maximum counts and ends only this policy's sessions, not all of the subject.")
+    var countOwn = false
+
     @Option(help: "Age at which a session's id should be rotated.")
     var rotate: Int?
 
@@ -82,6 +85,9 @@ struct PolicySet: AsyncParsableCommand {
         guard maxEvict == nil || maxReject == nil else {
             throw ValidationError("--max-evict and --max-reject cannot be combined")
         }
+        guard !countOwn || (maxEvict ?? maxReject) != nil else {
+            throw ValidationError("--count-own needs --max-evict or --max-reject")
+        }
     }
 
     func run() async throws {
@@ -98,6 +104,7 @@ struct PolicySet: AsyncParsableCommand {
         if let idle { policy.idle = idle == 0 ? nil : .seconds(idle) }
         policy.lifetime = ttl.map { .seconds($0) } ?? policy.lifetime
         policy.cap = maxEvict.map { .evict(above: $0) } ?? maxReject.map { .reject(above: $0) }
+        policy.countsOwnSessions = countOwn
         policy.rotateAfter = rotate.map { .seconds($0) } ?? policy.rotateAfter
         policy.tokenLifetime = refresh.map { .seconds($0) } ?? policy.tokenLifetime
         policy.grace = grace.map { .seconds($0) }
@@ -139,15 +146,14 @@ struct PolicyExplain: AsyncParsableCommand {
 
     func run() async throws {
         try await options.run { client in
-            let found = try await client.policies.list().first {
-                $0.policy.name.utf8.elementsEqual(name.utf8)
-            }
-            guard let policy = found?.policy ?? (name == "default" ? Policy(name: name) : nil)
+            let all = try await client.policies.list().map(\.policy)
+            let found = all.first { $0.name.utf8.elementsEqual(name.utf8) }
+            guard let policy = found ?? (name == "default" ? Policy(name: name) : nil)
             else {
                 reportError("no policy '\(name)'; see 'holdfast policy list'")
                 throw ExitCode(1)
             }
-            printOutput(options.json ? [policy.report.json] : policy.explanation)
+            printOutput(options.json ? [policy.report.json] : policy.explanation(among: all))
         }
     }
 }
@@ -225,13 +231,20 @@ extension Policy {
             ("remember", seconds(remember)), ("ip", .text(address.rawValue)),
             ("agent", .text(agent.rawValue)), ("proof", seconds(proofEvery)),
             ("mismatch", .text(mismatch.rawValue)), ("refresh", seconds(tokenLifetime)),
-        ]
+        ] + (countsOwnSessions ? [("count", .text("own"))] : [])
     }
 
     /// The policy's effects, with the durations that the server uses.
-    var explanation: [String] {
+    func explanation(among all: [Policy] = []) -> [String] {
+        let evictions = all.compactMap { other -> String? in
+            guard case .evict(let count)? = other.cap, !other.countsOwnSessions, other.name != name
+            else { return nil }
+            return "  can be ended by a login with '\(other.name)', whose maximum of \(count) "
+                + "counts all policies (see --count-own)"
+        }
         let lines =
-            ["A session with the policy '\(name)':"] + timeoutLines + rotationLines + bindingLines
+            ["A session with the policy '\(name)':"] + timeoutLines + evictions + rotationLines
+            + bindingLines
         let level = assuranceLevel.map { "meets the limits of NIST SP 800-63B, AAL\($0)" }
         let none = "meets no limits of NIST SP 800-63B: that has to be justified"
         return lines + [level ?? none]
@@ -246,12 +259,15 @@ extension Policy {
             "  ends "
                 + (lifeText ?? "after the time set at the login or a renewal (default 12 h)"),
         ]
+        let scope = countsOwnSessions ? "of this policy" : "of any policy"
         switch cap {
         case nil: break
         case .evict(let count):
-            lines.append("  is ended if its subject has more than \(count) and it is the oldest")
+            lines.append(
+                "  ends, at its login, the subject's oldest sessions \(scope) beyond \(count)"
+            )
         case .reject(let count):
-            lines.append("  is not created if its subject already has \(count)")
+            lines.append("  is not created if its subject already has \(count) \(scope)")
         }
         if let remember {
             let effective = max(remember, Duration.seconds(RequestBounds.rememberSecondsMin))

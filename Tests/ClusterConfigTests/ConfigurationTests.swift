@@ -55,6 +55,19 @@ struct ConfigurationTests {
         #expect(text?.hasSuffix("such as '[10.0.0.5]'") == true, "\(text ?? "")")
     }
 
+    @Test("the public routes need a URL that fits into headers")
+    func publicURL() {
+        func problem(_ text: String) -> String {
+            errorText("groups: 8", "groups: 8\ngateway: {\(text)}") ?? "none"
+        }
+        #expect(problem("oauth: on, public-url: 'HTTPS://[::1]:8443/api/'") == "none")
+        #expect(problem("bound-cookies: on").contains("needs gateway.public-url"))
+        for url in ["a.example", "ftp://a", "https://", "https://u@a", "https://a/;b", "https://ä"]
+        {
+            #expect(problem("public-url: '\(url)'").contains("must be a URL"))
+        }
+    }
+
     @Test("attributes with which browsers would drop or misplace the cookie are refused")
     func cookieAttributes() {
         func problem(_ cookie: String, _ attributes: String) -> String {

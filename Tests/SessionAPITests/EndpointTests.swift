@@ -1,6 +1,7 @@
 // Runs the endpoints against a state machine in memory.
 
 import Commands
+import Crypto
 import Foundation
 import HoldfastWire
 import Keyspace
@@ -276,13 +277,38 @@ final class EndpointTests {
         #expect(retry("sessions/refresh", .unknown("lost"), hasKey: false) == .safe)
     }
 
+    @Test(
+        "exp is within the grace period, the proof's interval, half the idle time and the setting"
+    )
+    func cacheTime() throws {
+        func seconds(_ session: Object, limit: Int? = nil) throws -> Int? {
+            let endpoint = OAuthEndpoint.introspect
+            let form = try Form(Array("token=\(text(session, "id"))".utf8))
+            let reply = group.handleRequest(try endpoint.arguments(form))
+            let body = try endpoint.body(for: reply, now: 1_700_000_000_000, cacheTime: limit)
+            let claims = try JSONSerialization.jsonObject(with: Data(body)) as? Object
+            return (claims?["exp"] as? Int).map { $0 - 1_700_000_000 }
+        }
+        let session = try call("sessions", ["subject": "alice", "idle": 80])
+        #expect(try seconds(session) == 40 && seconds(session, limit: 7_000) == 7)
+        try call("sessions/rotate", ["id": text(session, "id"), "grace": 5])
+        #expect(try seconds(session) == 5)
+        _ = group.handleRequest(
+            "HOLDFAST POLICY SET p PROOF 9".utf8.split(separator: 32).map(Array.init)
+        )
+        let key = Base64URL.encode(P256.Signing.PrivateKey().publicKey.x963Representation)
+        #expect(try seconds(call("sessions", ["subject": "bob", "policy": "p", "key": key])) == 9)
+    }
+
     @Test("introspection describes only a valid id, and a handle revokes nothing")
     func oauth() throws {
         func call(_ endpoint: OAuthEndpoint, _ token: String) throws -> Object {
             let arguments = try endpoint.arguments(Form(Array("token=\(token)&unknown=1".utf8)))
             return try #require(
                 try JSONSerialization.jsonObject(
-                    with: Data(endpoint.body(for: group.handleRequest(arguments)))
+                    with: Data(
+                        endpoint.body(for: group.handleRequest(arguments), now: 1_700_000_000_000)
+                    )
                 ) as? Object
             )
         }
@@ -297,7 +323,7 @@ final class EndpointTests {
         let claims = try call(.introspect, text(phone, "id"))
         #expect(claims["sub"] as? String == "alice" && claims["scope"] as? String == "read")
         #expect(
-            claims["exp"] as? Int == 1_700_000_900 && claims["amr"] as? [String] == ["pwd", "otp"]
+            claims["exp"] as? Int == 1_700_000_875 && claims["amr"] as? [String] == ["pwd", "otp"]
         )
         #expect(
             try call(.introspect, text(phone, "refresh_token")) as? [String: Bool] == [

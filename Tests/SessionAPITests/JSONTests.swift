@@ -1,6 +1,7 @@
 // Tests reading and writing JSON and forms, with Foundation as the reference.
 
 import Bytes
+import Commands
 import Foundation
 import HoldfastWire
 import TestKit
@@ -23,7 +24,7 @@ struct JSONTests {
         ]
     )
     func invalid(text: String, cause: String) {
-        let problem = #expect(throws: Problem.self) { try JSONInput(parsing: Array(text.utf8)) }
+        let problem = #expect(throws: Problem.self) { try JSONInput(body: Array(text.utf8)) }
         #expect(problem?.code == .malformedBody && problem?.detail.contains(cause) == true)
     }
 
@@ -47,7 +48,7 @@ struct JSONTests {
             )
             #expect((foreign is String) == (String(validating: bytes, as: UTF8.self) != nil))
             var arguments: [[UInt8]] = []
-            try Member("m", .bytes(nil), "").append(try JSONInput(parsing: json), to: &arguments)
+            try Member("m", .bytes(nil), "").append(try JSONInput(body: json), to: &arguments)
             #expect(arguments == [bytes])
         }
     }
@@ -79,14 +80,14 @@ struct JSONTests {
         let valid = Array(
             #" {"a": [1, -2.5e+3, true, null, "\u00e9\ud83d\ude00\n"], "b": {"c": "é"}} "#.utf8
         )
-        _ = try JSONInput(parsing: [0xef, 0xbb, 0xbf] + valid)
+        _ = try JSONInput(body: [0xef, 0xbb, 0xbf] + valid)
         for _ in 0..<2_000 {
             var bytes =
                 random.chance(20) ? Array(valid.prefix(1 + random.below(valid.count))) : valid
             bytes[random.below(bytes.count)] =
                 random.chance(50) ? valid[random.below(valid.count)] : UInt8(random.below(256))
             _ = try Form(bytes).value("a")
-            guard (try? JSONInput(parsing: bytes)) != nil else { continue }
+            guard (try? JSONInput(body: bytes)) != nil else { continue }
             struct Anything: Decodable { init(from decoder: any Decoder) {} }
             #expect(throws: Never.self) {
                 try JSONDecoder().decode(Anything.self, from: Data(bytes))

@@ -118,7 +118,7 @@ private struct Histories {
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
         case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited: break
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
-            .keepTogether, .sessionKeys, .trim:
+            .keepTogether, .sessionKeys, .trim, .bind:
             Issue.record("the model is of level 1")
         }
         check(handle(random.below(source.names)))
@@ -237,7 +237,7 @@ private struct Histories {
             case .limited: "limited"
             case .report: "report"
             case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
-                .keepTogether, .sessionKeys, .trim:
+                .keepTogether, .sessionKeys, .trim, .bind:
                 "level 3"
             }
         let word =

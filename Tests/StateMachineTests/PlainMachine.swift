@@ -142,7 +142,7 @@ struct PlainMachine {
         case .takeField(let take):
             return change(take.handle, take.digest, take.request) { $0.take(take) }
         case .oldCall(let call): return .reply(reply(to: call))
-        case .call, .transaction, .script, .keepTogether, .sessionKeys, .trim:
+        case .call, .transaction, .script, .keepTogether, .sessionKeys, .trim, .bind:
             preconditionFailure(
                 "the model takes "
                     + "parsed commands"

@@ -123,6 +123,52 @@ struct RefreshTests {
         #expect(status(4) == .valid)
     }
 
+    @Test("a maximum of a policy's own sessions spares the phone", arguments: [true, false])
+    mutating func ownMaximum(evicts: Bool) {
+        logIn()
+        var web = SessionPolicy(name: bytes("web"), revision: 1)
+        (web.cap, web.countsOwnSessions) = (evicts ? .evictAbove(2) : .rejectAbove(2), true)
+        #expect(machine.apply(.raiseLevel(.fourth)) == .ok && machine.apply(.setPolicy(web)) == .ok)
+        for number in 1...4 {
+            var create = login(number, "alice")
+            // The request's maximum counts all sessions, and its refusal must end none.
+            (create.policy, create.cap) = (web.name, number == 4 ? .rejectAbove(2) : .unlimited)
+            _ = machine.apply(.create(create))
+        }
+        #expect(
+            (0...4).filter { machine.status($0) == .valid } == (evicts ? [0, 2, 3] : [0, 1, 2])
+        )
+    }
+
+    @Test("the options of level 4 need that level, and survive the log")
+    mutating func fourthLevel() throws {
+        let first = FirstToken(family: token(-1), token: token(0))
+        var (create, request) = (login(0, "alice"), refresh(of: 0, to: 1))
+        (create.refresh, create.key, create.needsProof) = (first, digest(9), true)
+        request.knownIssue = machine.time
+        var policy = SessionPolicy(name: bytes("web"), revision: 1)
+        policy.countsOwnSessions = true
+        let bind = BindSession(
+            handle: handle(1),
+            digest: digest(1),
+            key: digest(9),
+            nextID: digest(2),
+            token: first,
+            seed: request.seed
+        )
+        _ = machine.apply(.raiseLevel(.fourth))
+        _ = machine.apply(.create(login(1, "bob", idle: 30 * minute)))
+        for command in [Command.create(create), .refresh(request), .setPolicy(policy), .bind(bind)]
+        {
+            var writer = ByteWriter()
+            command.encode(into: &writer)
+            var reader = ByteReader(writer.bytes[...])
+            #expect(try Command(from: &reader) == command && command.level == .fourth)
+            _ = machine.apply(command)
+        }
+        #expect(machine.status(1, digest: digest(2)) == .valid && machine.fullCheck == [])
+    }
+
     @Test("a limit of sessions ends the phone that has not refreshed for longest")
     mutating func eviction() {
         logIn { $0.cap = .evictAbove(2) }

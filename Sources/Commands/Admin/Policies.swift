@@ -7,6 +7,7 @@
 //
 //     IDLE, TTL   the maximum idle and absolute timeouts, also the defaults for new sessions
 //     MAX         the limit of live sessions per subject (user), and the action at the limit
+//     COUNT       whether MAX counts ALL sessions of the subject, or only the policy's OWN
 //     ROTATE      the age at which a session's id should be replaced
 //     REFRESH     the lifetime of an id that comes with a refresh token; logins then need one
 //     GRACE       the longest time for which a replaced id stays valid; values above 600 act as 600
@@ -92,6 +93,7 @@ extension CommandTable {
         .init(
             """
             HOLDFAST POLICY SET name [IDLE seconds] [TTL seconds] [MAX count <EVICT|REJECT>] \
+            [COUNT <ALL|OWN>] \
             [ROTATE seconds] [REFRESH seconds] [GRACE seconds] [REUSE <REPORT|END>] \
             [REMEMBER seconds] [IP <OFF|EXACT|bits4/bits6>] [AGENT <OFF|FAMILY|EXACT>] \
             [PROOF seconds] [MISMATCH <REFUSE|STEP-UP|WARN>] [REVISION number] [SLOT slot]
@@ -226,7 +228,7 @@ extension RequestReader {
         return true
     }
 
-    /// Reads `IP`, `AGENT`, `MISMATCH` or `REUSE`. Throws a syntax error for any other option.
+    /// Reads `IP`, `AGENT`, `MISMATCH`, `COUNT` or `REUSE`. Throws a syntax error for others.
     private func readRuleOption(
         _ frame: RequestFrame,
         _ index: Int,
@@ -247,6 +249,8 @@ extension RequestReader {
                 value,
                 [("REFUSE", .refuse), ("STEP-UP", .stepUp), ("WARN", .warn)]
             )
+        } else if frame.equals(index, "COUNT") {
+            policy.countsOwnSessions = try choice(frame, value, [("ALL", false), ("OWN", true)])
         } else if frame.equals(index, "REUSE") {
             policy.reuse = try choice(frame, value, [("REPORT", .report), ("END", .end)])
         } else {
@@ -297,7 +301,7 @@ extension SessionPolicy {
             case .rejectAbove(let limit): .text("\(limit) reject")
             case .evictAbove(let limit): .text("\(limit) evict")
             }
-        let pairs: [RESPPair] = [
+        var pairs: [RESPPair] = [
             .init("name", .bulk(name)), .init("revision", .number(revision)),
             .init("idle", seconds(idle)), .init("ttl", seconds(lifetime)), .init("max", max),
             .init("rotate", seconds(rotateAfter)), .init("grace", seconds(grace)),
@@ -308,10 +312,11 @@ extension SessionPolicy {
             .init("proof", seconds(binding.proofEvery)),
             .init("mismatch", .text(binding.action.wireName)),
         ]
-        // Only if it is set: `PolicyCommand.joined` compares the lists of older nodes too.
-        let refresh: [RESPPair] = idLifetime.map { [.init("refresh", seconds($0))] } ?? []
+        // Only if they are set: `PolicyCommand.joined` compares the lists of older nodes too.
+        if let idLifetime { pairs.append(.init("refresh", seconds(idLifetime))) }
+        if countsOwnSessions { pairs.append(.init("count", .text("own"))) }
         // `PolicyCommand.joined` fills in the cluster's counts.
-        return .map(pairs + refresh + [.init("groups", .integer(1)), .init("of", .integer(1))])
+        return .map(pairs + [.init("groups", .integer(1)), .init("of", .integer(1))])
     }
 }
 

@@ -87,7 +87,8 @@ extension KeyedOperation {
     fileprivate func hasOptions(above level: ClusterLevel) -> Bool {
         guard case .write(let command, _) = action else { return false }
         return switch command {
-        case .create, .rotate, .revoke, .refresh, .changeSubject, .setPolicy: command.level > level
+        case .create, .rotate, .revoke, .refresh, .bind, .changeSubject, .setPolicy:
+            command.level > level
         default: false
         }
     }

@@ -12,7 +12,8 @@ extension CommandTable {
             """
             SESSION CREATE subject [ID id|REQ text] [REFRESH] [FROM guest-id] [IDLE seconds] \
             [TTL seconds] [POLICY name] [IP address] [AGENT agent] [DEVICE label] [AAL level] \
-            [AMR methods] [KEY public-key] [MAX count <REJECT|EVICT>] [SET <field value>...]
+            [AMR methods] [KEY <public-key|proof>] [CHALLENGE] [MAX count <REJECT|EVICT>] \
+            [SET <field value>...]
             """,
             "Creates a session, and returns its id.",
             .app,
@@ -27,8 +28,22 @@ private struct LoginOptions {
     var id: SessionID?
     var key: ArraySlice<UInt8>?
     var refreshes = false
+    var wantsChallenge = false
     /// The guest's id; `nil` if the presented text is none. `create.awaitsGuest` is set either way.
     var guest: SessionID?
+    var proof: [UInt8]?
+
+    func check(hasDeviceKey: Bool) throws(ErrorReply) {
+        guard id == nil || (key == nil && !refreshes) else {
+            throw ErrorReply("ERR ID goes with neither REQ nor REFRESH; leave it out, and give REQ")
+        }
+        guard proof == nil || refreshes else {
+            throw ErrorReply("ERR a proof as KEY binds the refresh token; ask for one with REFRESH")
+        }
+        guard !wantsChallenge || !(refreshes || hasDeviceKey) else {
+            throw ErrorReply("ERR CHALLENGE is for a browser's login, without REFRESH and KEY")
+        }
+    }
 }
 
 extension RequestReader {
@@ -65,16 +80,16 @@ extension RequestReader {
             refreshes: options.refreshes
         )
         (create.handle, create.digest, create.seed) = (issue.id.handle, issue.digest, issue.seed)
-        create.refresh = issue.token.map {
-            FirstToken(family: shortDigest($0.family), token: shortDigest($0.secret))
-        }
+        create.refresh = issue.token.map(digests)
         guard options.guest?.handle != create.handle else {
             throw ErrorReply(
                 "ERR FROM names the session that this login creates; use a new ID or REQ"
             )
         }
-        let action = Action.write(.create(create)) { outcome in
+        let action = Action.write(.create(create)) { [binds = options.wantsChallenge] outcome in
             switch outcome {
+            case .created(let session, evicted: _) where binds:
+                self.addingChallenge(to: issue.reply(session, self.secrets))
             case .created(let session, evicted: _): issue.reply(session, self.secrets)
             case .ended(let end) where issue.seed != nil:
                 .error("CONFLICT the session of this request's key is \(end.status); use a new key")
@@ -86,6 +101,13 @@ extension RequestReader {
         return (KeyedOperation(slot: slot, action: action), options.guest)
     }
 
+    private func addingChallenge(to reply: RESPValue) -> RESPValue {
+        guard case .map(let pairs) = reply, case .bulk(let id)? = pairs.first?.value else {
+            return reply
+        }
+        return .map(pairs + [.init("challenge", .text(secrets.challenge(of: id)))])
+    }
+
     private func loginOptions(_ frame: RequestFrame, _ create: inout CreateSession)
         throws(ErrorReply) -> LoginOptions
     {
@@ -94,6 +116,11 @@ extension RequestReader {
         while index < frame.count {
             if frame.equals(index, "REFRESH") {
                 options.refreshes = true
+                index += 1
+                continue
+            }
+            if frame.equals(index, "CHALLENGE") {
+                options.wantsChallenge = true
                 index += 1
                 continue
             }
@@ -109,6 +136,9 @@ extension RequestReader {
                 // It may be any text that a browser sent.
                 options.guest = frame.withBytes(index + 1) { SessionID(parsing: $0) }
                 create.awaitsGuest = true
+            } else if frame.equals(index, "KEY"), frame.bytes(index + 1).contains(UInt8(ascii: "."))
+            {
+                options.proof = frame.bytes(index + 1)
             } else if frame.equals(index, "SET") {
                 create.fields = try fields(frame, from: index + 1)
                 break
@@ -117,9 +147,10 @@ extension RequestReader {
             }
             index += 2
         }
-        guard options.id == nil || (options.key == nil && !options.refreshes) else {
-            throw ErrorReply("ERR ID goes with neither REQ nor REFRESH; leave it out, and give REQ")
+        if let proof = options.proof {
+            (create.key, create.needsProof) = (try signer(ofProof: proof, for: nil), true)
         }
+        try options.check(hasDeviceKey: create.key != nil)
         return options
     }
 

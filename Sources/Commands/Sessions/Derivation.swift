@@ -25,23 +25,29 @@ struct Derivation {
         text = writer.bytes
     }
 
+    init(binding id: SessionID, _ secrets: any SessionSecrets) {
+        (text, self.secrets) = (id.ascii, secrets)
+    }
+
     /// Returns the id of a login or a rotation, and the refresh token that a login may have.
     func first(_ handle: SessionHandle, _ seed: Seed, refreshes: Bool) -> (
         SessionID, RefreshSecret?
     ) {
-        let id = SessionID(handle: handle, digits: secrets.digits("i", text, seed)[...])
-        guard refreshes else { return (id, nil) }
-        let digits = secrets.digits("f", text, seed)
-        return (
-            id,
-            RefreshSecret(
-                handle: handle,
-                familyDigits: digits.prefix(RefreshSecret.familyCount),
-                digits: digits.suffix(RefreshSecret.secretCount)
-            )
-        )
+        (id(handle, seed), refreshes ? token(handle, seed) : nil)
     }
 
+    func id(_ handle: SessionHandle, _ seed: Seed) -> SessionID {
+        SessionID(handle: handle, digits: secrets.digits("i", text, seed)[...])
+    }
+
+    func token(_ handle: SessionHandle, _ seed: Seed) -> RefreshSecret {
+        let digits = secrets.digits("f", text, seed)
+        return RefreshSecret(
+            handle: handle,
+            familyDigits: digits.prefix(RefreshSecret.familyCount),
+            digits: digits.suffix(RefreshSecret.secretCount)
+        )
+    }
 }
 
 extension SessionSecrets {

@@ -11,13 +11,23 @@ extension CommandTable {
         .init(
             """
             SESSION REFRESH token [IP address] [AGENT agent] [AAL level] [AMR methods] \
-            [PROOF public-key signature] [CONFIRMED]
+            [PROOF public-key signature] [JWS proof] [KEY public-key] [ISSUED time] [CONFIRMED]
             """,
             "Exchanges a refresh token for a new id and a new refresh token.",
             .app,
             .session,
             RequestReader.refresh,
             absent: .unknownSession
+        )
+    ]
+
+    static let genuine: [CommandRow] = [
+        .init(
+            "HOLDFAST GENUINE <id|token>",
+            "Returns whether the cluster has issued a token, before the gateway writes for it.",
+            .node,
+            .session,
+            RequestReader.genuine
         )
     ]
 }
@@ -38,6 +48,25 @@ extension RequestReader {
             nextToken: shortDigest(next.secret),
             seed: seed
         )
+        try readOptions(frame, for: token, &refresh)
+        let action = Action.write(.refresh(refresh)) { [secrets] outcome in
+            guard case .refreshed(let session) = outcome else { return outcome.replyOrStatus }
+            guard let first = session.origin?.seed, first != seed else {
+                return session.reply(id: id, token: next)
+            }
+            let (id, next) = secrets.pair(after: token, first)
+            return session.reply(id: id, token: next)
+        }
+        return .keyed(slot: token.handle.slot, action: action)
+    }
+
+    private func readOptions(
+        _ frame: RequestFrame,
+        for token: RefreshSecret,
+        _ refresh: inout RefreshSession
+    ) throws(ErrorReply) {
+        // Positions. A request may repeat an option, and must not pay for a signature each time.
+        var (signature, proof, key): (Int?, Int?, Int?)
         refresh.isTentative = true
         var index = 3
         while index < frame.count {
@@ -56,23 +85,46 @@ extension RequestReader {
             } else if frame.equals(index, "AMR") {
                 refresh.methods = try label(frame, index + 1)
             } else if frame.equals(index, "PROOF"), index + 2 < frame.count {
-                // Each token is new, so it serves as the challenge.
-                refresh.key = try signer(of: token.ascii, named: "token", frame, index + 1)
                 index += 1
+                signature = index
+            } else if frame.equals(index, "JWS") {
+                proof = index + 1
+            } else if frame.equals(index, "KEY") {
+                key = index + 1
+            } else if frame.equals(index, "ISSUED") {
+                refresh.knownIssue = try issueTime(frame, index + 1)
             } else {
                 throw .syntax
             }
             index += 2
         }
-        let action = Action.write(.refresh(refresh)) { [secrets] outcome in
-            guard case .refreshed(let session) = outcome else { return outcome.replyOrStatus }
-            guard let first = session.origin?.seed, first != seed else {
-                return session.reply(id: id, token: next)
-            }
-            let (id, next) = secrets.pair(after: token, first)
-            return session.reply(id: id, token: next)
+        guard proof == nil ? key == nil : signature == nil else { throw .syntax }
+        if let signature {
+            // Each token is new, so it serves as the challenge.
+            refresh.key = try signer(of: token.ascii, named: "token", frame, signature)
+        } else if let proof {
+            // A text that is no key has signed nothing.
+            let point = key.map { Base64URL.decode(frame.bytes($0)) ?? [] }
+            refresh.key = try signer(ofProof: frame.bytes(proof), for: token.ascii, key: point)
         }
-        return .keyed(slot: token.handle.slot, action: action)
+    }
+
+    private func issueTime(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> MachineTime {
+        guard let number = UInt64(exactly: try integer(frame, index))
+        else { throw ErrorReply("ERR ISSUED must be the issued-at of a pair, or 0") }
+        return MachineTime(millisecondsSince1970: number)
+    }
+
+    func genuine(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let family = frame.withBytes(2) { RefreshSecret(parsing: $0) }?.family
+        let secret = if let family { family } else { try id(frame, 2).secret }
+        let (handle, digest) = (try handle(frame, 2), secrets.digest(ofSecret: secret))
+        let action = Action.read { .integer($0.isGenuine(digest, for: handle) ? 1 : 0) }
+        return .keyed(slot: handle.slot, action: action)
+    }
+
+    func digests(of token: RefreshSecret) -> FirstToken {
+        FirstToken(family: shortDigest(token.family), token: shortDigest(token.secret))
     }
 
     func shortDigest(_ secret: [UInt8]) -> ShortDigest {

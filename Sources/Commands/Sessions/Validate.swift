@@ -75,7 +75,7 @@ package final class SessionLookup {
     /// A larger session's reply is not encoded at once.
     private static let textBytesMax = 4 * 1024
     /// Enough for all names, numbers and words of a reply.
-    private static let fixedBytesMax = 640
+    private static let fixedBytesMax = 704
 
     package let proof: ValidateSession
     private let fields: FieldSelection
@@ -148,12 +148,14 @@ private struct ValidNotes {
     private let oldIDLogin: Login?
     private let toleratedMismatch: Mismatch?
     private let idExpiresAt: MachineTime?
+    private let validUntil: MachineTime?
     private let rotatesAt: MachineTime?
 
     @inline(__always)
     init(_ validation: Validation) {
         (oldIDLogin, toleratedMismatch) = (validation.oldIDLogin, validation.toleratedMismatch)
         (idExpiresAt, rotatesAt) = (validation.idExpiresAt, validation.rotatesAt)
+        validUntil = validation.validUntil
     }
 
     private static let valid = ArraySlice("valid".utf8)
@@ -192,6 +194,7 @@ private struct ValidNotes {
         // `rotate` asks the client to call SESSION ROTATE.
         if isOldID || rotatesAt.map({ $0 <= now }) == true { pairs.add("rotate", 1) }
         if let toleratedMismatch { pairs.add("mismatch", ArraySlice(toleratedMismatch.names.utf8)) }
+        if let validUntil { add("valid-until", validUntil) }
     }
 }
 

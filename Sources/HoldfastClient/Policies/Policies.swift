@@ -154,6 +154,9 @@ public struct Policy: Hashable, Sendable {
     public var lifetime: Duration?
     /// The maximum number of live sessions per subject; `nil` for no limit.
     public var cap: SessionOptions.Cap?
+    /// Whether ``cap`` counts and ends only this policy's sessions, instead of all that the subject
+    /// has. Needs cluster level 4.
+    public var countsOwnSessions = false
     /// The age at which a token should be rotated; `nil` for never.
     public var rotateAfter: Duration?
     /// The lifetime of a token that comes with a refresh token, at most 30 days; `nil` for 15
@@ -203,6 +206,7 @@ extension Policy {
         try arguments.addSeconds("IDLE", idle, minimum: 1)
         try arguments.addSeconds("TTL", lifetime, minimum: 1)
         try arguments.addCap(cap)
+        if countsOwnSessions { arguments.addOption("COUNT", "OWN") }
         try arguments.addSeconds("ROTATE", rotateAfter, minimum: 1)
         try arguments.addSeconds("REFRESH", tokenLifetime, minimum: 1)
         try arguments.addSeconds("GRACE", grace, minimum: 0)
@@ -225,6 +229,7 @@ extension ListedPolicy {
         policy.cap = try map.optionalText("max").map { text throws(HoldfastError) in
             try Self.cap(text)
         }
+        policy.countsOwnSessions = map.has("count")
         policy.rotateAfter = try map.optionalSeconds("rotate")
         if map.has("refresh") { policy.tokenLifetime = try map.optionalSeconds("refresh") }
         policy.grace = try map.optionalSeconds("grace")

@@ -28,11 +28,12 @@ final class LocalClient: Sendable {
         _ arguments: [[UInt8]],
         within limit: Duration,
         for exchange: HttpExchange? = nil,
+        inOwnTurn: Bool = false,
         done: @escaping @Sendable (LocalCall.Outcome) -> Void
     ) {
         let (frame, caller) = (RequestFrame(arguments: arguments), exchange?.request.caller)
         let reactor = exchange.map { self.reactor(of: $0.loop) } ?? reactors[0]
-        if reactor.loop.inEventLoop {
+        if reactor.loop.inEventLoop, !inOwnTurn {
             LocalCall(frame, limit, caller, done, reactor).start()
         } else {
             reactor.loop.execute { LocalCall(frame, limit, caller, done, reactor).serveLater() }

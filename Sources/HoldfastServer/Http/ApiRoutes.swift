@@ -69,7 +69,11 @@ struct ApiRoutes {
         run(at: node, endpoint.access, source) { () throws(Problem) in
             try endpoint.arguments(form)
         } body: { reply throws(Problem) in
-            try endpoint.body(for: reply)
+            try endpoint.body(
+                for: reply,
+                now: WallClock.microseconds() / 1_000,
+                cacheTime: exchange.server.nodeAndGateway?.gateway.introspectionCache
+            )
         }
     }
 
@@ -176,7 +180,7 @@ extension Problem {
 }
 
 extension HttpReply {
-    fileprivate init(json: [UInt8], type: String = "application/json") {
+    init(json: [UInt8], type: String = "application/json") {
         self.init(type: type, body: ByteBuffer(bytes: json))
     }
 

@@ -32,9 +32,6 @@ final class GatewayCheck: Sendable {
 
     private var request: HttpRequest { exchange.request }
 
-    /// Whether the request comes from a proxy that need not log in.
-    var isFromTrustedProxy: Bool { settings.trusts(ArraySlice(request.address.utf8)) }
-
     /// Answers a trusted or authenticated proxy, relying on its headers for the browser's address.
     func run() {
         let cookies = request.cookies(named: settings.cookie)
@@ -44,6 +41,7 @@ final class GatewayCheck: Sendable {
         }
         let isBearer = !bearers.isEmpty
         let ids = isBearer ? bearers : cookies
+        if ids.isEmpty, let skippedRefresh { return exchange.answerCheck(skippedRefresh) }
         // With different cookies of one name, there is no way to tell which is the application's.
         guard let id = ids.first, ids.allSatisfy({ $0 == id }) else {
             let reason = ids.isEmpty ? "no session" : "several sessions"
@@ -57,13 +55,7 @@ final class GatewayCheck: Sendable {
         }
         let (wait, level) = (request.wait ?? settings.wait, request.requiredLevel)
         var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
-        // A policy may bind sessions to the browser's address and user agent.
-        if let address = request.browserAddress(behind: settings) {
-            arguments += [Array("IP".utf8), Array(address)]
-        }
-        if let agent = request.headers["User-Agent"].first, !agent.isEmpty {
-            arguments += [Array("AGENT".utf8), Array(agent)]
-        }
+        arguments += request.clientOptions(behind: settings)
         observed.client.call(arguments, within: .milliseconds(wait), for: exchange) {
             [self] result in
             let (reply, isRotationDue) = judge(result, requiring: level, isBearer: isBearer)
@@ -91,24 +83,41 @@ final class GatewayCheck: Sendable {
         }
         let status = session.text("status") ?? "unknown"
         guard status == "valid" else {
+            if session["refresh"] != nil, let skippedRefresh { return (skippedRefresh, false) }
             let reason = isBearer && session["refresh"] != nil ? "expired; refresh it" : status
             return (Self.refusal(.unauthorized, reason, isBearer ? "invalid_token" : nil), false)
         }
         guard session.number("aal") ?? 0 >= level else {
-            return (
-                Self.refusal(
-                    .forbidden,
-                    "another login is needed",
-                    isBearer ? "insufficient_scope" : nil
-                ), false
-            )
+            return (stepUp(to: level, isBearer: isBearer), false)
         }
         // Only a cookie can be replaced from here.
         return (Self.reply(.ok, status, session), !isBearer && session["rotate"] != nil)
     }
 
+    private func stepUp(to level: UInt64, isBearer: Bool) -> HttpReply {
+        let reason = "another login is needed"
+        guard isBearer, request.wantsStepUpChallenge else {
+            return Self.refusal(.forbidden, reason, isBearer ? "insufficient_scope" : nil)
+        }
+        let error = "insufficient_user_authentication"
+        return Self.refusal(.unauthorized, reason, error, #", acr_values="\#(level)""#)
+    }
+
+    /// The reply if a browser could not refresh its bound cookie. Its session may well be alive.
+    private var skippedRefresh: HttpReply? {
+        guard settings.bindsCookies, !request.headers["Secure-Session-Skipped"].isEmpty else {
+            return nil
+        }
+        return Self.unavailable("the browser could not refresh its cookie")
+    }
+
     /// `reason` must be one of our own texts, because it is quoted in the challenge.
-    private static func refusal(_ status: HttpStatus, _ reason: String, _ error: String?)
+    private static func refusal(
+        _ status: HttpStatus,
+        _ reason: String,
+        _ error: String?,
+        _ more: String = ""
+    )
         -> HttpReply
     {
         var reply = reply(status, reason)
@@ -117,7 +126,7 @@ final class GatewayCheck: Sendable {
             reply.headers.append(
                 (
                     "WWW-Authenticate",
-                    #"\#(challenge), error="\#(error)", error_description="\#(reason)""#
+                    #"\#(challenge), error="\#(error)", error_description="\#(reason)"\#(more)"#
                 )
             )
         } else if status == .unauthorized {

@@ -6,6 +6,7 @@
 //     /v1/...                          that of the command; see `ApiRoutes`
 //     all others                       see `DashboardRoutes`
 
+import ClusterConfig
 import Commands
 import NIOCore
 
@@ -44,6 +45,10 @@ final class HttpExchange: Sendable {
         // A check or a call of the API precedes every page, so neither starts a task.
         if ApiRoutes.serves(request.path) { return ApiRoutes(exchange: self).start() }
         if Self.isCheck(request.path) { return checkSession() }
+        if let route = TokenRoute(rawValue: request.path) {
+            let routes = TokenRoutes(route: route, exchange: self)
+            return admitProxy(routes.run) { routes.answer(.later($0)) }
+        }
         Task { answer(await reply()) }
     }
 
@@ -69,23 +74,28 @@ final class HttpExchange: Sendable {
     }
 
     private func checkSession() {
-        guard let (observed, gateway) = server.nodeAndGateway else {
-            return answerCheck(GatewayCheck.unavailable("starting"))
+        admitProxy { [self] in
+            GatewayCheck($0, $1, self).run()
+        } else: { [self] in
+            answerCheck(GatewayCheck.unavailable($0))
         }
-        let check = GatewayCheck(observed, gateway, self)
-        if check.isFromTrustedProxy { return check.run() }
+    }
+
+    /// Serves a proxy that is trusted or logs in. `refuse` must reply 503: with 401 or 403 the
+    /// proxy would send its users to the login page, although the proxy is at fault.
+    @inline(__always)
+    private func admitProxy(
+        _ serve: @escaping @Sendable (ObservedNode, Gateway) -> Void,
+        else refuse: @escaping @Sendable (String) -> Void
+    ) {
+        guard let (observed, gateway) = server.nodeAndGateway else { return refuse("starting") }
+        if gateway.trusts(ArraySlice(request.address.utf8)) { return serve(observed, gateway) }
         HttpLogin(observed.context).check(request, .checker, on: loop) { [self] decision in
             guard case .refused(let refusal) = decision else {
-                return LargeWork.run(if: request.mustLeaveLoop) { check.run() }
+                return LargeWork.run(if: request.mustLeaveLoop) { serve(observed, gateway) }
             }
-            // Reply 503: with 401 or 403 the proxy would send its users to the login page, although
-            // the proxy is at fault.
             let reason = String(buffer: refusal.body).dropLast()
-            answerCheck(
-                GatewayCheck.unavailable(
-                    "this proxy is not in gateway.trusted-proxies, and was refused: \(reason)"
-                )
-            )
+            refuse("this proxy is not in gateway.trusted-proxies, and was refused: \(reason)")
         }
     }
 }

@@ -95,6 +95,7 @@ enum HttpStatus: Int, CaseIterable, Sendable {
     case conflict = 409
     case payloadTooLarge = 413
     case unsupportedType = 415
+    case tooManyRequests = 429
     case headersTooLarge = 431
     case serviceUnavailable = 503
 
@@ -109,6 +110,7 @@ enum HttpStatus: Int, CaseIterable, Sendable {
         case .conflict: "HTTP/1.1 409 Conflict"
         case .unsupportedType: "HTTP/1.1 415 Unsupported Media Type"
         case .payloadTooLarge: "HTTP/1.1 413 Payload Too Large"
+        case .tooManyRequests: "HTTP/1.1 429 Too Many Requests"
         case .headersTooLarge: "HTTP/1.1 431 Request Header Fields Too Large"
         case .serviceUnavailable: "HTTP/1.1 503 Service Unavailable"
         }
@@ -136,7 +138,7 @@ struct HttpReply: Sendable {
 
     /// Returns the bytes to send. The reply to HEAD has no body.
     func encoded(keepsAlive: Bool, hasBody: Bool) -> ByteBuffer {
-        let headBytesMax = headers.reduce(256 + type.utf8.count) {
+        let headBytesMax = headers.reduce(304 + type.utf8.count) {
             $0 + $1.0.utf8.count + $1.1.utf8.count + 4
         }
         var bytes = ByteBufferAllocator().buffer(
@@ -157,6 +159,8 @@ struct HttpReply: Sendable {
             write(text: type)
             write("\r\nContent-Length: ")
             end += DecimalText.write(Int64(body.readableBytes), to: .init(rebasing: all[end...]))
+            write("\r\nDate: ")
+            write(text: HttpDate.now)
             write("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff")
             for (name, value) in headers {
                 write("\r\n")
@@ -182,6 +186,10 @@ extension ArraySlice<UInt8> {
         while start < end, self[start] == 0x20 || self[start] == 0x09 { start += 1 }
         while start < end, self[end - 1] == 0x20 || self[end - 1] == 0x09 { end -= 1 }
         return self[start..<end]
+    }
+
+    var unquoted: Self {
+        count > 1 && first == UInt8(ascii: "\"") && last == first ? dropFirst().dropLast() : self
     }
 
     /// Whether `word` is in this comma-separated list, in any letter case. The parser asks on the

@@ -3,6 +3,7 @@
 
 import Bytes
 import ClusterConfig
+import HoldfastWire
 
 extension HttpRequest {
     /// Returns the values of the cookies with this name, except empty ones, which a logout leaves.
@@ -10,11 +11,7 @@ extension HttpRequest {
         headers["Cookie"].flatMap { $0.split(separator: UInt8(ascii: ";")) }.compactMap { cookie in
             guard let (key, text) = cookie.cut(at: "="), key.trimmed.elementsEqual(name.utf8)
             else { return nil }
-            var value = text.trimmed
-            let quote = UInt8(ascii: "\"")
-            if value.count > 1, value.first == quote, value.last == quote {
-                value = value.dropFirst().dropLast()
-            }
+            let value = text.trimmed.unquoted
             return value.isEmpty ? nil : value
         }
     }
@@ -27,9 +24,12 @@ extension HttpRequest {
             fields = headers["X-Forwarded-Authorization"]
         }
         return fields.compactMap { field in
-            guard let (scheme, token) = field.cut(at: " "), scheme.equals(ignoringCase: "Bearer")
-            else { return nil }
-            return token.trimmed
+            guard let (scheme, token) = field.cut(at: " ") else { return nil }
+            if scheme.equals(ignoringCase: "Bearer") { return token.trimmed }
+            // A library with a DPoP key may use that scheme, although the id is a bearer token.
+            let isID =
+                scheme.equals(ignoringCase: "DPoP") && SessionID(parsing: token.trimmed) != nil
+            return isID ? token.trimmed : nil
         }
     }
 
@@ -42,6 +42,15 @@ extension HttpRequest {
             NetworkAddress(address) != nil
         else { return nil }
         return address
+    }
+
+    /// Returns the options IP and AGENT, to which a policy may bind sessions.
+    func clientOptions(behind gateway: Gateway) -> [[UInt8]] {
+        var options = browserAddress(behind: gateway).map { [Array("IP".utf8), Array($0)] } ?? []
+        if let agent = headers["User-Agent"].first, !agent.isEmpty {
+            options += [Array("AGENT".utf8), Array(agent)]
+        }
+        return options
     }
 
     /// Returns the host in `host`, `host:port`, `[address]:port` or an IPv6 address.
@@ -59,8 +68,12 @@ extension HttpRequest {
     var requiredLevel: UInt64 {
         // An invalid or empty number, as from a proxy's unset variable, requires a level that no
         // session has.
-        proxyParameters("aal").map { $0.number().map(UInt64.init) ?? .max }.max() ?? 0
+        (proxyParameters("aal") + proxyParameters("acr"))
+            .map { $0.number().map(UInt64.init) ?? .max }.max() ?? 0
     }
+
+    /// Whether the level is named `acr`, which asks for the refusal of RFC 9470.
+    var wantsStepUpChallenge: Bool { !proxyParameters("acr").isEmpty }
 
     /// The milliseconds that the proxy lets the check take, such as 2,000 for `wait=2000`.
     var wait: Int? {

@@ -29,9 +29,11 @@ final class HttpServer: Sendable {
         /// The replies to session checks, by status.
         var checks: [HttpStatus: Int] = [:]
         var apiReplies: [HttpStatus: Int] = [:]
+        var tokenReplies: [TokenRoute: [HttpStatus: Int]] = [:]
     }
 
     let connections = HttpConnections()
+    let wastedRequests = NIOLockedValueBox(WastedRequests())
     private let logger: Logger
     private let logLimiter = LogRateLimiter()
     private let state: NIOLockedValueBox<State>
@@ -118,6 +120,12 @@ final class HttpServer: Sendable {
         state.withLockedValue { $0.apiReplies[status, default: 0] += 1 }
     }
 
+    var tokenReplies: [TokenRoute: [HttpStatus: Int]] { state.withLockedValue { $0.tokenReplies } }
+
+    func countReply(_ status: HttpStatus, at route: TokenRoute) {
+        state.withLockedValue { $0.tokenReplies[route, default: [:]][status, default: 0] += 1 }
+    }
+
     // MARK: Connections
 
     private var configuredLimit: Int { state.withLockedValue { $0.configuredLimit } }
@@ -134,6 +142,7 @@ final class HttpServer: Sendable {
     }
 
     private func sweep() {
+        wastedRequests.withLockedValue { $0 = WastedRequests() }
         for connection in connections.overdue(at: MonotonicClock.now()) {
             connection.channel.close(promise: nil)
         }

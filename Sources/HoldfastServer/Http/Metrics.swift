@@ -197,8 +197,25 @@ struct Metrics {
         output.family("holdfast_api_replies_total", .counter, "Replies of the HTTP API, by status.")
         { family in
             for status in HttpStatus.allCases
-            where status != .headersTooLarge && status != .payloadTooLarge {
+            where ![.headersTooLarge, .payloadTooLarge, .tooManyRequests].contains(status) {
                 family.sample(["status": "\(status.rawValue)"], replies[status] ?? 0)
+            }
+        }
+        writeTokenReplies(http.tokenReplies)
+    }
+
+    private mutating func writeTokenReplies(_ replies: [TokenRoute: [HttpStatus: Int]]) {
+        output.family(
+            "holdfast_gateway_token_replies_total",
+            .counter,
+            "Replies to apps and browsers that refresh, bind or revoke, by route and status."
+        ) { family in
+            for route in TokenRoute.allCases {
+                for status in HttpStatus.allCases {
+                    let count = replies[route]?[status] ?? 0
+                    guard count > 0 || [.ok, .serviceUnavailable].contains(status) else { continue }
+                    family.sample(["route": route.rawValue, "status": "\(status.rawValue)"], count)
+                }
             }
         }
     }

@@ -64,7 +64,8 @@ package enum Command: Equatable, Sendable {
     indirect case forwarded(Command, ForwardID)
     /// Applies the command, unless it could add more than so many bytes. Requires level 4.
     indirect case limited(Command, Int)
-    /// This and the next case require level 4.
+    /// This and the next two cases require level 4.
+    indirect case bind(BindSession)
     indirect case sessionKeys(SessionKeyChange)
     /// Frees the oldest marks of session keys, and the oldest events, beyond these sizes.
     indirect case trim(markBytes: Int, eventBytes: Int)
@@ -81,7 +82,7 @@ extension Command {
         case .changeSubject(let change): !change.fields.isEmpty
         // A phone that cannot refresh is logged out, and a login that has begun must not stop
         // halfway.
-        case .refresh, .firstUse, .handOver, .adopt: false
+        case .refresh, .bind, .firstUse, .handOver, .adopt: false
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
             .challenge, .prove, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
             .raiseLevel, .keepTogether,
@@ -101,11 +102,10 @@ extension Command {
         case .create(let create): create.level
         case .rotate(let rotate): rotate.level
         case .revoke(let revoke): revoke.level
-        case .setPolicy(let policy): policy.idLifetime == nil ? .first : .third
-        case .user(.password), .refresh, .firstUse, .handOver, .adopt, .changeSubject,
-            .keepTogether:
-            .third
-        case .limited, .sessionKeys, .trim: .fourth
+        case .setPolicy(let policy): policy.level
+        case .refresh(let refresh): refresh.knownIssue == nil ? .third : .fourth
+        case .user(.password), .firstUse, .handOver, .adopt, .changeSubject, .keepTogether: .third
+        case .bind, .limited, .sessionKeys, .trim: .fourth
         case .user, .report: .second
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
@@ -143,6 +143,7 @@ enum CommandTag: UInt8 {
     case handOver = 23
     case adopt = 24
     case changeSubject = 25
+    case bind = 26
     case call = 38
     case transaction = 39
     case script = 40
@@ -174,6 +175,7 @@ extension Command {
         case .rotate(let fields):
             writer.write(fields.level == .first ? .rotate : .rotate3, fields.encode)
         case .refresh(let fields): writer.write(.refresh, fields.encode)
+        case .bind(let fields): writer.write(.bind, fields.encode)
         case .handOver(let fields): writer.write(.handOver, fields.encode)
         case .adopt(let fields): writer.write(.adopt, fields.encode)
         case .changeSubject(let fields): writer.write(.changeSubject, fields.encode)
@@ -231,6 +233,7 @@ extension Command {
         case .rotate: self = .rotate(try .init(from: &reader, at: .first))
         case .rotate3: self = .rotate(try .init(from: &reader, at: .third))
         case .refresh: self = .refresh(try .init(from: &reader))
+        case .bind: self = .bind(try .init(from: &reader))
         case .handOver: self = .handOver(try .init(from: &reader))
         case .adopt: self = .adopt(try .init(from: &reader))
         case .changeSubject: self = .changeSubject(try .init(from: &reader))

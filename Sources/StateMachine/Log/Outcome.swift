@@ -25,7 +25,7 @@ package enum Outcome: Equatable, Sendable {
     /// The result of a rotation or its retry. In the grace period, a concurrent rotation of the
     /// same id may get it too (see `outcomeForEndedID`).
     indirect case rotated(Rotated)
-    /// The result of a refresh or its repeat.
+    /// The result of a refresh or a binding, or of its repeat.
     indirect case refreshed(SessionInfo)
     /// The refresh token is genuine, but its session has ended or is bound to another client.
     indirect case notRefreshed(SessionStatus)
@@ -95,10 +95,19 @@ package enum Refusal: Equatable, Sendable {
     case refreshTokenRequired
     /// The id of a session with refresh tokens cannot extend it, or get another id.
     case hasRefreshToken
-    /// A refresh with a login and one without have met in the grace period.
+    /// A refresh with a login and one without have met in the grace period, or a pair that must be
+    /// later than the last would get the same time.
     case tokenJustReplaced
     /// A tentative refresh would end the session or its newest pair.
     case unconfirmed
+    /// The refresh would end an unused pair of this time, of which its client does not know.
+    case pairPending(MachineTime)
+    /// The refresh would count as a theft, and its client has asked to be warned.
+    case tokenOutdated
+    /// The session is not a new, plain one.
+    case notBindable
+    /// The session's ids would not reach `Limits.boundIDLifetimeMin`.
+    case tooShortToBind
     /// `Limits.subjectChangeBytes` is reached.
     case tooManyToChange
     /// A key has changed since a script used it. The leader runs the script again.
@@ -133,6 +142,9 @@ package struct SessionInfo: Equatable, Sendable {
     /// When the id ends, if the session has refresh tokens.
     package var idExpiresAt: MachineTime?
     package var origin: IDOrigin?
+    /// After a refresh: when the id was issued, and how long it lasts from now.
+    package var issuedAt: MachineTime?
+    package var idExpiresIn = Milliseconds.zero
 }
 
 /// The seed from which a session's id was derived, and the digest by which a node checks that it

@@ -18,6 +18,8 @@ package struct SessionPolicy: Equatable, Sendable {
     package var lifetime: Milliseconds?
     /// The session limit of a subject, checked at each login under this policy.
     package var cap = SubjectCap.unlimited
+    /// Whether `cap` counts and ends only sessions of this policy.
+    package var countsOwnSessions = false
     /// The age at which an id should be rotated.
     package var rotateAfter: Milliseconds?
     /// The lifetime of an id that comes with a refresh token. If it is set, logins need one.
@@ -75,6 +77,8 @@ extension EndPolicy {
 }
 
 extension SessionPolicy {
+    var level: ClusterLevel { countsOwnSessions ? .fourth : idLifetime == nil ? .first : .third }
+
     /// Whether this policy supersedes `other`. Equal revisions are ordered by their encoded bytes,
     /// so that all groups resolve concurrent updates the same way.
     func overrides(_ other: SessionPolicy) -> Bool {
@@ -131,6 +135,8 @@ extension SubjectCap {
     /// Returns the cap that allows fewer sessions; `other` if they are equal.
     func stricter(_ other: SubjectCap) -> SubjectCap { other.limit <= limit ? other : self }
 
+    var sessionsMax: Int { min(Int(clamping: limit), Limits.sessionsPerSubject) }
+
     private var limit: UInt64 {
         switch self {
         case .unlimited: .max
@@ -151,7 +157,7 @@ extension SessionPolicy {
         writer.write(rotateAfter)
         writer.write(grace)
         // The second bit announces the lifetime of ids, which needs cluster level 3.
-        writer.write(reuse.rawValue | (idLifetime == nil ? 0 : 2))
+        writer.write(reuse.rawValue | (idLifetime == nil ? 0 : 2) | (countsOwnSessions ? 4 : 0))
         if let idLifetime { writer.writeVarint(idLifetime.count) }
         writer.writeVarint(tombstoneRetention.count)
         writer.write(binding.ipv4Bits)
@@ -172,8 +178,9 @@ extension SessionPolicy {
         rotateAfter = try reader.readOptionalDuration()
         grace = try reader.readOptionalDuration()
         let flags = try reader.readUInt8()
-        guard flags < 4 else { throw .unknownTag(flags) }
+        guard flags < 8 else { throw .unknownTag(flags) }
         reuse = flags & 1 == 0 ? .report : .end
+        countsOwnSessions = flags & 4 != 0
         if flags & 2 != 0 { idLifetime = Milliseconds(try reader.readVarint()) }
         tombstoneRetention = Milliseconds(try reader.readVarint())
         binding.ipv4Bits = try reader.readUInt8()

@@ -52,7 +52,7 @@ extension SessionView {
         return .alive(
             handle,
             loggedInAt: loggedInAt,
-            isTouchDue: isDue == true && !hasRefreshTokens
+            isTouchDue: isDue == true && countsUses
         )
     }
 }

@@ -32,6 +32,8 @@ package struct CreateSession: Equatable, Sendable {
     package var refresh: FirstToken?
     /// Whether a guest's fields will follow (`Guest.swift`).
     package var awaitsGuest = false
+    /// Whether each refresh needs a proof of `key`.
+    package var needsProof = false
 
     package init(
         handle: SessionHandle,
@@ -69,7 +71,9 @@ package enum SubjectCap: Equatable, Sendable {
 }
 
 extension CreateSession {
-    var level: ClusterLevel { seed == nil && refresh == nil && !awaitsGuest ? .first : .third }
+    var level: ClusterLevel {
+        needsProof ? .fourth : seed == nil && refresh == nil && !awaitsGuest ? .first : .third
+    }
 
     /// At least the size of the command, and of the session's record without its tail. The numbers,
     /// digests and lengths of either take about 200 bytes, and the two lengths of a field up to 5.
@@ -97,13 +101,13 @@ extension CreateSession {
         writer.writeLengthPrefixed(policy)
         writer.writeOptional(key) { $0.write($1) }
         writer.write(fields)
-        guard level == .third else { return }
+        guard level >= .third else { return }
         writer.writeOptional(seed) { $0.write($1) }
         writer.writeOptional(refresh) {
             $0.write($1.family)
             $0.write($1.token)
         }
-        writer.write(awaitsGuest)
+        writer.write(UInt8((awaitsGuest ? 1 : 0) | (needsProof ? 2 : 0)))
     }
 
     init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
@@ -121,7 +125,7 @@ extension CreateSession {
         policy = try reader.readLengthPrefixed(limit: Limits.policyNameBytes)
         key = try reader.readFlag() ? try reader.readDigest() : nil
         fields = try reader.readFields()
-        guard level == .third else { return }
+        guard level >= .third else { return }
         seed = try reader.readFlag() ? try reader.readSeed() : nil
         if try reader.readFlag() {
             refresh = FirstToken(
@@ -129,7 +133,9 @@ extension CreateSession {
                 token: try reader.readShortDigest()
             )
         }
-        awaitsGuest = try reader.readFlag()
+        let flags = try reader.readUInt8()
+        guard flags < 4 else { throw .unknownTag(flags) }
+        (awaitsGuest, needsProof) = (flags & 1 != 0, flags & 2 != 0)
     }
 }
 
@@ -217,31 +223,44 @@ extension StateMachine {
         under policy: SessionPolicy,
         subjectHash: UInt32
     ) -> Int? {
-        let limit: Int
-        let canEvict: Bool
-        switch create.cap.stricter(policy.cap) {
-        case .unlimited: (limit, canEvict) = (Limits.sessionsPerSubject, false)
-        case .rejectAbove(let cap): (limit, canEvict) = (Int(cap), false)
-        case .evictAbove(let cap): (limit, canEvict) = (Int(cap), true)
-        }
-        let effectiveLimit = min(limit, Limits.sessionsPerSubject)
-        guard effectiveLimit > 0 else { return nil }
+        let own = policy.countsOwnSessions ? policy.cap : .unlimited
+        let all = policy.countsOwnSessions ? create.cap : create.cap.stricter(policy.cap)
+        let lowest = min(own.sessionsMax, all.sessionsMax)
+        guard lowest > 0 else { return nil }
         let listed = subjects.sessions(of: create.subject, hash: subjectHash, in: records)
         // The list may include expired sessions, so its length is an upper bound.
-        guard listed.count >= effectiveLimit else { return 0 }
-        let live = liveSessions(of: create.subject, hash: subjectHash)
+        guard listed.count >= lowest else { return 0 }
+        var live = liveSessions(of: create.subject, hash: subjectHash)
         records.steps &+= live.count * Steps.reference
-        let excess = live.count - effectiveLimit + 1
-        guard excess > 0 else { return 0 }
-        guard canEvict else { return nil }
-        let note = RevocationNote(reason: Array("session limit".utf8)[...])
+        var evicted: [RecordID] = []
+        if own != .unlimited {
+            let isDefault = policy.name == SessionPolicy.builtIn.name
+            let same = live.filter {
+                let name = SessionView(payload: records.payload($0)).policy
+                return name == policy.name || name.isEmpty && isDefault
+            }
+            guard let oldest = excess(of: same, over: own) else { return nil }
+            evicted = oldest
+            live.removeAll(where: Set(oldest).contains)
+        }
+        guard let others = excess(of: live, over: all) else { return nil }
+        evicted += others
+        let note = RevocationReason.evicted.note
+        for record in evicted { revoke(record, note, at: time) }
+        counters.evicted &+= UInt64(evicted.count)
+        return evicted.count
+    }
+
+    /// Returns the sessions that must end before one more fits; `nil` if the cap ends none.
+    private func excess(of live: [RecordID], over cap: SubjectCap) -> [RecordID]? {
+        let excess = live.count - cap.sessionsMax + 1
+        guard excess > 0 else { return [] }
+        guard case .evictAbove = cap else { return nil }
         // The list is in the order of the ids, except that a refresh keeps its session's place.
         var oldest = live.map { (record: $0, session: SessionView(payload: records.payload($0))) }
         if oldest.contains(where: \.session.hasRefreshTokens) {
             oldest.sort { $0.session.issuedAt < $1.session.issuedAt }
         }
-        for (record, _) in oldest.prefix(excess) { revoke(record, note, at: time) }
-        counters.evicted &+= UInt64(excess)
-        return excess
+        return oldest.prefix(excess).map(\.record)
     }
 }

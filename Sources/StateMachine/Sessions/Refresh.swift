@@ -14,6 +14,10 @@
 // The last three rows destroy something, and a request that was stuck in a paused node looks the
 // same. So a tentative request only reports that it is such a case (`Dispatcher+Presence`).
 //
+// Processes that share one pair can be suspended at any moment, so the same rows also fit a slow
+// process. Such a client sends the time of the newest pair that it knows. It is then warned instead
+// of being taken for a thief, and ends an unused pair only if it has named that pair's time.
+//
 // A refresh with a level or with methods is a new login. The previous token may have been stolen
 // before it, so that token gets the earlier login back unless it comes with a login of its own.
 //
@@ -40,8 +44,17 @@ package struct RefreshSession: Equatable, Sendable {
     package var methods: ArraySlice<UInt8>?
     /// Whether the client may have given the request up.
     package var isTentative = false
+    /// When the newest pair that the client knows was issued. Requires level 4.
+    package var knownIssue: MachineTime?
 
     var isLogin: Bool { assurance != nil || methods != nil }
+
+    /// Returns why this request must not yet end the session or its newest pair.
+    fileprivate func warning(isTheft: Bool, _ session: SessionView) -> Refusal? {
+        guard let knownIssue else { return isTentative ? .unconfirmed : nil }
+        if isTheft { return .tokenOutdated }
+        return knownIssue == session.issuedAt ? nil : .pairPending(session.issuedAt)
+    }
 
     package init(
         handle: SessionHandle,
@@ -68,7 +81,8 @@ extension RefreshSession {
         writer.writeOptional(key) { $0.write($1) }
         writer.writeOptional(assurance) { $0.write($1) }
         writer.writeOptional(methods) { $0.writeLengthPrefixed($1) }
-        writer.write(isTentative)
+        writer.write(UInt8((isTentative ? 1 : 0) | (knownIssue == nil ? 0 : 2)))
+        if let knownIssue { writer.writeVarint(knownIssue.millisecondsSince1970) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -84,7 +98,10 @@ extension RefreshSession {
         key = try reader.readFlag() ? try reader.readDigest() : nil
         assurance = try reader.readFlag() ? try reader.readUInt8() : nil
         methods = try reader.readOptionalLabel()
-        isTentative = try reader.readFlag()
+        let flags = try reader.readUInt8()
+        guard flags < 4 else { throw .unknownTag(flags) }
+        isTentative = flags & 1 != 0
+        if flags & 2 != 0 { knownIssue = try reader.readTime() }
     }
 }
 
@@ -133,11 +150,10 @@ extension StateMachine {
         let isRepeat = refresh.token != tokens.current
         let isInGrace = session.seed.map { $0.until > time } ?? false
         let isPrevious = refresh.token == tokens.previous
-        if refresh.isTentative, isRepeat, !(isPrevious && isInGrace) {
-            return .refused(.unconfirmed)
-        }
-        guard !isRepeat || isPrevious && (isInGrace || !tokens.isUsed) else {
-            return reportTheft(in: record, refresh)
+        if isRepeat, !(isPrevious && isInGrace) {
+            let isTheft = !isPrevious || tokens.isUsed
+            if let refusal = refresh.warning(isTheft: isTheft, session) { return .refused(refusal) }
+            if isTheft { return reportTheft(in: record, refresh) }
         }
         if let refusal = checkBinding(of: record, refresh) { return refusal }
         // The check may have recorded an event in the session.
@@ -149,9 +165,12 @@ extension StateMachine {
                 refresh.isLogin == tokens.isLogin
                 && refresh.assurance ?? session.assurance == session.assurance
                 && refresh.methods ?? session.methods == session.methods
-            return isSame ? .refreshed(info(of: session)) : .refused(.tokenJustReplaced)
+            return isSame ? refreshed(session) : .refused(.tokenJustReplaced)
         }
-        let next = refreshed(session, tokens, by: refresh, isRepeat: isRepeat)
+        guard refresh.knownIssue == nil || time > session.issuedAt else {
+            return .refused(.tokenJustReplaced)
+        }
+        let next = withNewPair(session, tokens, by: refresh, isRepeat: isRepeat)
         // A new address, user agent or list of methods may push the session over its size limit.
         guard next.isWithinSizeLimit else { return .refused(.tooLarge) }
         store(retainingAgent(of: next), in: record)
@@ -166,11 +185,17 @@ extension StateMachine {
         if refresh.isLogin || time.duration(since: session.issuedAt) >= Limits.reportInterval {
             report(.renewed, of: session, refresh.isLogin ? "login" : "refresh", refresh.client.ip)
         }
-        return .refreshed(info(of: next, seed: refresh.seed))
+        return refreshed(next, seed: refresh.seed)
     }
 
-    /// Returns the session with the new pair.
-    private func refreshed(
+    func refreshed(_ session: SessionView, seed: Seed? = nil) -> Outcome {
+        var info = info(of: session, seed: seed)
+        info.issuedAt = session.issuedAt
+        info.idExpiresIn = (info.idExpiresAt ?? time).duration(since: time)
+        return .refreshed(info)
+    }
+
+    private func withNewPair(
         _ session: SessionView,
         _ old: RefreshTokens,
         by refresh: RefreshSession,
@@ -229,7 +254,8 @@ extension StateMachine {
         if refresh.isLogin, policy.binding.action != .refuse {
             mismatch.formIntersection(policy.missing(in: refresh.client))
         }
-        if policy.binding.proofEvery != nil || refresh.key != nil,
+        let needsProof = session.tokens?.needsProof == true
+        if needsProof || policy.binding.proofEvery != nil || refresh.key != nil,
             refresh.key == nil || refresh.key != session.bindingRecord.key?.hash
         {
             mismatch.insert(.key)
@@ -237,8 +263,8 @@ extension StateMachine {
         guard !mismatch.isEmpty else { return nil }
         _ = apply([Misuse(handle: session.handle, kind: .mismatch(mismatch), ip: refresh.client.ip)]
         )
-        guard policy.binding.action != .warn else { return nil }
-        return .notRefreshed(.mismatch(session, mismatch, policy.binding.action))
+        let action = needsProof && mismatch.contains(.key) ? .refuse : policy.binding.action
+        return action == .warn ? nil : .notRefreshed(.mismatch(session, mismatch, action))
     }
 
     /// Handles an old token. Two parties have had the session's tokens, and either may be the
@@ -251,8 +277,7 @@ extension StateMachine {
             report(.usedAfterEnd, of: session, "refreshed", refresh.client.ip)
         }
         if ends {
-            let reason = Array("an old refresh token was used".utf8)[...]
-            revoke(record, RevocationNote(reason: reason), at: time)
+            revoke(record, RevocationReason.reused.note, at: time)
         } else {
             tail.tokens?.isReported = true
             store(session.with(tail), in: record)
@@ -260,7 +285,7 @@ extension StateMachine {
         return .tokenReused
     }
 
-    private mutating func report(
+    mutating func report(
         _ kind: SessionEvent.Kind,
         of session: SessionView,
         _ reason: String,
@@ -280,8 +305,13 @@ extension StateMachine {
             }
             var tail = session.tail
             tail.tokens?.isUsed = true
+            if let tokens = tail.tokens, tokens.isForBrowser {
+                let graceEndsAt = time.advanced(by: policy(of: session).refreshGrace)
+                tail.tokens?.previousIDEndsAt = min(tokens.previousIDEndsAt, graceEndsAt)
+            }
             tail.earlierLogin = nil
             store(session.with(tail), in: record)
+            touch(record)
         }
         return .ok
     }

@@ -93,7 +93,7 @@ extension StateMachine {
     /// Restarts the idle timeout of a session, up to its absolute deadline.
     mutating func touch(_ record: RecordID) {
         let view = SessionView(payload: records.payload(record))
-        guard !view.hasRefreshTokens else { return }
+        guard view.countsUses else { return }
         let deadline: MachineTime
         if let idle = view.idle {
             deadline = min(TouchRule.deadline(lastTouch: time, idle: idle), view.expiresAt)

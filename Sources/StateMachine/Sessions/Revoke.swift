@@ -144,3 +144,22 @@ extension StateMachine {
         note.reason.count <= Limits.reasonBytes && note.actor.count <= Limits.reasonBytes
     }
 }
+
+/// Why the cluster itself has ended a session. Its holder may learn that.
+package enum RevocationReason: String, CaseIterable {
+    case evicted, reused
+
+    package init?(text: String?) {
+        guard let reason = Self.allCases.first(where: { $0.text == text }) else { return nil }
+        self = reason
+    }
+
+    private var text: String {
+        switch self {
+        case .evicted: "session limit"
+        case .reused: "an old refresh token was used"
+        }
+    }
+
+    var note: RevocationNote { RevocationNote(reason: ArraySlice(text.utf8)) }
+}

@@ -81,12 +81,11 @@ extension StateMachine {
     private func followUp(_ view: SessionView, _ request: ValidateSession, _ now: MachineTime)
         -> FollowUp
     {
-
         if let tokens = view.tokens {
-            // Only a refresh restarts the idle timeout of such a session.
             guard view.end(ofID: request.digest) ?? .zero > now else { return .logTime }
             let isFirst = !tokens.isUsed && request.digest == view.digest
-            return isFirst && request.purpose == .use ? .logFirstUse : .answer
+            if isFirst, request.purpose == .use { return .logFirstUse }
+            guard tokens.isForBrowser else { return .answer }
         }
         guard request.purpose == .use, let idle = view.idle else { return .answer }
         let isDue = TouchRule.isTouchDue(lastTouch: view.lastTouch, idle: idle, now: now)
@@ -143,6 +142,7 @@ extension StateMachine {
             validation.rotatesAt = policy.rotateAfter.map { view.issuedAt.advanced(by: $0) }
         }
         let binding = policy.binding
+        if binding.action != .warn { validation.validUntil = binding.proofEnd(of: view) }
         // The proof of the device key has expired by the leader's clock, but not by machine time.
         if let end = binding.proofEnd(of: view), end > time, end <= now {
             validation.followUp = .logTime
@@ -190,6 +190,7 @@ extension StateMachine {
             validation.mustBeLogged = true
         }
         validation.oldIDLogin = end.login
+        validation.validUntil = min(validation.validUntil ?? .latest, end.graceEndsAt)
         return validation
     }
 }
@@ -222,6 +223,8 @@ package struct Validation: Sendable {
     package var rotatesAt: MachineTime?
     /// When the presented id ends, if the session has refresh tokens.
     package var idExpiresAt: MachineTime?
+    /// When the grace period of a rotated id, or the proof of the device key, ends.
+    package var validUntil: MachineTime?
     /// Whether only the id has expired, so that a refresh would help.
     package var canRefresh = false
     /// Whether the request is tentative, and would count as the reuse of a rotated id.

@@ -155,7 +155,7 @@ extension Requirement {
             }
             #expect(try await bench.status(session.token, from: elsewhere) == "valid")
         },
-        Requirement("DBSC", "a copied id is useless without the key of its device") { bench in
+        Requirement("DBSC", "an id is refused once its device stops proving") { bench in
             var policy = Policy(name: "device-bound")
             policy.proofEvery = .seconds(2)
             try await bench.client.policies.set(policy)

@@ -124,7 +124,8 @@ enum SessionLayout {
                 previous: $0.token,
                 previousID: ShortDigest(create.digest),
                 idEndsAt: now.advanced(by: policy.idLifetime(idle: idle == .zero ? nil : idle)),
-                previousIDEndsAt: now
+                previousIDEndsAt: now,
+                needsProof: create.needsProof
             )
         }
         return SessionView(head[...], endingIn: tail)

@@ -60,6 +60,10 @@ struct RefreshTokens: Equatable {
     var isLogin = false
     /// Whether a stolen token has caused an event since the last refresh.
     var isReported = false
+    /// Whether each refresh needs the device key, whatever the policy. From level 4 on.
+    var needsProof = false
+    /// Whether the tokens are from SESSION BIND. From level 4 on.
+    var isForBrowser = false
 }
 
 extension SessionView {
@@ -68,6 +72,9 @@ extension SessionView {
     }
 
     var hasRefreshTokens: Bool { has(.tokens) }
+
+    /// Whether a use of the id restarts the idle timeout. For a phone only a refresh does.
+    var countsUses: Bool { tokens?.isForBrowser ?? true }
 
     var tokens: RefreshTokens? {
         guard hasRefreshTokens else { return nil }
@@ -132,7 +139,8 @@ extension SessionView {
             write(end: tokens.idEndsAt)
             write(end: tokens.previousIDEndsAt)
             let (used, login): (UInt8, UInt8) = (tokens.isUsed ? 1 : 0, tokens.isLogin ? 2 : 0)
-            writer.write(used | login | (tokens.isReported ? 4 : 0))
+            let bound: UInt8 = (tokens.needsProof ? 8 : 0) | (tokens.isForBrowser ? 16 : 0)
+            writer.write(used | login | bound | (tokens.isReported ? 4 : 0))
         }
         if tail.seed != nil || tail.tokens != nil {
             flags |= SessionTail.Part.seed.rawValue
@@ -172,10 +180,12 @@ extension SessionView {
             previousIDEndsAt: try readEnd(&reader)
         )
         let flags = try reader.readUInt8()
-        guard flags < 8 else { throw .unknownTag(flags) }
+        guard flags < 32 else { throw .unknownTag(flags) }
         tokens.isUsed = flags & 1 != 0
         tokens.isLogin = flags & 2 != 0
         tokens.isReported = flags & 4 != 0
+        tokens.needsProof = flags & 8 != 0
+        tokens.isForBrowser = flags & 16 != 0
         return tokens
     }
 

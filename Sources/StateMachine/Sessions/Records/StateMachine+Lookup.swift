@@ -11,7 +11,7 @@
 // Commands that end a session use `liveSession(of:)`, which also follows a rotation after its grace
 // period.
 
-import Bytes
+package import Bytes
 import Keyspace
 
 extension StateMachine {
@@ -63,6 +63,15 @@ extension StateMachine {
             Self.tokens(of: records.payload(record))?.family == family
         else { return nil }
         return record
+    }
+
+    /// Whether `digest` is that of the record's id, or of the family of its refresh tokens. The
+    /// session may have ended.
+    package func isGenuine(_ digest: SecretDigest, for handle: SessionHandle) -> Bool {
+        guard let record = storedRecord(handle, hash: hash(handle)) else { return false }
+        let payload = records.payload(record)
+        return Self.isID(digest, of: payload)
+            || Self.tokens(of: payload)?.family == ShortDigest(digest)
     }
 
     private static func tokens(of payload: [UInt8]) -> (

@@ -1,9 +1,15 @@
 // Reads JSON (RFC 8259) from untrusted bytes. Texts stay bytes, so names compare exactly, and an
 // object keeps members of the same name for the caller to refuse. A byte order mark is skipped.
 
-import HoldfastWire
+package enum JSONInput: Sendable {
+    /// Names the position only: the text has secrets, and replies get into logs.
+    package struct Failure: Error { package let cause: String }
 
-enum JSONInput {
+    /// Maximum nesting. Valid requests have three levels.
+    fileprivate static let depthMax = 16
+    /// Maximum number of values: twice those of the largest valid request.
+    fileprivate static let valuesMax = 8_192
+
     case null
     case flag(Bool)
     /// `nil` for a number with a fraction or an exponent, or beyond 64 bits.
@@ -13,7 +19,7 @@ enum JSONInput {
     case list([JSONInput])
     case object([(name: ArraySlice<UInt8>, value: JSONInput)])
 
-    init(parsing bytes: [UInt8]) throws(Problem) {
+    package init(parsing bytes: [UInt8]) throws(Failure) {
         var reader = JSONReader(bytes: bytes)
         if bytes.starts(with: [0xef, 0xbb, 0xbf]) { reader.position = 3 }
         self = try reader.value(depth: 1)
@@ -22,19 +28,15 @@ enum JSONInput {
 }
 
 private struct JSONReader {
+    typealias Failure = JSONInput.Failure
+
     let bytes: [UInt8]
     var position = 0
     private var valueCount = 0
 
     init(bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Names the position only: the body has secrets, and replies get into logs.
-    func failure(_ cause: String) -> Problem {
-        Problem(
-            .malformedBody,
-            "the body is not JSON that this API reads: at byte \(position) \(cause)"
-        )
-    }
+    func failure(_ cause: String) -> Failure { Failure(cause: "at byte \(position) \(cause)") }
 
     /// Skips white space, and returns the next byte.
     mutating func peek() -> UInt8? {
@@ -58,13 +60,13 @@ private struct JSONReader {
         return true
     }
 
-    mutating func value(depth: Int) throws(Problem) -> JSONInput {
+    mutating func value(depth: Int) throws(Failure) -> JSONInput {
         valueCount += 1
-        guard depth <= APILimits.depth else {
-            throw failure("it is nested more than \(APILimits.depth) deep")
+        guard depth <= JSONInput.depthMax else {
+            throw failure("it is nested more than \(JSONInput.depthMax) deep")
         }
-        guard valueCount <= APILimits.values else {
-            throw failure("it has more than \(APILimits.values) values")
+        guard valueCount <= JSONInput.valuesMax else {
+            throw failure("it has more than \(JSONInput.valuesMax) values")
         }
         if take("\"") { return .text(try text()) }
         if take("{") { return try object(depth: depth) }
@@ -81,7 +83,7 @@ private struct JSONReader {
         return try number()
     }
 
-    private mutating func object(depth: Int) throws(Problem) -> JSONInput {
+    private mutating func object(depth: Int) throws(Failure) -> JSONInput {
         var members: [(name: ArraySlice<UInt8>, value: JSONInput)] = []
         if take("}") { return .object(members) }
         repeat {
@@ -94,7 +96,7 @@ private struct JSONReader {
         return .object(members)
     }
 
-    private mutating func number() throws(Problem) -> JSONInput {
+    private mutating func number() throws(Failure) -> JSONInput {
         let start = position
         _ = take(word: "-")
         if !take(word: "0") { try skipDigits() }
@@ -109,14 +111,14 @@ private struct JSONReader {
         )
     }
 
-    private mutating func skipDigits() throws(Problem) {
+    private mutating func skipDigits() throws(Failure) {
         let start = position
         while position < bytes.count, 0x30...0x39 ~= bytes[position] { position += 1 }
         guard position > start else { throw failure("a value is missing") }
     }
 
     /// Reads a text after its opening quote.
-    private mutating func text() throws(Problem) -> ArraySlice<UInt8> {
+    private mutating func text() throws(Failure) -> ArraySlice<UInt8> {
         var unescaped: [UInt8] = []
         var start = position
         var seenBits: UInt8 = 0
@@ -145,7 +147,7 @@ private struct JSONReader {
         throw failure("a text has no end")
     }
 
-    private mutating func escape() throws(Problem) -> Unicode.Scalar {
+    private mutating func escape() throws(Failure) -> Unicode.Scalar {
         guard position < bytes.count else { throw failure("a text has no end") }
         position += 1
         switch Unicode.Scalar(bytes[position - 1]) {
@@ -170,7 +172,7 @@ private struct JSONReader {
         return scalar
     }
 
-    private mutating func codeUnit() throws(Problem) -> UInt32 {
+    private mutating func codeUnit() throws(Failure) -> UInt32 {
         guard let value = bytes[position...].hexadecimal(digits: 4) else {
             throw failure("four hexadecimal digits are missing")
         }
@@ -183,7 +185,7 @@ private struct JSONReader {
 
 extension ArraySlice<UInt8> {
     /// Parses the first bytes as exactly so many hexadecimal digits.
-    func hexadecimal(digits: Int) -> UInt32? {
+    package func hexadecimal(digits: Int) -> UInt32? {
         // `UInt32.init` would also accept a sign.
         guard count >= digits, self[startIndex] >= UInt8(ascii: "0") else { return nil }
         return UInt32(String(decoding: prefix(digits), as: UTF8.self), radix: 16)

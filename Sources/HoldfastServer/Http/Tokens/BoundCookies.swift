@@ -1,0 +1,128 @@
+// Translates the registration and the refresh of Device Bound Session Credentials (a W3C draft)
+// into commands. The id is the short-lived cookie, and the refresh token a second one, which only
+// the refresh gets. The public key serves as the draft's session identifier: a refresh has no other
+// place for it, and the cluster stores only its hash.
+
+import ClusterConfig
+import ClusterStatus
+import Commands
+import HoldfastWire
+import Secrets
+
+struct BoundCookies: TokenRequest {
+    private static let refreshCookie = "__Secure-holdfast-refresh"
+
+    let token: [UInt8]
+    let command: [[UInt8]]
+    /// In base64url, and so safe in a header.
+    private let key: String
+    private let gateway: Gateway
+    private let url: PublicURL
+
+    init(binding request: HttpRequest, _ gateway: Gateway, _ url: PublicURL) throws(HttpReply) {
+        (self.gateway, self.url) = (gateway, url)
+        token = try Self.cookie(gateway.cookie, of: request)
+        guard let (proof, text) = try Self.proof(in: request), let point = proof.key,
+            proof.answers(SystemSecrets().challenge(of: token))
+        else { throw HttpReply(.badRequest, "send a proof with a jwk and the login's challenge\n") }
+        key = Base64URL.encode(point)
+        command = .words("SESSION", "BIND") + [token] + Array.words("JWS") + [text]
+    }
+
+    init(refreshing request: HttpRequest, _ gateway: Gateway, _ url: PublicURL) throws(HttpReply) {
+        (self.gateway, self.url) = (gateway, url)
+        let names = request.headers["Sec-Secure-Session-Id"]
+        guard names.count == 1, let point = Base64URL.decode(names[0].unquoted), point.count == 65
+        else { throw HttpReply(.badRequest, "Sec-Secure-Session-Id is not from a registration\n") }
+        key = Base64URL.encode(point)
+        if request.cookies(named: Self.refreshCookie).isEmpty,
+            request.headers["Sec-Fetch-Site"].contains(where: {
+                $0.equals(ignoringCase: "cross-site")
+            })
+        {
+            throw .later("the browser may have withheld its cookie from another site's request")
+        }
+        token = try Self.cookie(Self.refreshCookie, of: request)
+        guard RefreshSecret(parsing: token) != nil else {
+            throw HttpReply(.unauthorized, "unknown\n")
+        }
+        let challenge = SystemSecrets().challenge(of: token)
+        guard let (proof, text) = try Self.proof(in: request), proof.answers(challenge) else {
+            var reply = HttpReply(.forbidden, "sign this challenge\n")
+            reply.headers = [Self.header(challenge, key)]
+            throw reply
+        }
+        let options =
+            Array.words("KEY", key, "JWS") + [text] + request.clientOptions(behind: gateway)
+        command = .words("SESSION", "REFRESH") + [token] + options
+    }
+
+    private static func cookie(_ name: String, of request: HttpRequest) throws(HttpReply) -> [UInt8]
+    {
+        let values = Set(request.cookies(named: name))
+        guard values.count == 1, let value = values.first else {
+            throw HttpReply(.unauthorized, "the request needs exactly one cookie \(name)\n")
+        }
+        return Array(value)
+    }
+
+    private static func proof(in request: HttpRequest) throws(HttpReply) -> (DeviceProof, [UInt8])?
+    {
+        let texts = request.headers["Secure-Session-Response"].map(\.unquoted)
+        guard let text = texts.first else { return nil }
+        let proof: DeviceProof
+        do { proof = try DeviceProof(parsing: text) } catch {
+            throw HttpReply(.badRequest, error.message + "\n")
+        }
+        guard texts.count == 1, proof.kind == .dbsc else {
+            throw HttpReply(.badRequest, "send one proof of the type dbsc+jwt\n")
+        }
+        return (proof, Array(text))
+    }
+
+    private static func header(_ challenge: String, _ key: String) -> (String, String) {
+        ("Secure-Session-Challenge", #""\#(challenge)";id="\#(key)""#)
+    }
+
+    func reply(to result: RESPValue) -> HttpReply {
+        if let error = result.asError,
+            [.forgedProof, .notBindable, .tooShortToBind].contains(error)
+        {
+            return HttpReply(.badRequest, error.message + "\n")
+        }
+        let fields = ReplyFields(result)
+        // The cookies stay: they may be those of a later login in this browser.
+        if let status = fields.text("status") { return HttpReply(.unauthorized, status + "\n") }
+        guard let pair = TokenPair(fields) else { return .later(result) }
+        // With any other attribute, Chromium takes the cookies but never refreshes them.
+        let scope = attributes(["Domain", "Path", "Secure", "HttpOnly", "SameSite"])
+            .joined(separator: "; ")
+        let path = url.appending(TokenRoute.refresh.rawValue).path
+        let credential: [RESPPair] = [
+            .init("type", .text("cookie")), .init("name", .text(gateway.cookie)),
+            .init("attributes", .text(scope)),
+        ]
+        var reply = HttpReply(object: [
+            .init("session_identifier", .text(key)), .init("refresh_url", .text(path)),
+            .init("scope", .map([.init("include_site", .boolean(false))])),
+            .init("credentials", .array([.map(credential)])),
+            // A link from another site must refresh too. That also takes SameSite=None below.
+            .init("allowed_refresh_initiators", .array([.text("*")])),
+        ])
+        // The login lasts in the browser as long as the application's cookie would have.
+        let refresh =
+            ["\(Self.refreshCookie)=\(pair.token); Path=\(path); Secure; HttpOnly; SameSite=None"]
+            + attributes(["Max-Age", "Expires"])
+        reply.headers = [
+            ("Set-Cookie", "\(gateway.cookie)=\(pair.id); \(scope); Max-Age=\(pair.seconds)"),
+            ("Set-Cookie", refresh.joined(separator: "; ")), Self.header(pair.challenge, key),
+        ]
+        return reply
+    }
+
+    private func attributes(_ names: [StaticString]) -> [String] {
+        ArraySlice(gateway.cookieAttributes.utf8).split(separator: UInt8(ascii: ";"))
+            .filter { names.contains(where: ($0.cut(at: "=")?.before ?? $0).trimmed.equals) }
+            .map { String(decoding: $0.trimmed, as: UTF8.self) }
+    }
+}

@@ -1,0 +1,99 @@
+// SESSION BIND: gives a browser's new session a device key, refresh tokens and a short-lived id. A
+// browser creates its key only after the login, so the login cannot do that.
+//
+// A browser does not repeat a registration whose reply is lost. So the login's id stays valid until
+// the new pair is used (`FirstUse`).
+//
+// It must never work twice, or late: a thief would bind a copied id to another key.
+
+package import Bytes
+import Keyspace
+
+/// Binds a plain session to the key that has signed the challenge of its id.
+package struct BindSession: Equatable, Sendable {
+    package var handle: SessionHandle
+    var digest: SecretDigest
+    var key: SecretDigest
+    /// The first pair, which follows from `seed` and the presented id.
+    var nextID: SecretDigest
+    var token: FirstToken
+    var seed: Seed
+
+    package init(
+        handle: SessionHandle,
+        digest: SecretDigest,
+        key: SecretDigest,
+        nextID: SecretDigest,
+        token: FirstToken,
+        seed: Seed
+    ) {
+        (self.handle, self.digest, self.key) = (handle, digest, key)
+        (self.nextID, self.token, self.seed) = (nextID, token, seed)
+    }
+}
+
+extension BindSession {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(handle)
+        writer.write(digest)
+        writer.write(key)
+        writer.write(nextID)
+        writer.write(token.family)
+        writer.write(token.token)
+        writer.write(seed)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        (handle, digest) = (try reader.readHandle(), try reader.readDigest())
+        (key, nextID) = (try reader.readDigest(), try reader.readDigest())
+        token = try FirstToken(family: reader.readShortDigest(), token: reader.readShortDigest())
+        seed = try reader.readSeed()
+    }
+}
+
+extension StateMachine {
+    mutating func apply(_ bind: BindSession) -> Outcome {
+        guard let record = unexpiredRecord(bind.handle, bind.digest) else {
+            return .sessionNotFound
+        }
+        let payload = records.payload(record)
+        guard records.kind(record) == .session else {
+            return .ended(TombstoneView(payload: payload).end)
+        }
+        let session = SessionView(payload: payload)
+        if isRetry(bind, of: session) { return refreshed(session) }
+        guard !session.hasRefreshTokens, session.bindingRecord.key == nil, session.rotations == 0,
+            time.duration(since: session.createdAt) < Limits.bindWindow
+        else { return .refused(.notBindable) }
+        let policy = policy(of: session)
+        let lifetime = policy.idLifetime(idle: session.idle)
+        guard lifetime >= Limits.boundIDLifetimeMin else { return .refused(.tooShortToBind) }
+        var tail = session.tail
+        tail.tokens = RefreshTokens(
+            family: bind.token.family,
+            current: bind.token.token,
+            previous: bind.token.token,
+            previousID: ShortDigest(bind.digest),
+            idEndsAt: time.advanced(by: lifetime),
+            previousIDEndsAt: time.advanced(by: Limits.idLifetime),
+            isUsed: false,
+            needsProof: true,
+            isForBrowser: true
+        )
+        tail.seed = KeptSeed(seed: bind.seed, until: time.advanced(by: Limits.bindWindow))
+        let id = NewID(handle: bind.handle, digest: bind.nextID, sequence: session.sequence)
+        let next = SessionLayout.reissued(session, as: id, at: time, session.login, nil, tail)
+        var binding = session.bindingRecord
+        binding.key = DeviceKey(hash: bind.key, provenAt: time)
+        store(SessionView(payload: SessionLayout.payload(of: next, with: binding)), in: record)
+        report(.renewed, of: session, "bound", [])
+        return refreshed(next)
+    }
+
+    private func isRetry(_ bind: BindSession, of session: SessionView) -> Bool {
+        guard let tokens = session.tokens, let seed = session.seed else { return false }
+        return tokens.isForBrowser && tokens.previous == tokens.current && seed.until > time
+            && tokens.previousID == ShortDigest(bind.digest)
+            && session.bindingRecord.key?.hash == bind.key
+    }
+}
