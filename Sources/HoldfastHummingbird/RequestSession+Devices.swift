@@ -102,10 +102,16 @@ extension RequestSession {
     }
 
     /// Returns a 401 with the challenge of RFC 6750. `description` must be plain ASCII.
-    func unauthorized(_ description: String?, error: String = "invalid_token") -> HTTPError {
+    func unauthorized(
+        _ description: String?,
+        error: String = "invalid_token",
+        assurance: Int? = nil
+    ) -> HTTPError {
+        let level = assurance.map { #", acr_values="\#($0)""# } ?? ""
         var response = HTTPError(.unauthorized)
         response.headers[.wwwAuthenticate] =
-            description.map { #"Bearer error="\#(error)", error_description="\#($0)""# } ?? "Bearer"
+            description.map { #"Bearer error="\#(error)", error_description="\#($0)"\#(level)"# }
+            ?? "Bearer"
         return response
     }
 }

@@ -68,14 +68,17 @@ public final class RequestSession: Sendable {
     public var canRefresh: Bool { state.withLockedValue { $0.canRefresh } }
 
     /// The 401 for a request without a sufficient session.
-    private var refusal: HTTPError {
+    private var refusal: HTTPError { makeRefusal(assurance: nil) }
+
+    private func makeRefusal(assurance: Int?) -> HTTPError {
         guard challenges else { return HTTPError(.unauthorized) }
         let state = state.withLockedValue { $0 }
         guard state.isBearer else { return unauthorized(nil) }
         guard state.session == nil else {
             return unauthorized(
                 "another login is needed",
-                error: "insufficient_user_authentication"
+                error: "insufficient_user_authentication",
+                assurance: assurance
             )
         }
         return unauthorized(state.canRefresh ? "expired; refresh it" : "not valid")
@@ -85,11 +88,12 @@ public final class RequestSession: Sendable {
     ///
     /// - Parameter assurance: The lowest acceptable assurance level, 1 to 3.
     /// - Returns: The session.
-    /// - Throws: 401 if there is no session, or its level is too low.
+    /// - Throws: 401 if there is no session, or its level is too low. For a bearer token, the
+    ///   challenge then has the required level as `acr_values` (RFC 9470).
     public func require(assurance: Int = 1) throws -> ValidSession {
         // A login without an assurance level counts as level 1.
         guard let current, max(1, current.assurance) >= assurance else {
-            throw refusal
+            throw makeRefusal(assurance: assurance)
         }
         return current
     }

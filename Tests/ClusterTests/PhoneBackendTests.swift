@@ -105,7 +105,35 @@ struct PhoneBackendTests {
                 try await cluster.wait { (try? ask(port, "GET /me"))?.status == 401 }
             }
             try cluster.crash("n1")
-            for (_, port, _, _) in backends { try await phones(at: port, cluster) }
+            for (_, port, _, _) in backends {
+                try await phones(at: port, cluster)
+                try keeperLogins(at: port)
+            }
+        }
+    }
+
+    /// Logins as TokenKeeper.swift sends and reads them.
+    private func keeperLogins(at port: Int) throws {
+        let proof = """
+            eyJ0eXAiOiJkcG9wK2p3dCIsImFsZyI6IkVTMjU2IiwiandrIjp7Imt0eSI6IkVDIiwiY3J2IjoiUC0yNTYiLC\
+            J4IjoiV2t5LURnN01DZEc0SWJXX3U5NHFCMEQyR0NwNmJnTUFZMDBUTndmX1dEQSIsInkiOiIzb2IwWUxaZjEt\
+            eE02VmdPbnU1TTVqajFZMjc2NnpzTHU2SG5ncU56VV9nIn19.eyJqdGkiOiIxIiwiaHRtIjoiUE9TVCIsImh0d\
+            SI6Imh0dHBzOi8vYXBwLmV4YW1wbGUudGVzdC9sb2dpbiIsImlhdCI6MH0.ytil5LtyD_DUFc9nDIqz4GZ4DIP\
+            3xeMHjZhjQcYqUJjkFkPc86zSHPheU5KmbmpddS4jpnHKENpSvXQzBDgjdw
+            """
+        func logIn(code: String, _ headers: [String]) throws -> Reply {
+            let body = #"{"user": "alice-\#(port)", "password": "demo", "code": "\#(code)"}"#
+            return try ask(port, "POST /login", body, headers)
+        }
+        #expect(try logIn(code: "", []).status == 401)
+        #expect(try logIn(code: "123456", ["DPoP: a.b.c"]).status == 400)
+        for (headers, statusWithoutProof) in [([], 200), (["DPoP: " + proof], 401)] {
+            let pair = try logIn(code: "123456", headers)
+            #expect((pair.json as? [String: Any])?["expires_in"] as? Int == 900, "\(pair)")
+            let bearer = "Authorization: \(pair["token_type"]) \(pair["access_token"])"
+            #expect(try ask(port, "GET /payments", "", [bearer]).status == 200)
+            let body = #"{"refreshToken": "\#(pair["refresh_token"])"}"#
+            #expect(try ask(port, "POST /refresh", body).status == statusWithoutProof)
         }
     }
 
@@ -149,7 +177,7 @@ struct PhoneBackendTests {
         )
         #expect(
             try ask(port, "GET /payments", "", bearer(phone)).text.contains(
-                "insufficient_user_authentication"
+                /error="insufficient_user_authentication".*, acr_values="2"/
             )
         )
         #expect(

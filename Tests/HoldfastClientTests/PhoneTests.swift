@@ -82,6 +82,11 @@ struct PhoneTests {
         )
         await #expect(throws: HoldfastError.self) { try await sessions.refresh(next, proof: proof) }
         #expect(try await sessions.revoke(refreshToken: token))
+        let twoKeys = options { ($0.keyProof, $0.publicKey) = ("a.b.c", publicKey) }
+        let error = await #expect(throws: HoldfastError.self) {
+            try await sessions.create(for: "alice", twoKeys)
+        }
+        #expect(error?.code == .invalidArgument)
     }
 
     @Test(

@@ -39,6 +39,9 @@ public struct SessionOptions: Sendable {
     /// The public key of the holder's device: P-256, 65 bytes (SEC 1, uncompressed). A policy may
     /// require proof of possession; see ``Sessions/challenge(for:deadline:)``.
     public var publicKey: [UInt8]?
+    /// The `DPoP` header (RFC 9449) of the device's login request, instead of ``publicKey``. The
+    /// session gets the proof's key, and each refresh then needs a proof, whatever the policy.
+    public var keyProof: String?
     /// The subject's session limit; `nil` for none.
     public var cap: Cap?
     /// The session's fields: at most 256, with names of at most 256 bytes. The whole session has at
@@ -87,7 +90,10 @@ extension SessionOptions {
         try arguments.addLogin(assurance, methods)
         if issuesRefreshToken { arguments.add("REFRESH") }
         arguments.addOption("FROM", guest?.rawValue)
-        arguments.addOption("KEY", publicKey.map { Base64URL.encode($0) })
+        guard keyProof == nil || publicKey == nil else {
+            throw .invalid("set either keyProof or publicKey")
+        }
+        arguments.addOption("KEY", keyProof ?? publicKey.map { Base64URL.encode($0) })
         try arguments.addCap(cap)
         if !fields.isEmpty {
             arguments.add("SET")

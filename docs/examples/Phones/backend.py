@@ -27,28 +27,33 @@ from typing import Any
 
 Object = dict[str, Any]
 
-URLS = os.environ.get("HOLDFAST_URLS", "http://127.0.0.1:7401").split(",")
+LOCAL_NODES = "http://127.0.0.1:7401,http://127.0.0.1:7402,http://127.0.0.1:7403"
+URLS = os.environ.get("HOLDFAST_URLS", LOCAL_NODES).split(",")
 TLS = ssl.create_default_context(cafile=os.environ.get("HOLDFAST_CERTIFICATE_AUTHORITY"))
 HEADERS = {"Content-Type": "application/json"}
 if "HOLDFAST_USER" in os.environ:
     password = Path(os.environ["HOLDFAST_PASSWORD_FILE"]).read_bytes().rstrip(b"\r\n")
     login = os.environ["HOLDFAST_USER"].encode() + b":" + password
     HEADERS["Authorization"] = "Basic " + base64.b64encode(login).decode()
+# The index of the node that a call tries first, so that a frozen node does not delay every call.
+preferred = 0
 
 
 class Refusal(Exception):
-    """The status of our reply to the phone, and for a 401 the error of its challenge."""
+    """The status of our reply to the phone, and for a 401 the parameters of its challenge."""
 
-    def __init__(self, status: int, error: str = "invalid_token") -> None:
-        self.status, self.error = status, error
+    def __init__(self, status: int, challenge: str = 'error="invalid_token"') -> None:
+        self.status, self.challenge = status, challenge
 
 
 def holdfast(operation: str, **members: Any) -> Object:
     """Calls the API at one node after the other. The key makes every attempt the same request."""
+    global preferred
     headers = {**HEADERS, "Idempotency-Key": str(uuid.uuid4())}
     body = json.dumps(members).encode()
-    for attempt in range(6):
-        request = urllib.request.Request(f"{URLS[attempt % len(URLS)]}/v1/{operation}", body, headers)
+    node = preferred
+    for attempt in range(max(6, len(URLS))):
+        request = urllib.request.Request(f"{URLS[node]}/v1/{operation}", body, headers)
         try:
             with urllib.request.urlopen(request, timeout=3, context=TLS) as reply:
                 return dict(json.load(reply))
@@ -58,10 +63,13 @@ def holdfast(operation: str, **members: Any) -> Object:
             if "session" in problem or problem["code"] == "wrong-kind-of-token":
                 raise Refusal(401) from None
             print("holdfast:", problem["detail"], flush=True)
+            if problem["code"] == "refused" and "key" in members:
+                raise Refusal(400) from None
             if problem["retry"] != "safe":
                 raise Refusal({"invalid-member": 400, "conflict": 409}.get(problem["code"], 503)) from None
         except (OSError, http.client.HTTPException) as error:
             print("holdfast:", error, flush=True)
+        preferred = node = (node + 1) % len(URLS)
         time.sleep(0.1 * attempt)
     # Never 401: the phone would delete its tokens.
     raise Refusal(503)
@@ -78,26 +86,32 @@ class Backend(BaseHTTPRequestHandler):
             raise Refusal(401)
         session = holdfast("sessions/validate", id=token.strip())
         if session["aal"] < aal:
-            raise Refusal(401, "insufficient_user_authentication")
+            raise Refusal(401, f'error="insufficient_user_authentication", acr_values="{aal}"')
         return session
+
+    def log_in(self, body: Object) -> Object:
+        """With a code, this is a step-up. The phone ends its previous session once it has stored the new pair."""
+        code = body.get("code")
+        if body.get("password") != "demo" or code not in (None, "123456"):
+            raise Refusal(401)
+        options: Object = {"aal": 2, "amr": "pwd otp"} if code else {"aal": 1, "amr": "pwd"}
+        if "DPoP" in self.headers:
+            options["key"] = self.headers["DPoP"]
+        session = holdfast(
+            "sessions", subject=body.get("user"), device=body.get("device"), policy="mobile", refresh=True, **options
+        )
+        return tokens(session) | {
+            "access_token": session["id"],
+            "refresh_token": session["refresh_token"],
+            "token_type": "Bearer",
+            "expires_in": (session["id_expires_at"] - session["created_at"]) // 1000,
+        }
 
     def route(self, body: Object) -> Object | list[Object] | None:
         token = str(body.get("refreshToken", ""))
         match self.command, self.path:
             case "POST", "/login":
-                if body.get("password") != "demo":
-                    raise Refusal(401)
-                return tokens(
-                    holdfast(
-                        "sessions",
-                        subject=body.get("user"),
-                        device=body.get("device"),
-                        policy="mobile",
-                        refresh=True,
-                        aal=1,
-                        amr="pwd",
-                    )
-                )
+                return self.log_in(body)
             case "GET", "/me":
                 return {"user": self.session()["subject"]}
             case "POST", "/refresh":
@@ -142,7 +156,7 @@ class Backend(BaseHTTPRequestHandler):
             result = None
             self.send_response(refusal.status)
             if refusal.status == 401:
-                self.send_header("WWW-Authenticate", f'Bearer error="{refusal.error}"')
+                self.send_header("WWW-Authenticate", f"Bearer {refusal.challenge}")
         self.send_header("Content-Type", "application/json")
         self.send_header("Cache-Control", "no-store")
         self.end_headers()

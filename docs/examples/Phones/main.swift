@@ -6,6 +6,7 @@
 // It accepts the password "demo" and the code "123456": put your own checks in their place.
 
 import Configuration
+import HTTPTypes
 import HoldfastClient
 import HoldfastHummingbird
 import Hummingbird
@@ -37,17 +38,38 @@ struct Tokens: ResponseEncodable {
     }
 }
 
+/// The members of `Tokens`, and those that OAuth libraries and TokenKeeper.swift read.
+struct Login: ResponseEncodable {
+    enum Member: String, CodingKey {
+        case id = "access_token"
+        case token = "refresh_token"
+        case type = "token_type"
+        case seconds = "expires_in"
+    }
+
+    var session: Session
+
+    func encode(to encoder: any Encoder) throws {
+        try Tokens(session).encode(to: encoder)
+        let life = session.tokenExpiresAt?.duration(since: session.state.createdAt)
+        var members = encoder.container(keyedBy: Member.self)
+        try members.encode(session.token.rawValue, forKey: .id)
+        try members.encode(session.refreshToken?.rawValue, forKey: .token)
+        try members.encode("Bearer", forKey: .type)
+        try members.encode(life?.components.seconds, forKey: .seconds)
+    }
+}
+
 struct Device: ResponseEncodable {
     var handle: String
     var device: String
     var isThisOne: Bool
 }
 
+let localNodes = ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"]
 let settings = ConfigReader(providers: [
     EnvironmentVariablesProvider(),
-    InMemoryProvider(values: [
-        "holdfast.nodes": .init(.stringArray(["127.0.0.1:7101"]), isSecret: false)
-    ]),
+    InMemoryProvider(values: ["holdfast.nodes": .init(.stringArray(localNodes), isSecret: false)]),
 ])
 let client = HoldfastClient(
     configuration: try .init(reader: settings.scoped(to: "holdfast")),
@@ -59,13 +81,21 @@ sessions.acceptsBearerTokens = true
 let router = Router(context: Context.self)
 router.add(middleware: HoldfastSessionMiddleware(client: client, configuration: sessions))
 
+// With a code, this is a step-up. The phone ends its previous session once it has the new pair.
 router.post("login") { request, context in
     let body = try await request.decode(as: Body.self, context: context)
-    guard let user = body.user, body.password == "demo" else { throw HTTPError(.unauthorized) }
+    guard let user = body.user, body.password == "demo", [nil, "123456"].contains(body.code) else {
+        throw HTTPError(.unauthorized)
+    }
     var options = SessionOptions()
     (options.policy, options.device) = ("mobile", body.device)
-    (options.assurance, options.methods) = (1, "pwd")
-    return Tokens(try await context.session.logInDevice(as: user, options))
+    (options.assurance, options.methods) = body.code == nil ? (1, "pwd") : (2, "pwd otp")
+    options.keyProof = request.headers[HTTPField.Name("DPoP")!]
+    do {
+        return Login(session: try await context.session.logInDevice(as: user, options))
+    } catch let error as HoldfastError where error.refusal == .error {
+        throw HTTPError(.badRequest, message: error.message)
+    }
 }
 
 router.get("me") { _, context in ["user": try context.session.require().state.subject] }

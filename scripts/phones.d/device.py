@@ -1,0 +1,119 @@
+"""A phone of scripts/phones: its keychain, its key, its lossy network and its processes."""
+import base64
+import collections
+import contextlib
+import http.client
+import json
+import pathlib
+import random
+import subprocess
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, utils
+
+# Seconds without progress after which the trial fails.
+TIMEOUT = 60
+
+
+class Network(ThreadingHTTPServer):
+    """The reverse proxy before the nodes and the backend. Counts and loses replies."""
+
+    def __init__(self, port: int, backend: int, nodes: list[int]) -> None:
+        super().__init__(("127.0.0.1", port), Proxy)
+        self.backend, self.nodes = backend, nodes
+        self.is_lossy = self.is_cut = False
+        self.lock = threading.Lock()
+        # For the refreshes with a proof, those without, and the backend's routes.
+        self.counts: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
+
+    def loses(self, kind: str, result: str) -> bool:
+        with self.lock:
+            counts = self.counts[kind]
+            counts.update(["replies", result])
+            is_lost = self.is_cut or self.is_lossy and counts["replies"] % 10 == 0
+            counts["lost"] += is_lost
+            return is_lost
+
+
+class Proxy(BaseHTTPRequestHandler):
+    server: Network
+
+    def do_POST(self) -> None:
+        is_gateway = self.path.startswith("/auth/")
+        port = random.choice(self.server.nodes) if is_gateway else self.server.backend
+        node = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)
+        # If the node is down, the phone gets no reply.
+        with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(node):
+            form = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            node.request(self.command, self.path, form, {**dict(self.headers.items()), "X-Forwarded-For": "127.0.0.1"})
+            reply = node.getresponse()
+            body = reply.read()
+            kind = "backend" if not is_gateway else "dpop" if "DPoP" in self.headers else "plain"
+            if self.server.loses(kind, json.loads(body)["error"] if b'"error"' in body else str(reply.status)):
+                return
+            self.send_response_only(reply.status)
+            for name in ("Content-Type", "DPoP-Nonce", "WWW-Authenticate"):
+                if name in reply.headers:
+                    self.send_header(name, reply.headers[name])
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    do_GET = do_POST
+
+
+class Device:
+    def __init__(self, name: str) -> None:
+        self.name, self.value = name, "-"
+        self.key = ec.generate_private_key(ec.SECP256R1())
+        self.tokens: set[str] = set()
+        self.changed_at = time.monotonic()
+        self.lock = threading.Lock()
+
+    def answer(self, verb: str, text: str) -> str:
+        if verb == "read":
+            return self.value
+        if verb == "sign":
+            numbers = utils.decode_dss_signature(self.key.sign(base64.b64decode(text), ec.ECDSA(hashes.SHA256())))
+            return base64.b64encode(b"".join(number.to_bytes(32, "big") for number in numbers)).decode()
+        old, new = text.split()
+        with self.lock:
+            if old != self.value:
+                return "no"
+            self.value, self.changed_at = new, time.monotonic()
+            if pair := json.loads(base64.b64decode(new)).get("pair"):
+                self.tokens.add(pair["token"])
+            return "yes"
+
+
+class App(subprocess.Popen[str]):
+    """A process of main.swift."""
+
+    def __init__(self, program: pathlib.Path, url: str, device: Device) -> None:
+        key = device.key.public_key().public_bytes(serialization.Encoding.X962, serialization.PublicFormat.UncompressedPoint)
+        command = [str(program), url] + [base64.b64encode(key).decode()] * (device.name == "dpop")
+        super().__init__(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.device = device
+        self.serve()
+
+    def serve(self) -> str:
+        for line in self.stdout or ():
+            verb, _, text = line.strip().partition(" ")
+            if verb == "done":
+                return text
+            print(self.device.answer(verb, text), file=self.stdin, flush=True)
+        raise AssertionError("a process of the phone has ended")
+
+    def do(self, action: str, wanted: str = "ok") -> None:
+        """Repeats an action while it fails temporarily, and checks its result."""
+        deadline = time.monotonic() + TIMEOUT
+        while True:
+            print(action, file=self.stdin, flush=True)
+            result = self.serve()
+            if result != "later" or time.monotonic() > deadline:
+                break
+            time.sleep(0.01)
+        assert result == wanted, f"{self.device.name}, {action}: expected {wanted!r}, found {result!r}"

@@ -1,0 +1,162 @@
+"""The trials of scripts/phones, whose header describes them."""
+import argparse
+import contextlib
+import os
+import pathlib
+import random
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import uuid
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+from device import TIMEOUT, App, Device, Network
+from upgrade_trial import NODES, free_ports, say
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+EXAMPLES = ROOT / "docs/examples/Phones"
+GRACE = 1
+LOGIN = '{"user": "alice", "password": "demo"}'
+STEP_UP = '{"user": "alice", "password": "demo", "code": "123456"}'
+
+
+def control(*words: str) -> None:
+    subprocess.run([ROOT / "scripts/cluster", *words], check=True, stdout=subprocess.DEVNULL, timeout=300)
+
+
+def start_servers(work: pathlib.Path, stack: contextlib.ExitStack) -> Network:
+    public, backend, *free = free_ports(2 + 4 * len(NODES))
+    network = stack.enter_context(Network(public, backend, [free.pop() for _ in NODES]))
+    threading.Thread(target=network.serve_forever, daemon=True).start()
+    lines = [f"cluster-id: {uuid.uuid4()}", "groups: 2", "reactors: 1", "at-rest:", "  keys-file: keys", "gateway:"]
+    lines += ["  trusted-proxies: [127.0.0.1]", f"  public-url: http://127.0.0.1:{public}", "  oauth: on", "nodes:"]
+    for name, port in zip(NODES, network.nodes, strict=True):
+        others = ", ".join(f"{kind}-port: {free.pop()}" for kind in ("cluster", "standalone", "peer"))
+        lines.append(f"  - {{name: {name}, id: {name[1:]}, host: 127.0.0.1, http-port: {port}, {others}}}")
+    config = work / "cluster.yaml"
+    config.write_text("\n".join(lines) + "\n")
+    os.environ["HOLDFAST_STATE"] = str(work)
+    stack.callback(control, "down")
+    control("up", str(config))
+    policy = ["policy", "set", "mobile", "--preset", "mobile", "--grace", str(GRACE), "--config", str(config)]
+    subprocess.check_output([os.environ["HOLDFAST_BIN"] + "/holdfast", *policy], timeout=120)
+    settings = {"PORT": str(backend), "HOLDFAST_URLS": ",".join(f"http://127.0.0.1:{port}" for port in network.nodes)}
+    server = subprocess.Popen(
+        [sys.executable, EXAMPLES / "backend.py"], env=settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+    )
+    stack.callback(server.kill)
+    return network
+
+
+def pause(phones: list[list[App]], network: Network, kind: str) -> None:
+    """Stops a process of each phone. The other one continues, is stopped too ("both"), or gets no replies ("cut")."""
+    stopped = [app for apps in phones for app in random.sample(apps, 2 if kind == "both" else 1)]
+    for app in stopped:
+        time.sleep(random.uniform(0, 0.03))
+        app.send_signal(signal.SIGSTOP)
+    network.is_cut = kind == "cut"
+    time.sleep(random.uniform(0, 0.05) if kind == "brief" else GRACE * random.uniform(1.1, 1.3))
+    network.is_cut = False
+    for app in random.sample(stopped, len(stopped)):
+        app.send_signal(signal.SIGCONT)
+        time.sleep(random.uniform(0, 0.03))
+
+
+def try_pauses(phones: list[list[App]], network: Network, count: int, is_short: bool) -> None:
+    finished = threading.Event()
+
+    def run(app: App) -> None:
+        while not finished.is_set():
+            app.do(random.choice(["refresh", "refresh", "me"]))
+
+    def crash(node: str) -> None:
+        control("crash", node)
+        time.sleep(2)
+        control("start", node)
+
+    kinds = ["brief", "long", "brief", "cut"] + ([] if is_short else ["brief"] * 10 + ["both"])
+    devices, pauses, crashes = [apps[0].device for apps in phones], 0, 0
+    pool = ThreadPoolExecutor(max_workers=8)
+    network.is_lossy = True
+    jobs = [pool.submit(run, app) for apps in phones for app in apps]
+    while (stored := min(len(device.tokens) for device in devices)) <= count or pauses < len(kinds):
+        pause(phones, network, kinds[pauses % len(kinds)])
+        pauses += 1
+        if not is_short and crashes < len(NODES) and stored > count * (crashes + 1) / 4:
+            jobs.append(pool.submit(crash, NODES[crashes]))
+            crashes += 1
+        for job in jobs:
+            if job.done():
+                job.result()
+        assert all(time.monotonic() < device.changed_at + TIMEOUT for device in devices), "a phone stores no pairs"
+    finished.set()
+    for job in jobs:
+        job.result(2 * TIMEOUT)
+    network.is_lossy = False
+    for device in devices:
+        counts = network.counts[device.name]
+        say(f"{device.name}: {len(device.tokens) - 1} refreshes, {pauses} pauses, {crashes} crashes; {dict(counts)}")
+        for event in ["lost"] if is_short else ["lost", "pair_pending", "token_outdated"]:
+            assert counts[event], f"the trial has not caused {event}; run more refreshes"
+    say("ok: no phone was logged out")
+
+
+def try_endings(app: App, widget: App, start: Callable[[Device], App]) -> None:
+    thief = start(Device(app.device.name))
+    thief.device.value = app.device.value
+    app.do("payments", 'Bearer error="insufficient_user_authentication", acr_values="2"')
+    app.do(STEP_UP)
+    widget.do("payments")
+
+    weak, strong = thief.device.value, app.device.value
+    app.do("logout")
+    widget.do("me", "logged out: logout")
+    for copy in (weak, strong):
+        thief.device.value = copy
+        thief.do("me", "logged out: revoked")
+
+    app.do(LOGIN)
+    thief.device.value = app.device.value
+    if app.device.name == "dpop":
+        thief.do("refresh", "logged out: mismatch")
+        app.do("refresh")
+    else:
+        thief.do("refresh")
+        thief.do("refresh")
+        for process in (app, widget, thief):
+            process.do("me", "logged out: reused")
+    say(f"ok, {app.device.name}: a step-up, a logout and a copied token")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/phones")
+    parser.add_argument("--refreshes", type=int)
+    parser.add_argument("--short", action="store_true")
+    options = parser.parse_args()
+    with contextlib.ExitStack() as stack:
+        work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=".build-phones-", dir=ROOT)))
+        # Without the package, as in an app that has copied the file.
+        sources = [EXAMPLES / "TokenKeeper.swift", ROOT / "scripts/phones.d/main.swift"]
+        with subprocess.Popen(["swiftc", "-swift-version", "6", "-wmo", *sources, "-o", work / "app"]) as compiler:
+            network = start_servers(work, stack)
+        assert compiler.returncode == 0, "the phone's program does not compile"
+
+        def start(device: Device) -> App:
+            app = App(work / "app", f"http://127.0.0.1:{network.server_port}", device)
+            stack.callback(app.kill)
+            return app
+
+        phones = [[start(device), start(device)] for device in (Device("plain"), Device("dpop"))]
+        for app, _ in phones:
+            app.do(LOGIN)
+        try_pauses(phones, network, options.refreshes or (30 if options.short else 10_000), options.short)
+        for app, widget in phones:
+            try_endings(app, widget, start)
+
+
+if __name__ == "__main__":
+    main()
